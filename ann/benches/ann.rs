@@ -152,7 +152,8 @@ fn parse_config(words: &[String]) -> Option<(BenchConfig, PathBuf)> {
     };
     let (source, out, rest) = match words.as_slice() {
         ["synthetic", rows, width, out, rest @ ..] => {
-            let (rows, dimensions) = (rows.parse().ok()?, width.parse().ok()?);
+            let rows = rows.parse().ok()?;
+            let dimensions = width.parse().ok()?;
             (DataSource::Synthetic { rows, dimensions, seed: 1 }, out, rest)
         }
         ["text", folder, m, out, rest @ ..] => {

@@ -46,7 +46,8 @@ impl TokenVerifier {
 }
 
 fn list_advice(claims: &TokenClaims, rules: &IssuerRules) -> Vec<String> {
-    let (reader, mut advice) = (ClaimReader { claims: &claims.0, rules }, Vec::new());
+    let reader = ClaimReader { claims: &claims.0, rules };
+    let mut advice = Vec::new();
     if let (None, Some(app)) = (reader.get_value("aud"), claims.0.get("client_id")) {
         advice.push(format!("set claims = {{ aud = \"client_id\" }} and audience = {app}"));
     }

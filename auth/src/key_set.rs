@@ -65,7 +65,8 @@ impl KeySet {
     pub(super) fn parse(text: Vec<u8>) -> Result<Self, String> {
         let raw: RawKeySet = serde_json::from_slice(strip_byte_order_mark(&text))
             .map_err(|error| format!("not a JWKS: {error}"))?;
-        let (mut keys, mut problem) = (Vec::new(), None);
+        let mut keys = Vec::new();
+        let mut problem = None;
         let lists_keys = !raw.keys.is_empty();
         for key in raw.keys {
             match parse_key(key) {

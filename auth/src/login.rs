@@ -127,7 +127,8 @@ impl LoginClient {
         if state != derive_value("state", secret) {
             return Err(LoginError::ForeignLogin);
         }
-        let (document, verifier) = (self.discover().await?, derive_value("verifier", secret));
+        let document = self.discover().await?;
+        let verifier = derive_value("verifier", secret);
         let grant = vec![
             ("grant_type", "authorization_code"),
             ("code", code),
@@ -174,7 +175,8 @@ impl LoginClient {
         }
         form.extend(parameters.get("resource").map(|resource| ("resource", resource.as_str())));
         let response = request.form(&form).send().await.map_err(|e| describe_silence(&url, &e))?;
-        let (status, body) = (response.status(), read_body(response, &url).await?);
+        let status = response.status();
+        let body = read_body(response, &url).await?;
         if status.is_success()
             && let Ok(granted) = serde_json::from_slice(&body)
         {

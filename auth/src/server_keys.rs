@@ -213,8 +213,9 @@ impl KnownServerKey {
         if self.record.is_revoked {
             return Err(TokenRefusal::RevokedServerKey);
         }
-        let (domain, name, quota) =
-            (self.domain.clone(), self.record.name.clone(), self.record.quota);
+        let domain = self.domain.clone();
+        let name = self.record.name.clone();
+        let quota = self.record.quota;
         let has_scope = |scope| self.rules.default_scopes.contains(&scope);
         let can_correct_facts =
             !name.is_empty() && (has_scope(TokenScope::Events) || has_scope(TokenScope::Person));

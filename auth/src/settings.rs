@@ -139,7 +139,8 @@ impl TokenSettings {
             let names = Vec::from_iter(clients.keys().map(String::as_str)).join(", ");
             return Err(format!("name a registered app with --client: {names}"));
         };
-        (key.client, key.service) = (client.clone(), service.to_string());
+        key.client = client.clone();
+        key.service = service.to_string();
         Ok(())
     }
 

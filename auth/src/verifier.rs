@@ -113,7 +113,8 @@ impl TokenVerifier {
         }
         let signed = SignedToken::parse(token)?;
         if let Some(minter) = self.find_minter(&signed.claims)? {
-            let (claims, key) = (signed.verify(&minter.signer)?, Arc::clone(&minter.signer));
+            let claims = signed.verify(&minter.signer)?;
+            let key = Arc::clone(&minter.signer);
             let checked = minter.check_minted(&claims, now);
             self.verified_tokens.insert(token, CachedToken { key, claims });
             return checked;

@@ -14,8 +14,8 @@ use crate::TaskSupervisor;
 /// Fails if the system refuses the signal handlers.
 pub fn shutdown_token() -> io::Result<CancellationToken> {
     let stop = CancellationToken::new();
-    let (mut interrupt, mut terminate) =
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let token = stop.clone();
     TaskSupervisor::new().spawn("signals", async move {
         tokio::select! {

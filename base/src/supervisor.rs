@@ -124,7 +124,8 @@ impl TaskSupervisor {
         token: CancellationToken,
         fatal: watch::Sender<Option<FatalError>>,
     ) -> Self {
-        let (tracker, table) = (TaskTracker::new(), Mutex::default());
+        let tracker = TaskTracker::new();
+        let table = Mutex::default();
         Self(Arc::new(SupervisorInner { name, token, tracker, table, fatal }))
     }
 

@@ -64,7 +64,8 @@ impl LoopDisk {
     pub fn capture_power_cut(&mut self) -> Result<PowerCutImage, ChaosError> {
         self.cuts += 1;
         let image = self.folder.join(format!("disk-{}", self.cuts));
-        let (from, to) = (self.image.display().to_string(), image.display().to_string());
+        let from = self.image.display().to_string();
+        let to = image.display().to_string();
         run_program("cp", &["--sparse=always", &from, &to])?;
         Ok(PowerCutImage { image })
     }

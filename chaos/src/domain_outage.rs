@@ -59,13 +59,15 @@ pub async fn run(
     let mut run = ScenarioReport::new("home-gone", 0);
     catalog::load(&cluster).await;
     grant_consent(&cluster, &users).await;
-    let (history, stop) = (Arc::new(WriteHistory::default()), Arc::new(AtomicBool::new(false)));
+    let history = Arc::new(WriteHistory::default());
+    let stop = Arc::new(AtomicBool::new(false));
     let asking = join_all(
         ["us", "in"].map(|at| request_until_stopped(&cluster, &users, at, &history, &stop)),
     );
     let losing = async {
         sleep(Duration::from_secs(1)).await;
-        let (gone, duration) = (Instant::now(), Duration::from_secs(args.seconds));
+        let gone = Instant::now();
+        let duration = Duration::from_secs(args.seconds);
         target.inject_domain_fault(fault, "eu", duration).await;
         target.restore_domain("eu");
         let back = wait_for_home(&cluster, &users).await;

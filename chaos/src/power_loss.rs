@@ -85,7 +85,8 @@ pub(crate) async fn run_with_env(
     }
     let start =
         || Cluster::start_with_state(&binary, ClusterMode::SingleProcess, &state, &settings);
-    let (history, users) = (Arc::new(WriteHistory::default()), user_names(USER_COUNT));
+    let history = Arc::new(WriteHistory::default());
+    let users = user_names(USER_COUNT);
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed);
     let mut run = ScenarioReport::new("power", args.seed);
     let mut cluster = start();

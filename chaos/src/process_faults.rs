@@ -68,7 +68,8 @@ pub(crate) async fn run_with_env(
     let state = tempfile::tempdir()?;
     let cluster = start_cluster(namespaces, &state.path().join("state"), settings)?;
     let target = FaultTarget { cluster: &cluster, namespaces };
-    let (history, users) = (Arc::new(WriteHistory::default()), user_names(USER_COUNT));
+    let history = Arc::new(WriteHistory::default());
+    let users = user_names(USER_COUNT);
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed);
     let mut run = ScenarioReport::new("live", args.seed);
     let mut times: BTreeMap<ClusterFault, u64> = BTreeMap::new();

@@ -147,7 +147,8 @@ async fn forward_from(
     mut rng: ChaCha8Rng,
 ) -> io::Result<()> {
     let Some(source) = devices.get(from) else { return Ok(()) };
-    let (mut buffer, mut late) = (vec![0; PACKET_BYTES_MAX], FuturesUnordered::new());
+    let mut buffer = vec![0; PACKET_BYTES_MAX];
+    let mut late = FuturesUnordered::new();
     loop {
         let length = tokio::select! {
             length = source.recv(&mut buffer) => length?,
@@ -191,7 +192,8 @@ mod tests {
 
     #[test]
     fn a_wire_does_what_it_says() {
-        let (delay, jitter) = (Duration::from_millis(40), Duration::from_millis(10));
+        let delay = Duration::from_millis(40);
+        let jitter = Duration::from_millis(10);
         assert_eq!(sent(LinkQuality::default()), (TIMES, Duration::ZERO));
         assert_eq!(sent(LinkQuality { cut: true, ..LinkQuality::default() }), (0, Duration::ZERO));
         let (arrived, slowest) = sent(LinkQuality { delay, jitter, ..LinkQuality::default() });
@@ -205,8 +207,8 @@ mod tests {
 
     #[test]
     fn a_wire_goes_one_way() {
-        let (links, cut) =
-            (LinkTable::default(), LinkQuality { cut: true, ..LinkQuality::default() });
+        let links = LinkTable::default();
+        let cut = LinkQuality { cut: true, ..LinkQuality::default() };
         links.set(1, 2, cut);
         links.set(1, 2, LinkQuality { loss: 0.5, ..cut });
         assert_eq!(links.get(1, 2).loss, 0.5);

@@ -9,7 +9,8 @@ const LANES: usize = 16;
 #[inline(always)]
 pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let mut sums = [0.0_f32; LANES];
-    let (whole_a, whole_b) = (a.as_chunks::<LANES>().0, b.as_chunks::<LANES>().0);
+    let whole_a = a.as_chunks::<LANES>().0;
+    let whole_b = b.as_chunks::<LANES>().0;
     for (a, b) in whole_a.iter().zip(whole_b) {
         sums.iter_mut().zip(a.iter().zip(b)).for_each(|(sum, (a, b))| *sum += a * b);
     }

@@ -109,7 +109,8 @@ pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocatio
     pairs.sort_by_cached_key(|(group, node)| rank_node((*group).into(), node));
     let mut holders: Vec<Vec<&NodeLocation>> = vec![Vec::new(); count.into()];
     let mut held: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
-    let (per_region, mut surplus) = (copies.div_ceil(regions.max(1)), 0);
+    let per_region = copies.div_ceil(regions.max(1));
+    let mut surplus = 0;
     let share_of = |node: &NodeLocation| {
         let in_region = nodes.iter().filter(|other| other.region == node.region).count();
         let even = (copies * usize::from(count)).div_ceil(nodes.len());

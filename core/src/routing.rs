@@ -165,7 +165,8 @@ mod tests {
     fn check(purpose: RequestPurpose, places: [&str; 5], expected: &str) {
         let [local, home, location, processors, up] = places;
         let named = |text: &str| (text != "-").then(|| domain(text));
-        let (home, location) = (named(home), named(location));
+        let home = named(home);
+        let location = named(location);
         let processors: Vec<_> = processors.split_whitespace().map(domain).collect();
         let found = route_request(
             purpose,

@@ -72,8 +72,11 @@ impl FeedLimits {
     /// # Errors
     /// [`FeedError`] if the body exceeds a limit, breaks off, or is a web page.
     pub fn copy_feed(self, mut body: impl Read) -> Result<File, FeedError> {
-        let (began, mut copy) = (Instant::now(), tempfile::tempfile()?);
-        let (mut buffer, mut head, mut size) = (vec![0; 1 << 16], Vec::new(), 0);
+        let began = Instant::now();
+        let mut copy = tempfile::tempfile()?;
+        let mut buffer = vec![0; 1 << 16];
+        let mut head = Vec::new();
+        let mut size = 0;
         loop {
             let bytes = match body.read(&mut buffer) {
                 Ok(0) if is_web_page(&head) => return Err(FeedError::WebPage),

@@ -21,7 +21,8 @@ pub fn learn_item_vectors(
     dimensions: usize,
 ) -> Result<Matrix, LearningError> {
     let items = domains.first().ok_or(LearningError::NoUpdates)?.item_count();
-    let (support, floor) = (ItemSupport::from_domains(domains), SupportFloor::default());
+    let support = ItemSupport::from_domains(domains);
+    let floor = SupportFloor::default();
     let is_supported = |item| support.is_supported(item, floor.item_min);
     let domains = &Vec::from_iter(domains.iter().map(|users| users.retain_items(is_supported)));
     let TrainingOptions { seed, contrastive, .. } = TrainingOptions::default();

@@ -85,10 +85,12 @@ proptest! {
     fn a_score_is_the_weighted_sum_of_its_parts(
         users in people(), taken in btree_set(0..ITEMS as u32, 0..8), seed in 0_u64..50,
     ) {
-        let (model, neighbors) = (model(seed), lists(&users));
+        let model = model(seed);
+        let neighbors = lists(&users);
         let taken: Vec<u32> = taken.into_iter().collect();
         let weights = ScoreWeights::from_array([0.7, 0.5, 0.4, 0.3, 0.2]);
-        let (filter, texts) = (lists(&users[..users.len() / 2]), texts());
+        let filter = lists(&users[..users.len() / 2]);
+        let texts = texts();
         let home = HomeNeighbors { together: neighbors, filter };
         let user = UserItems { taken: &taken, seen: &taken, neighbors: Some((&home, &texts)) };
         let stranger = UserItems { taken: &[], ..user };
@@ -151,7 +153,8 @@ let lists = 0.4 * together.score(item) + 0.3 * filter.score(item);
 /// An empty history gives no scores. Neither do items that the model doesn't know, or weights that cancel out.
 #[test]
 fn nothing_is_said_where_nothing_is_known() {
-    let (model, neighbors) = (model(3), lists(&[vec![0, 1], vec![0, 1, 2]]));
+    let model = model(3);
+    let neighbors = lists(&[vec![0, 1], vec![0, 1, 2]]);
     for taken in [vec![], vec![(99, 1.0)], vec![(4, 1.0), (4, -1.0)]] {
         assert!(
             SimilarityScorer::from_history(&model, taken.iter().copied()).is_none(),
@@ -181,8 +184,8 @@ fn spectral_scores_are_measured_by_the_users_own_items() {
     let block = |values: [f32; 8]| Matrix::new(4, 2, values.to_vec()).unwrap();
     let spectral = block([1.0, 0.0, 0.5, 0.0, 0.0, 0.01, 0.0, 0.005]);
     let spectral = EmbeddingModel::from_raw_vectors(spectral.clone(), spectral).unwrap();
-    let (right, up) =
-        (block([1., 0., 1., 0., 1., 0., 1., 0.]), block([0., 1., 0., 1., 0., 1., 0., 1.]));
+    let right = block([1., 0., 1., 0., 1., 0., 1., 0.]);
+    let up = block([0., 1., 0., 1., 0., 1., 0., 1.]);
     let weights = ScoreWeights { spectral: 1.0, ..ScoreWeights::DEFAULT };
     let model = EmbeddingModel::new(right, up).unwrap().with_score_weights(weights);
     let model = model.with_spectral_part(&spectral).unwrap();

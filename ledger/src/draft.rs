@@ -125,7 +125,8 @@ impl DraftRecord {
 
     pub(crate) fn check_approvals(&self) -> Result<(), LedgerRefusal> {
         let people: BTreeSet<&str> = self.approvals.iter().map(|step| &*step.person).collect();
-        let (found, needed) = (people.len(), self.approvals_needed());
+        let found = people.len();
+        let needed = self.approvals_needed();
         require(found >= needed, LedgerRefusal::TooFewApprovals { found, needed })
     }
 

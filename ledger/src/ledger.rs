@@ -205,7 +205,8 @@ impl Ledger {
         match row {
             Row::Pack(pack) => match parse_pack(&pack.source) {
                 Ok(file) => {
-                    let (origin, phase) = (PackOrigin::Unsigned, PackPhase::Settled);
+                    let origin = PackOrigin::Unsigned;
+                    let phase = PackPhase::Settled;
                     self.packs.insert(StoredPack { file, origin, phase, position: 0 });
                 }
                 Err(_) => self.packs.insert_unreadable(&pack.source),
@@ -372,10 +373,14 @@ impl Ledger {
         today: Date,
     ) -> Result<([PackSet; 2], Date), LedgerRefusal> {
         let change = &self.find_draft(domain, id)?.change;
-        let (mut before, after) = (self.packs.clone(), self.packs_after(change));
+        let mut before = self.packs.clone();
+        let after = self.packs_after(change);
         // Packs are compared without suspensions. Those would hide what a loosening allows after their end.
-        let (mut suspended_before, mut suspended_after, mut day) = (Vec::new(), Vec::new(), today);
-        let (mut hosts_before, mut hosts_after) = (self.list_hosts(), self.list_hosts());
+        let mut suspended_before = Vec::new();
+        let mut suspended_after = Vec::new();
+        let mut day = today;
+        let mut hosts_before = self.list_hosts();
+        let mut hosts_after = self.list_hosts();
         match change {
             LawChange::Pack(file) => {
                 before.remove_where(|stored| stored.origin == PackOrigin::Draft(id.to_owned()));

@@ -124,7 +124,8 @@ impl Ledger {
         change: MachineChange,
     ) -> Option<()> {
         let signer = self.domain_key(&origin.domain)?;
-        let (domain, records) = (&origin.domain, &mut self.machines);
+        let domain = &origin.domain;
+        let records = &mut self.machines;
         let node = |name: &str| parse_name(domain, name).ok();
         let revoked =
             Revocation { domain: domain.to_string(), at_ms: origin.at.0, ..Revocation::default() };
@@ -171,7 +172,8 @@ impl Ledger {
                 ..new
             }),
             Change::ReplaceKey(new) => {
-                let (key, at) = (PublicKey::from_slice(&new.key).ok()?, origin.at);
+                let key = PublicKey::from_slice(&new.key).ok()?;
+                let at = origin.at;
                 let own = records.server_keys.iter_mut().filter(|it| it.domain == domain.as_str());
                 own.for_each(|server_key| server_key.signer.clone_from(&new.key));
                 self.key_changes.push(KeyChange {

@@ -101,7 +101,8 @@ impl Ledger {
         domain: &DomainId,
         new: &VouchedKey,
     ) -> Result<(), LedgerRefusal> {
-        let (key, number) = (PublicKey::from_slice(&new.key)?, self.key_number(domain));
+        let key = PublicKey::from_slice(&new.key)?;
+        let number = self.key_number(domain);
         require(self.domain_key(domain) != Some(key), LedgerRefusal::AlreadyStated)?;
         let words =
             format!("domain {domain} has key {number}; run `bailiwick cluster new-keys` again");

@@ -80,7 +80,8 @@ impl DomainRecord {
     /// # Errors
     /// A refusal that names the setting that differs.
     pub fn check_successor(&self, new: &PutDomain) -> Result<(), LedgerRefusal> {
-        let (fixed, found) = (u32::from(self.users_groups), new.users_groups);
+        let fixed = u32::from(self.users_groups);
+        let found = new.users_groups;
         let is_shard_split = new.is_divided && found.is_multiple_of(fixed);
         require(fixed == found || is_shard_split, LedgerRefusal::OtherGroupCount { found, fixed })?;
         let words = "row.key is not the domain's: copy keys_dir from another node of the domain";

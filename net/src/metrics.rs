@@ -158,7 +158,8 @@ mod tests {
         let metrics = NetMetrics::default();
         metrics.record_call(CallDirection::Out, RpcMethod::Vote, None);
         metrics.record_call(CallDirection::In, RpcMethod::Unknown(255), Some(ErrorKind::Refused));
-        let (mut registry, mut text) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut text = String::new();
         metrics.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         let mut calls = Vec::from_iter(text.lines().filter(|line| line.starts_with("net_calls")));

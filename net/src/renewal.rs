@@ -112,8 +112,9 @@ impl ProcessCertificates {
 
     /// Follows the files, and renews the certificate when that is due. Runs until it is cancelled.
     pub async fn maintain(self: Arc<Self>) {
-        let (mut ticks, mut read, mut next_try) =
-            (interval(FILE_CHECK_INTERVAL), FileStamps::default(), Instant::now());
+        let mut ticks = interval(FILE_CHECK_INTERVAL);
+        let mut read = FileStamps::default();
+        let mut next_try = Instant::now();
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -159,7 +160,8 @@ impl ProcessCertificates {
     /// Returns the ends of the own certificate, of the issuing key that signed it, and of the domain's last root.
     #[must_use]
     pub fn expiries(&self) -> Vec<CertificateExpiry> {
-        let (bundle, now) = (self.verifier.trust().current(), system_clock());
+        let bundle = self.verifier.trust().current();
+        let now = system_clock();
         let roots = bundle.domains.get(&self.credentials.identity().domain).into_iter();
         let roots =
             roots.flat_map(|trust| &trust.ca).filter_map(|root| CertificateDetails::from_der(root));

@@ -36,7 +36,8 @@ struct GroupMetrics {
 impl GroupMetrics {
     fn from_group(group: &RaftGroup) -> Self {
         let raft = group.raft().metrics().borrow_watched().clone();
-        let (term, last) = (raft.current_term, raft.last_log_index.unwrap_or_default());
+        let term = raft.current_term;
+        let last = raft.last_log_index.unwrap_or_default();
         let matched = raft.replication.iter().flatten().map(|(_, matched)| *matched);
         let slowest =
             matched.chain([raft.last_applied]).map(|id| id.map_or(0, |id| id.index)).min();
@@ -91,10 +92,12 @@ impl NodeMetrics {
     }
 
     fn encode_lists(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (name, help) = ("open_users_bytes", "Memory of the users who asked lately");
+        let name = "open_users_bytes";
+        let help = "Memory of the users who asked lately";
         let gauge = ConstGauge::new(u64_to_i64(self.0.users.shards().count_open_bytes() as u64));
         gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
-        let (name, help) = ("list_cpu_seconds", "Processor time of lists by stage, from a sample");
+        let name = "list_cpu_seconds";
+        let help = "Processor time of lists by stage, from a sample";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
         self.0.context.stage_meter.estimate_times().try_for_each(|(stage, time)| {
             ConstCounter::new(time.as_secs_f64()).encode(family.encode_family(&[("stage", stage)])?)
@@ -114,7 +117,8 @@ impl NodeMetrics {
         if markers.is_empty() {
             return Ok(());
         }
-        let (name, help) = ("audit_self_test", "A leak that an audit has planted");
+        let name = "audit_self_test";
+        let help = "A leak that an audit has planted";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(1).encode(family.encode_family(&[("markers", markers.as_str())])?)
     }
@@ -141,8 +145,8 @@ impl NodeMetrics {
             "Entries not applied here, or not at a leader's slowest member",
             &|row| row.lag,
         )?;
-        let (name, help) =
-            ("raft_snapshots_declined", "Snapshots not written, mostly for lack of room");
+        let name = "raft_snapshots_declined";
+        let help = "Snapshots not written, mostly for lack of room";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
         rows.iter().try_for_each(|row| {
             let labels = [("group", row.group.as_str())];
@@ -151,7 +155,8 @@ impl NodeMetrics {
     }
 
     fn encode_machine(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (machine, disk) = (&self.0.machine, self.0.machine.measure_disk());
+        let machine = &self.0.machine;
+        let disk = self.0.machine.measure_disk();
         for (name, help, value) in [
             ("ready", "1 while /readyz says so", Some(self.1.unready_reasons().is_empty().into())),
             ("disk_free_bytes", "Free room on the data disk", disk.map(|disk| disk.free_bytes)),
@@ -177,7 +182,8 @@ impl NodeMetrics {
                 )?)?;
             }
         }
-        let (name, help) = ("certificate_expiry_seconds", "The time until a certificate ends");
+        let name = "certificate_expiry_seconds";
+        let help = "The time until a certificate ends";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         machine.certificates.iter().flat_map(|own| own.expiries()).try_for_each(|end| {
             ConstGauge::new(end.seconds_left)
@@ -186,10 +192,11 @@ impl NodeMetrics {
     }
 
     fn encode_upkeep(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (machine, now) = (&self.0.machine, (self.0.context.clock)());
+        let machine = &self.0.machine;
+        let now = (self.0.context.clock)();
         // What has never happened is as old as the process.
-        let (status, uptime) =
-            (&machine.upkeep, u64_to_i64(machine.started_at.elapsed().as_secs()));
+        let status = &machine.upkeep;
+        let uptime = u64_to_i64(machine.started_at.elapsed().as_secs());
         let backup_age = machine
             .config
             .storage
@@ -270,8 +277,8 @@ impl NodeMetrics {
                 MetricType::Gauge,
             )?)?;
         }
-        let (name, help) =
-            ("raft_staleness_seconds", "The time since a quorum confirmed this replica");
+        let name = "raft_staleness_seconds";
+        let help = "The time since a quorum confirmed this replica";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         let mut ages = self
             .0

@@ -55,7 +55,8 @@ async fn call(
     release: RouterRelease,
 ) -> (String, String) {
     let caller = edge::Caller { token, location: "EU-DE".into(), ..edge::Caller::default() };
-    let (path, messages) = (format!("/bailiwick.v1.{method}"), vec![Bytes::new()]);
+    let path = format!("/bailiwick.v1.{method}");
+    let messages = vec![Bytes::new()];
     let call = PublicCall { path, caller, messages };
     // The first release lacks the newer methods.
     let release =

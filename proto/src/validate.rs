@@ -312,7 +312,8 @@ pub fn validate_echo(request: &v1::EchoRequest) -> ValidationResult<()> {
     match usize::try_from(request.answer_bytes) {
         Ok(bytes) if bytes <= limits::BODY_BYTES_MAX => Ok(()),
         _ => {
-            let (found, most) = (request.answer_bytes, limits::BODY_BYTES_MAX);
+            let found = request.answer_bytes;
+            let most = limits::BODY_BYTES_MAX;
             let words = format!("answer_bytes is {found}, at most {most} are allowed");
             Err(Failure::invalid_field("answer_bytes", words))
         }

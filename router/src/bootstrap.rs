@@ -117,7 +117,8 @@ impl RouterResources {
         let public = config.tls.map(PublicCertificate::load).transpose()?;
         let tls = public.as_ref().map(PublicCertificate::to_server_config).transpose()?;
         let certificates = Some(RouterCertificates { process, public });
-        let (public, admin) = (bind_listener(config.listen)?, bind_listener(config.admin_listen)?);
+        let public = bind_listener(config.listen)?;
+        let admin = bind_listener(config.admin_listen)?;
         Ok(Self {
             local_domain: identity.domain,
             routing: config.routing,

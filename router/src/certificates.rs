@@ -48,8 +48,8 @@ impl NodeConnector for MutualTlsConnector {
 
     /// A node of another domain speaks only for its own certificates.
     fn learn_trust(&self, topology: &Topology, from: &DomainId) {
-        let (verifier, is_domestic) =
-            (&self.0.verifier, *from == self.0.credentials.identity().domain);
+        let verifier = &self.0.verifier;
+        let is_domestic = *from == self.0.credentials.identity().domain;
         let revoked = topology
             .revocations
             .iter()
@@ -128,7 +128,8 @@ impl RouterCertificates {
     pub(crate) fn start_tasks(self, state: Arc<RouterState>, tasks: &TaskSupervisor) {
         tasks.spawn_cancellable("certificates", Arc::clone(&self.process).maintain());
         tasks.spawn_cancellable("expiries", async move {
-            let (mut read, mut logged) = (FileStamps::default(), Vec::new());
+            let mut read = FileStamps::default();
+            let mut logged = Vec::new();
             loop {
                 self.public.iter().for_each(|public| public.follow_files(&mut read));
                 let public = self

@@ -207,7 +207,8 @@ impl ConfigValidator {
 
     fn validate_limits(&mut self, raw: &RawLimits) -> RouterLimits {
         let mut millis = |field: &str, ms: u64, max: u64| {
-            let (fits, problem) = ((1..=max).contains(&ms), format!("it must be 1 to {max}"));
+            let fits = (1..=max).contains(&ms);
+            let problem = format!("it must be 1 to {max}");
             self.require(&format!("limits.{field}"), fits, &problem);
             Duration::from_millis(ms)
         };

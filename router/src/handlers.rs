@@ -94,7 +94,8 @@ impl RouterState {
         let (key, _) = admitted.server_key.as_ref().ok_or_else(refuse_without_key)?;
         batch.check()?;
         check_batch_size(key, batch.requests.len(), admitted.request_timeout)?;
-        let (mut answers, mut bytes) = (Vec::new(), 0);
+        let mut answers = Vec::new();
+        let mut bytes = 0;
         let is_answered = |it: &v1::RecommendResponse| {
             !it.error.as_ref().is_some_and(v1::BatchError::is_deferral)
         };
@@ -156,18 +157,20 @@ impl RouterState {
     }
 
     fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
-        let (view, place) = (self.cluster_view.current(), &admitted.location);
+        let view = self.cluster_view.current();
+        let place = &admitted.location;
         let today = admitted.received_at.utc_date().unwrap_or_default();
         let nearest =
             view.resolve_law(place, place, today, admitted.started_at).location.domain.clone();
-        let (mut domains, up) = (view.domains_by_latency(), view.reachable_domains());
+        let mut domains = view.domains_by_latency();
+        let up = view.reachable_domains();
         domains.sort_by_key(|domain| {
             (!up.contains(domain), Some(domain) != nearest.as_ref(), *domain != self.local_domain)
         });
         let to_edge = |domain: &DomainId| {
             let node = view.nodes.iter().find(|node| node.domain() == domain)?;
-            let (region, url) =
-                (node.endpoint.site.region.to_string(), view.edge_urls.get(domain)?.clone());
+            let region = node.endpoint.site.region.to_string();
+            let url = view.edge_urls.get(domain)?.clone();
             Some(v1::Edge { domain: domain.to_string(), region, url })
         };
         v1::ListEdgesResponse {

@@ -140,7 +140,8 @@ pub(crate) fn serve_port(
 ) -> io::Result<ListeningPort> {
     let address = listener.local_addr()?;
     let accept_token = tasks.cancellation_token().child_token();
-    let (children, stop) = (tasks.child(settings.name), accept_token.clone());
+    let children = tasks.child(settings.name);
+    let stop = accept_token.clone();
     let serve_task = tasks.spawn(format!("{} port", settings.name), async move {
         let open = GracefulShutdown::new();
         let accepted = accept_connections(&listener, Arc::new(routes), settings, &open, children);
@@ -172,7 +173,9 @@ async fn accept_connections(
             settings.refused_connections.inc();
             continue;
         };
-        let (routes, settings, watcher) = (Arc::clone(&routes), settings.clone(), open.watcher());
+        let routes = Arc::clone(&routes);
+        let settings = settings.clone();
+        let watcher = open.watcher();
         tasks.spawn("connection", async move {
             settings.open_connections.inc();
             handle_connection(tcp, peer, routes, &settings, watcher).await;
@@ -217,15 +220,17 @@ async fn serve_connection(
     let limit = Arc::clone(&settings.unread_bytes);
     let unread = UnreadAnswers::new(limit, peer.ip(), settings.write_timeout);
     let answers = Arc::clone(&unread);
-    let (fairness, client) =
-        (Arc::clone(&settings.fairness), settings.clients.identify(Some(peer.ip())));
+    let fairness = Arc::clone(&settings.fairness);
+    let client = settings.clients.identify(Some(peer.ip()));
     let flooded = Arc::new(Notify::new());
     let disconnect = flooded.clone();
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
         let standing = fairness.count_request(client);
         asked.store(true, Ordering::Relaxed);
-        let (routes, answers) = (Arc::clone(&routes), Arc::clone(&answers));
-        let (fairness, disconnect) = (Arc::clone(&fairness), disconnect.clone());
+        let routes = Arc::clone(&routes);
+        let answers = Arc::clone(&answers);
+        let fairness = Arc::clone(&fairness);
+        let disconnect = disconnect.clone();
         async move {
             let response = routes.route_request(request, peer, standing).await;
             match fairness.schedule_answer(standing, &response) {

@@ -27,7 +27,8 @@ pub(crate) struct RequestGuard {
 impl RequestGuard {
     pub(crate) fn begin(router: &Arc<RouterState>, operation: Operation) -> Self {
         router.metrics.in_flight.inc();
-        let (state, operation) = (Arc::clone(router), operation.name());
+        let state = Arc::clone(router);
+        let operation = operation.name();
         let trace = tracing::trace_span!(target: TRACE_TARGET, parent: None, "request", otel.kind = "server", operation, outcome = Empty);
         Self { state, operation, began: Instant::now(), outcome: "given_up", trace }
     }
@@ -48,7 +49,8 @@ impl RequestGuard {
 
 impl Drop for RequestGuard {
     fn drop(&mut self) {
-        let (operation, outcome) = (self.operation, self.outcome);
+        let operation = self.operation;
+        let outcome = self.outcome;
         self.trace.record("outcome", outcome);
         let metrics = &self.state.metrics;
         metrics.in_flight.dec();

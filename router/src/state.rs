@@ -185,7 +185,8 @@ impl RouterState {
         operation: Operation,
         parts: &Parts,
     ) -> Result<AdmittedRequest, Rejection> {
-        let (headers, peer) = (&parts.headers, peer_ip(&parts.extensions));
+        let headers = &parts.headers;
+        let peer = peer_ip(&parts.extensions);
         let standing = parts.extensions.get().copied().unwrap_or_default();
         if !self.has_room(operation, standing) {
             return Err(self.shed_request(NO_ROOM).into());
@@ -193,7 +194,8 @@ impl RouterState {
         if self.unread_bytes.is_reached(peer) {
             return Err(self.shed_request("earlier answers were not read yet").into());
         }
-        let (started_at, received_at) = (Instant::now(), (self.clock)());
+        let started_at = Instant::now();
+        let received_at = (self.clock)();
         let token = admitted_request::parse_bearer_token(headers)?;
         let has_key = token.is_some_and(is_server_key);
         let location = admitted_request::resolve_location(&self.config, headers, peer, has_key)?;

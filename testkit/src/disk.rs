@@ -99,7 +99,8 @@ impl SimDisk {
     /// Ends all faults. What a failed call has lost stays lost.
     pub fn end_faults(&self) {
         let mut state = self.state.lock();
-        (state.planned_fault, state.active_fault) = (None, None);
+        state.planned_fault = None;
+        state.active_fault = None;
     }
 
     /// Flips one bit of one file, as bit rot does. `seed` chooses the bit. A disk without bytes stays as it is.
@@ -110,7 +111,8 @@ impl SimDisk {
             state.files.values().filter(|file| !file.lock().durable.is_empty()).collect();
         let Some(file) = written.get(rng.next_index(written.len())) else { return };
         let mut content = file.lock();
-        let (at, bit) = (rng.next_index(content.durable.len()), rng.next_below(8));
+        let at = rng.next_index(content.durable.len());
+        let bit = rng.next_below(8);
         let SimFileContent { visible, durable, .. } = &mut *content;
         for byte in [visible.get_mut(at), durable.get_mut(at)].into_iter().flatten() {
             *byte ^= 1 << bit;

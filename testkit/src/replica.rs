@@ -25,7 +25,8 @@ impl BareReplica {
     #[must_use]
     pub fn new(group: &GroupId) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let (cluster, node) = ("test".parse().unwrap(), "eu-west-1".parse().unwrap());
+        let cluster = "test".parse().unwrap();
+        let node = "eu-west-1".parse().unwrap();
         let data = DataDir::open(dir.path(), &cluster, &node).unwrap();
         let store = StateStore::open(&data, StoreOptions::default()).unwrap();
         let group = store.open_group(group).unwrap();

@@ -44,8 +44,8 @@ fn check_residency(cluster: &Cluster) {
             ..cluster.token_args("audrey", home)
         })
     });
-    let (router, flags) =
-        (cluster.router_url("eu"), tokens.iter().flat_map(|token| ["--token", token]));
+    let router = cluster.router_url("eu");
+    let flags = tokens.iter().flat_map(|token| ["--token", token]);
     let clean = run_audit(
         cluster,
         &Vec::from_iter(["residency", "--router", &router].into_iter().chain(flags)),
@@ -83,7 +83,8 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
 
     let (path, node) = find_log(&cluster);
     let bytes = fs::read(&path).unwrap();
-    let (mut changed, name) = (bytes.clone(), path.file_name().unwrap().to_str().unwrap());
+    let mut changed = bytes.clone();
+    let name = path.file_name().unwrap().to_str().unwrap();
     changed[100] ^= 1;
     for (damaged, words) in [
         (Some(&changed[..]), "was changed"),

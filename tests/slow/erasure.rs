@@ -150,7 +150,8 @@ async fn an_erasure_waits_for_the_files_of_the_domain_that_had_a_slice() {
         String::from_utf8_lossy(&answer.body).find("linked@eu").ok_or(format!("{answer:?}"))
     })
     .await;
-    let (key, client) = (find_wrapped_key(&cluster, "joe"), joe.client_at("us"));
+    let key = find_wrapped_key(&cluster, "joe");
+    let client = joe.client_at("us");
     let receipt = client.send(http::Method::DELETE, "/v1/me", bytes::Bytes::new()).await.unwrap();
     let report_with = async |is_wanted: fn(&v1::Erasure) -> bool| {
         let look = || async {

@@ -232,9 +232,10 @@ async fn suspend_and_lift(desk: &StaffDesk) {
 async fn host_and_lose_a_pack(desk: &StaffDesk) {
     desk.assert_says(&format!("draft --host CN {GROUNDS} --as ada"), 1, "no transfer to eu");
     desk.pass_loosening("draft --host JP").await;
-    let (user, put) = (TestUser::new(&desk.cluster, "yuki", "JP"), "/v1/me/consent");
-    let (client, [grant, refuse]) =
-        (user.client_at("eu"), ["granted", "refused"].map(|word| json!({"consent": word})));
+    let user = TestUser::new(&desk.cluster, "yuki", "JP");
+    let put = "/v1/me/consent";
+    let client = user.client_at("eu");
+    let [grant, refuse] = ["granted", "refused"].map(|word| json!({"consent": word}));
     let is_hosted =
         || async { client.put::<_, v1::Consent>(put, &grant).await.map_err(|why| why.to_string()) };
     eventually("the router knows the host", WAIT_TIMEOUT, is_hosted).await;
@@ -258,7 +259,8 @@ fn refuse_without_right(desk: &StaffDesk) {
         desk.write_file("token", desk.cluster.mint_token(&args));
     };
     let made = desk.run_json("key new zoe.key --person zoe");
-    let (key, router) = (made["key"].as_str().unwrap(), desk.cluster.router_url("eu"));
+    let key = made["key"].as_str().unwrap();
+    let router = desk.cluster.router_url("eu");
     desk.assert_says("key show zoe.key", 0, key);
     let zoe = format!("--router {router} --token-file token --key zoe.key --dir nowhere");
     let claim = format!("draft --claim MX {GROUNDS} {zoe}");

@@ -157,10 +157,8 @@ impl Shop {
         });
         self.import("us", "US-CA", &Vec::from_iter(rows)).await;
         eventually("the new item is a neighbor, and rises", FIVE_MINUTES, || async {
-            let (beside, guest) = (
-                self.ask("us", &viewing("part-28")).await,
-                self.ask("us", &recommend_request(20)).await,
-            );
+            let beside = self.ask("us", &viewing("part-28")).await;
+            let guest = self.ask("us", &recommend_request(20)).await;
             let is_rising = |item: &v1::RankedItem| {
                 item.item == "finale" && item.why.iter().any(|why| why.key == "rising")
             };

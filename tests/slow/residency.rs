@@ -172,8 +172,9 @@ async fn foreign_messages(cluster: &Cluster) {
 /// Checks that a traveler's token fetches nothing, and that a new home gets no history beyond the old one's reach.
 async fn foreign_migrations(cluster: &Cluster, peer: &UntrustedPeer) {
     let link = peer.mesh.get_or_dial(&name("eu-west-1")).await.unwrap();
-    let (migration, history, not_home) =
-        (RpcMethod::UserHandover, RpcMethod::UserHistory, "not this person's home");
+    let migration = RpcMethod::UserHandover;
+    let history = RpcMethod::UserHistory;
+    let not_home = "not this person's home";
     for (home, method, reason) in [
         ("EU-DE", migration, not_home),
         ("IN", history, not_home),
@@ -264,7 +265,8 @@ async fn lying_seeds(cluster: &Cluster) {
 async fn nothing_of_a_users_group_leaves_its_domain() {
     let cluster = Cluster::start(BINARY, ClusterMode::ManyProcesses);
     let user = TestUser::new(&cluster, "rita", "EU-DE");
-    let (client, consent) = (user.client_at("eu"), json!({"consent": "granted"}));
+    let client = user.client_at("eu");
+    let consent = json!({"consent": "granted"});
     eventually("consent is taken", LONG, || async {
         let put = client.put::<_, v1::Consent>("/v1/me/consent", &consent).await;
         put.map_err(|error| error.to_string())

@@ -73,7 +73,8 @@ async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     let [backup, early, logs] = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let (folder, eu) = (backup.path().to_str().unwrap(), backup.path().join("eu"));
+    let folder = backup.path().to_str().unwrap();
+    let eu = backup.path().join("eu");
     let mut cluster = Cluster::start_with_flags(BINARY, &["--backup", folder]);
     let joe = TestUser::new(&cluster, "joe", "US-CA");
     let joe = joe

@@ -98,11 +98,13 @@ async fn eight_of_nine_nodes_fetch_what_one_has_built() {
     put(&cluster, 0..PAIRS * 2).await;
     let nodes = cluster.node_names();
     assert_eq!(nodes.len(), 9);
-    let (mut built, mut fetched) = (0, 0);
+    let mut built = 0;
+    let mut fetched = 0;
     for node in &nodes {
         let (did, _) = eventually("a generation", LONG, || did(&cluster, node)).await;
         assert_eq!(did.0 + did.1, 1, "{node} needs one");
-        (built, fetched) = (built + did.0, fetched + did.1);
+        built = built + did.0;
+        fetched = fetched + did.1;
     }
     println!("{built} of {} nodes built, {fetched} fetched", nodes.len());
     // A second node builds only if the catalog group changed its leader meanwhile.

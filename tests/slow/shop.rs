@@ -42,7 +42,8 @@ fn write_products() -> String {
 
 /// Half of the customers are Germans without consent. A few models sell most, and every fifth order has a stray item.
 fn write_orders() -> String {
-    let (mut rng, today) = (SplitMix64::new(33), jiff::Timestamp::now().as_second());
+    let mut rng = SplitMix64::new(33);
+    let today = jiff::Timestamp::now().as_second();
     let mut draw = |below: usize| usize::try_from(rng.next_u64() % below as u64).unwrap();
     let mut text = "order,customer,sku,country,state,date\n".to_owned();
     for order in 0..CUSTOMERS * 2 {
@@ -50,8 +51,8 @@ fn write_orders() -> String {
         let mut kinds = Vec::from(DEPARTMENTS[customer / 2 % 4]);
         kinds.retain(|_| draw(4) > 0);
         kinds.extend((draw(5) == 0).then(|| DEPARTMENTS.as_flattened()[draw(12)]));
-        let (home, at) =
-            (["DE,", "US,California"][customer % 2], today - 86_400 * (1 + order % 3) as i64);
+        let home = ["DE,", "US,California"][customer % 2];
+        let at = today - 86_400 * (1 + order % 3) as i64;
         for kind in kinds {
             let model = draw(MODELS) * draw(MODELS) * draw(MODELS) / MODELS.pow(2);
             writeln!(text, "{order},c{customer},{kind}-{model},{home},{at}").unwrap();
@@ -92,8 +93,8 @@ async fn a_named_row_is_filtered_pinned_and_paged(cluster: &Cluster, user: &Test
         cluster.operator_client("eu").put("/v1/rows/cheap", &row).await.unwrap();
     let request =
         json!({"row": "cheap", "limit": 4, "include": ["price"], "revision": put.revision});
-    let (mut request, mut shown): (v1::RecommendRequest, _) =
-        (serde_json::from_value(request).unwrap(), Vec::new());
+    let mut request: v1::RecommendRequest = serde_json::from_value(request).unwrap();
+    let mut shown = Vec::new();
     for domain in ["eu", "us", "in"] {
         let answer = match domain {
             "us" => user.recommend_grpc(domain, &request).await,
@@ -162,8 +163,8 @@ async fn a_shop_gets_its_rows_from_its_exports() {
     let request =
         v1::StartLearningRequest { rounds: Some(20), dimensions: Some(16), ..Default::default() };
     learning::run(&cluster.operator_client("us"), &request, |_| ()).await.unwrap();
-    let (cyclist, german) =
-        (TestUser::new(&cluster, "c7", "US-CA"), TestUser::new(&cluster, "c0", "EU-DE"));
+    let cyclist = TestUser::new(&cluster, "c7", "US-CA");
+    let german = TestUser::new(&cluster, "c0", "EU-DE");
     assert_eq!(ask(&cyclist, json!({})).await.decision.unwrap().variant, "profile_std");
     assert_eq!(ask(&german, json!({})).await.decision.unwrap().variant, "contextual");
     rows_are_of_the_right_kind(&cyclist).await;

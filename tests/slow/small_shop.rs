@@ -33,7 +33,8 @@ fn kind_of(product: usize) -> usize {
 fn list_products() -> String {
     let mut file = "id,title,type\n".to_owned();
     for product in 0..PRODUCTS {
-        let (model, kind) = (MODELS[product % MODELS.len()], KINDS[kind_of(product)]);
+        let model = MODELS[product % MODELS.len()];
+        let kind = KINDS[kind_of(product)];
         writeln!(file, "{product},{model} {kind},{kind}").unwrap();
     }
     file
@@ -50,10 +51,11 @@ fn simulate_orders(rng: &mut SplitMix64) -> (String, Vec<usize>) {
         };
         products.clone().find(is_drawn).unwrap_or(products.start)
     };
-    let (mut file, mut buyers) =
-        ("order,customer,item,date\n".to_owned(), vec![BTreeSet::new(); PRODUCTS]);
+    let mut file = "order,customer,item,date\n".to_owned();
+    let mut buyers = vec![BTreeSet::new(); PRODUCTS];
     for order in 0..ORDERS {
-        let (customer, first) = (rng.next_index(CUSTOMERS), draw(0..PRODUCTS, rng));
+        let customer = rng.next_index(CUSTOMERS);
+        let first = draw(0..PRODUCTS, rng);
         let mut lines = BTreeSet::from([first]);
         for (step, chance) in (1..).zip(COMPLEMENT_CHANCES) {
             let start = (kind_of(first) + step) % KINDS.len() * MODELS.len();

@@ -81,7 +81,8 @@ impl Cluster {
     /// As [`Cluster::start`] in one process, with further flags of `dev`.
     #[must_use]
     pub fn start_with_flags(binary: &str, flags: &[&str]) -> Self {
-        let (dir, mode) = (create_scratch_dir(), ClusterMode::SingleProcess);
+        let dir = create_scratch_dir();
+        let mode = ClusterMode::SingleProcess;
         let state = dir.join("state");
         Self::spawn_cluster(
             Path::new(binary),

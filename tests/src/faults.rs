@@ -143,7 +143,8 @@ impl Cluster {
     /// If files can't be copied.
     pub async fn move_from_small_disk(&self, node: &str, disk: SmallDisk) {
         self.kill_node(node).await;
-        let (path, aside) = (disk.path.clone(), disk.path.with_extension("aside"));
+        let path = disk.path.clone();
+        let aside = disk.path.with_extension("aside");
         assert!(run_program("cp", &["-a".as_ref(), path.as_os_str(), aside.as_os_str()]));
         drop(disk);
         fs::remove_dir(&path).unwrap();
@@ -224,7 +225,8 @@ impl Cluster {
         let (region, _) = node.rsplit_once('-').unwrap();
         let (domain, _) = region.split_once('-').unwrap();
         let own = self.layout().node_dir(node).join("identity");
-        let (fresh, old) = (own.with_extension("new"), own.with_extension("old"));
+        let fresh = own.with_extension("new");
+        let old = own.with_extension("old");
         let identity = ProcessIdentity {
             cluster: self.cluster_name(),
             domain: domain.parse().unwrap(),
@@ -265,10 +267,8 @@ impl Cluster {
     /// # Panics
     /// If there is no C compiler, or if the process can't be started.
     pub fn restart_node_ahead(&self, node: &str, seconds: i64) {
-        let (source, library) = (
-            self.state_dir().with_extension("clock.c"),
-            self.state_dir().with_extension("clock.so"),
-        );
+        let source = self.state_dir().with_extension("clock.c");
+        let library = self.state_dir().with_extension("clock.so");
         fs::write(&source, include_str!("clock.c")).unwrap();
         let arguments = ["-shared", "-fPIC", "-O1", "-o"].map(OsStr::new);
         let files = [library.as_os_str(), source.as_os_str()];

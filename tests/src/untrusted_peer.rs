@@ -87,7 +87,8 @@ impl UntrustedPeer {
     pub fn new(credentials: &Path, trust: &Path) -> Self {
         let own = Arc::new(TlsCredentials::load(credentials).unwrap());
         let verifier = PeerVerifier::new(&TrustBundle::load(trust).unwrap()).unwrap();
-        let (tasks, handler) = (TaskSupervisor::new(), Arc::new(CountingHandler::default()));
+        let tasks = TaskSupervisor::new();
+        let handler = Arc::new(CountingHandler::default());
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let bound = QuicTransport::bind(any, verifier, own.clone(), &QuicConfig::default());
         let transport: Arc<dyn Transport> = Arc::new(bound.unwrap());

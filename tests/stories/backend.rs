@@ -134,7 +134,8 @@ async fn create_known_key(name: &str) -> String {
 #[tokio::test]
 async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
     let key = create_known_key("careful").await;
-    let (backend, eu) = (connect("eu", &key).await, cluster().await.router_url("eu"));
+    let backend = connect("eu", &key).await;
+    let eu = cluster().await.router_url("eu");
     let login = TestUser::new(cluster().await, "karl", "EU-DE").client_at("eu");
     for (client, status, words) in [
         (with_headers(&backend, &[("origin", "https://shop.example")]), 403, "browser"),

@@ -209,7 +209,8 @@ async fn tokens_are_believed_only_when_all_of_them_holds() {
     let cluster = cluster().await;
     let good = cluster.token_args("tina", "EU-DE");
     let token = cluster.mint_token(&good);
-    let (body, path) = ("{}", "/v1/recommendations");
+    let body = "{}";
+    let path = "/v1/recommendations";
     // {"alg":"none","typ":"JWT"}
     let none = changed(&token, 0, |_| "eyJhbGciOiJub25lIiwidHlwIjoiSldUIn0".into());
     let flipped = |text: &str| {
@@ -255,7 +256,9 @@ async fn a_scope_that_is_missing_is_refused() {
         let args = TokenArgs { scope: scope.into(), ..cluster.token_args("sid", "EU-DE") };
         cluster.anonymous_client("eu").with_token(&cluster.mint_token(&args)).unwrap()
     };
-    let (post, put, get) = (Method::POST, Method::PUT, Method::GET);
+    let post = Method::POST;
+    let put = Method::PUT;
+    let get = Method::GET;
     let due = "403 refused -";
     check(&with("events person"), post.clone(), "/v1/recommendations", "{}", due).await;
     check(&with("recommend person"), post, "/v1/events", "{}", due).await;

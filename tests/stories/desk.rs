@@ -102,8 +102,8 @@ async fn no_such_person_is_an_answer_and_a_logged_decision_makes_one() {
 
 #[tokio::test]
 async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
-    let (about, officer) =
-        (json!({"user": "indra", "home": "IN"}), connect_officer("in", "IN").await);
+    let about = json!({"user": "indra", "home": "IN"});
+    let officer = connect_officer("in", "IN").await;
     let indra = TestUser::new(cluster().await, "indra", "IN");
     expect_refusal(
         &connect_officer("in", "EU-DE").await,
@@ -129,8 +129,8 @@ async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
     indra.set_consent(json!({"consent": "granted"})).await;
     stored_abroad(&indra, &json!([{"id": "1", "kind": "like", "item": "a"}])).await;
     assert_eq!(expect(&officer, FIND, about.clone()).await["visitor_slices"], json!(["eu"]));
-    let (european, as_german) =
-        (connect_officer("eu", "EU-DE").await, json!({"user": "indra", "home": "DE"}));
+    let european = connect_officer("eu", "EU-DE").await;
+    let as_german = json!({"user": "indra", "home": "DE"});
     expect_refusal(&european, FIND, as_german, 403, "lives in domain in").await;
     expect(&officer, "POST /v1/users/erase", about.clone()).await;
     let is_confirmed = || async {
@@ -144,9 +144,10 @@ async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
 
 #[tokio::test]
 async fn a_complaint_gets_one_answer_and_its_words_go_with_the_person() {
-    let (carl, officer) =
-        (TestUser::new(cluster().await, "carl", "EU-AT"), connect_officer("eu", "EU-FR").await);
-    let (client, words) = (carl.client_at("eu"), json!({"text": "=CMD() <b>Why?", "item": "a"}));
+    let carl = TestUser::new(cluster().await, "carl", "EU-AT");
+    let officer = connect_officer("eu", "EU-FR").await;
+    let client = carl.client_at("eu");
+    let words = json!({"text": "=CMD() <b>Why?", "item": "a"});
     expect_refusal(&client, "POST /v1/me/complaints", json!({"text": " "}), 400, "text must have")
         .await;
     let id = expect(&client, "POST /v1/me/complaints", words.clone()).await["id"].take();
@@ -185,8 +186,8 @@ async fn complain(user: &TestUser<'_>) -> String {
 #[tokio::test]
 async fn a_guest_and_its_complaint_are_found_under_the_account() {
     let [account, guest] = create_users("desk", "US-TX").await;
-    let (officer, about) =
-        (connect_officer("us", "US").await, |id| json!({"user": id, "home": "US-TX"}));
+    let officer = connect_officer("us", "US").await;
+    let about = |id| json!({"user": id, "home": "US-TX"});
     guest.send_event("1", "like", "a").await;
     let route = complain(&guest).await;
     merge(&account, &guest).await;
@@ -206,8 +207,8 @@ async fn a_guest_and_its_complaint_are_found_under_the_account() {
 async fn a_former_home_is_found_and_keeps_a_complaint_until_its_answer() {
     let cluster = cluster().await;
     let [old, new] = ["US-TX", "IN"].map(|home| TestUser::new(cluster, "maya", home));
-    let (officer, about) =
-        (connect_officer("in", "IN").await, json!({"user": "maya", "home": "IN"}));
+    let officer = connect_officer("in", "IN").await;
+    let about = json!({"user": "maya", "home": "IN"});
     let look = async || {
         let mut found = expect(&officer, FIND, about.clone()).await;
         (found["found"].take(), found["former_homes"].take())
@@ -252,7 +253,8 @@ async fn only_an_admin_starts_a_search_and_only_for_what_a_node_has_drawn() {
     let mut forged = made_up["probe"].take().as_str().unwrap().to_owned();
     forged.replace_range(16..17, if forged[16..].starts_with('A') { "B" } else { "A" });
     for probe in [forged.as_str(), "anna@example.org"] {
-        let (admin, request) = (cluster.operator_client("eu"), json!({"probes": [probe]}));
+        let admin = cluster.operator_client("eu");
+        let request = json!({"probes": [probe]});
         expect_refusal(&admin, "POST /v1/audit/residency", request, 400, "probes must come").await;
     }
 }

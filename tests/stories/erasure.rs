@@ -197,7 +197,8 @@ async fn an_erasure_reaches_the_slice_that_another_domain_holds() {
 async fn who_is_unknown_may_be_erased_too() {
     let cluster = cluster().await;
     let ghost = TestUser::new(cluster, "ghost", "EU-DE");
-    let (one, two) = (erase(&ghost).await, erase(&ghost).await);
+    let one = erase(&ghost).await;
+    let two = erase(&ghost).await;
     assert_ne!(one.id, two.id);
     for receipt in [one, two] {
         done_everywhere(&ghost, &receipt.id, &["rows", "keys", "counters"]).await;
@@ -207,8 +208,8 @@ async fn who_is_unknown_may_be_erased_too() {
 /// Stores choices, an interest, a like and a block at the user's home.
 pub async fn settle(user: &TestUser<'_>, choices: Value) {
     user.set_consent(choices).await;
-    let (client, interests) =
-        (user.client_at(&user.home_domain()), json!({"categories": ["noir"]}));
+    let client = user.client_at(&user.home_domain());
+    let interests = json!({"categories": ["noir"]});
     let _: v1::Interests = client.put("/v1/me/interests", &interests).await.unwrap();
     let events = json!([{"id": "1", "kind": "like", "item": "a"}, {"id": "2", "kind": "block", "item": "b"}]);
     assert_eq!(send(user, events).await.accepted, 2);

@@ -130,7 +130,8 @@ async fn an_import_overrides_no_refusal_no_erasure_and_no_border() {
     rows[3]["consent"] = Value::Null;
     rows[4]["home"] = json!("US");
     rows[5]["at"] = json!("2001-01-01");
-    let (importer, route) = (log_in("ops", "FR", "eu").await, "POST /v1/import/events");
+    let importer = log_in("ops", "FR", "eu").await;
+    let route = "POST /v1/import/events";
     let found = call(&importer, route, &rows).await;
     let reason_of = |line: u32| {
         let mut left_out = found["left_out"].as_array().unwrap().iter();
@@ -184,8 +185,8 @@ async fn a_long_export_has_all_events_in_order_and_the_decisions() {
 async fn a_block_from_abroad_holds_at_home() {
     for consent in ["none", "granted"] {
         let visitor = format!("visitor-{consent}");
-        let (home, abroad) =
-            (log_in(&visitor, "US-CA", "us").await, log_in(&visitor, "US-CA", "eu").await);
+        let home = log_in(&visitor, "US-CA", "us").await;
+        let abroad = log_in(&visitor, "US-CA", "eu").await;
         call(&home, "PUT /v1/me/consent", &[json!({"consent": consent})]).await;
         for (kind, expected) in [("dislike", json!(["v1"])), ("unblock", json!([]))] {
             let events = json!({"events": [{"id": kind, "item": "v1", "kind": kind}]});

@@ -28,7 +28,8 @@ async fn check(
     request: &v1::RecommendRequest,
     expected: &str,
 ) -> v1::RecommendResponse {
-    let (json, grpc) = (user.recommend(at, request).await, user.recommend_grpc(at, request).await);
+    let json = user.recommend(at, request).await;
+    let grpc = user.recommend_grpc(at, request).await;
     assert_eq!(decision_to_line(&json), expected, "over HTTP at {at}");
     assert_eq!(decision_to_line(&grpc), expected, "over gRPC at {at}");
     assert!(!json.items.is_empty() && !grpc.items.is_empty(), "{expected} shows something");
@@ -234,7 +235,8 @@ async fn filters_hold_in_every_variant() {
     let mut variants = BTreeSet::new();
     for (user, at) in everybody.into_iter().flat_map(|p| ["eu", "us"].map(|at| (p, at))) {
         let list = user.recommend(at, &recommend_request(1000)).await;
-        let (shown, decision) = (item_ids(&list), list.decision.clone().unwrap());
+        let shown = item_ids(&list);
+        let decision = list.decision.clone().unwrap();
         let here = match at {
             "eu" => catalog::BARRED_IN_GERMANY,
             _ => catalog::BARRED_IN_US,
@@ -308,7 +310,9 @@ async fn events_and_controls_abroad_are_sent_home() {
 /// Returns whether this cluster can reproduce a row of the case table today. Its location must have a router here.
 /// Its home must have nodes here or be unknown, and must be reachable.
 fn eligible(case: &[String]) -> bool {
-    let (home, location, reachable) = (case[2].as_str(), case[3].as_str(), case[13].as_str());
+    let home = case[2].as_str();
+    let location = case[3].as_str();
+    let reachable = case[13].as_str();
     let here = ["EU-DE", "US-CA", "IN"].contains(&location);
     let near = ["EU-", "US-", "IN", "unknown"].iter().any(|prefix| home.starts_with(prefix));
     here && near && reachable == "1"
@@ -350,7 +354,8 @@ async fn cases_hold_in_the_running_cluster() {
     let today = bailiwick_core::ids::UnixMillis(i64::try_from(now.as_millis()).unwrap());
     let today = today.utc_date().unwrap().to_string();
     let decisions = decided(cluster, &today);
-    let (mut ran, mut left) = (Vec::new(), Vec::new());
+    let mut ran = Vec::new();
+    let mut left = Vec::new();
     for case in CASES.lines().skip(1).map(fields).filter(|case| eligible(case)) {
         let expected = case[14..19].join(",");
         // Packs have dates. The cluster uses today's packs, but a row of the table may hold on another day.

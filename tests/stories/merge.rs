@@ -26,7 +26,8 @@ async fn describe(user: &TestUser<'_>) -> String {
     let export = user.export().await.unwrap();
     let kinds =
         export.events.iter().map(|event| event.kind.as_str()).filter(|kind| *kind != "block");
-    let (consent, kinds) = (export.consent.unwrap(), Vec::from_iter(kinds).join(" "));
+    let consent = export.consent.unwrap();
+    let kinds = Vec::from_iter(kinds).join(" ");
     format!("{} {} [{kinds}] {}", consent.consent, consent.toggle, export.blocked.len())
 }
 

@@ -48,7 +48,8 @@ async fn an_account_exports_its_guest_and_refuses_for_it() {
 #[tokio::test]
 async fn a_child_s_guest_gets_the_age_and_loses_what_the_law_bars() {
     let [account, guest] = create_users("young", "US-TX").await;
-    let (account, guest) = (account.with_age(AgeBand::Twelve), guest.with_age(AgeBand::Unknown));
+    let account = account.with_age(AgeBand::Twelve);
+    let guest = guest.with_age(AgeBand::Unknown);
     guest.send_event("1", "view", &item_id("noir", 2)).await;
     assert!(merge(&account, &guest).await["left_behind"].as_str().unwrap().contains("erased"));
     let export = guest.export().await.unwrap();
@@ -88,8 +89,8 @@ async fn of_two_accounts_at_once_only_one_gets_the_guest() {
         let [one, guest] = create_users(&format!("race-{round}"), "US-TX").await;
         let [other, _] = create_users(&format!("rival-{round}"), "US-TX").await;
         guest.send_event("1", "view", &item_id("noir", 2)).await;
-        let (token, [first, second]) =
-            (json!({"token": guest.mint_token()}), [&one, &other].map(|it| it.client_at("us")));
+        let token = json!({"token": guest.mint_token()});
+        let [first, second] = [&one, &other].map(|it| it.client_at("us"));
         let send = |client| call(client, MERGE, token.clone());
         let (first, again, second) = tokio::join!(send(&first), send(&first), send(&second));
         let statuses = [first.0, again.0, second.0];
@@ -115,7 +116,8 @@ async fn an_erasure_reaches_the_slice_of_a_guest_without_its_token() {
     let [account, guest] = create_users("traveling", "US-CA").await;
     merge(&account, &guest).await;
     like_in_germany(&guest).await;
-    let (receipt, client) = (erase(&account).await, account.client_at("us"));
+    let receipt = erase(&account).await;
+    let client = account.client_at("us");
     let look = || async {
         let report =
             expect(&client, &format!("GET /v1/erasures/{}", receipt.id), Value::Null).await;
@@ -148,13 +150,14 @@ async fn a_report_waits_for_the_files_of_a_domain_that_has_just_erased() {
 #[tokio::test]
 async fn a_key_opens_a_visitor_only_after_the_former_home_has_let_the_user_move() {
     let scopes = "recommend events person";
-    let (eu, us) =
-        (open_backend("movers", "eu", scopes).await, open_backend("movers", "us", scopes).await);
+    let eu = open_backend("movers", "eu", scopes).await;
+    let us = open_backend("movers", "us", scopes).await;
     let visitor = TestUser::new(cluster().await, "keyed", "US-CA");
     like_in_germany(&visitor).await;
     visitor.send_event("home", "like", "b").await;
     visitor.set_consent(json!({"sensitive": "no"})).await;
-    let (former, new) = (name_adult(&us, "keyed", "US-CA"), name_adult(&eu, "keyed", "DE"));
+    let former = name_adult(&us, "keyed", "US-CA");
+    let new = name_adult(&eu, "keyed", "DE");
     expect_refusal(&new, EXPORT, Value::Null, 403, "lives in us").await;
     expect_refusal(&new, MOVE, json!({"from": "US"}), 403, "with `to`").await;
     expect(&former, MOVE, json!({"to": "IN"})).await;

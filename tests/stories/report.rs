@@ -26,7 +26,8 @@ async fn ask(client: &ApiClient, row: &str) -> Value {
 
 /// Returns events of some kinds about a list's first item.
 fn react(list: &Value, id: &str, kinds: &[&str]) -> Value {
-    let (item, log_id) = (&list["items"][0]["item"], &list["decision"]["log_id"]);
+    let item = &list["items"][0]["item"];
+    let log_id = &list["decision"]["log_id"];
     let events = kinds.iter().map(
         |kind| json!({"id": format!("{id}-{kind}"), "item": item, "kind": kind, "log_id": log_id}),
     );
@@ -49,8 +50,8 @@ async fn fetch_report(backend: &ApiClient, row: &str, pointer: &str, expected: V
 
 #[tokio::test]
 async fn guests_and_users_who_refuse_count_once_and_stay_unlinked() {
-    let (backend, guest) =
-        (open_shop("window", json!({"kind": "new"})).await, cluster().await.anonymous_client("eu"));
+    let backend = open_shop("window", json!({"kind": "new"})).await;
+    let guest = cluster().await.anonymous_client("eu");
     let refusing = TestUser::new(cluster().await, "rolf", "EU-DE");
     refusing.set_consent(json!({"consent": "refused"})).await;
     let list = ask(&refusing.client_at("eu"), "window").await;

@@ -177,7 +177,8 @@ async fn a_killed_leader_costs_no_acknowledged_event() {
         acknowledged(&user, &format!("before-{at}")).await;
     }
     let writing = async {
-        let (mut ids, mut longest) = (Vec::new(), Duration::ZERO);
+        let mut ids = Vec::new();
+        let mut longest = Duration::ZERO;
         for at in 0..60 {
             let id = format!("during-{at}");
             longest = longest.max(acknowledged(&user, &id).await.1);
@@ -233,7 +234,8 @@ fn damage(state: &Path) {
         let path = entry.unwrap().path();
         if path.is_file() {
             let mut bytes = fs::read(&path).unwrap();
-            let (from, to) = (bytes.len() / 4, bytes.len() * 3 / 4);
+            let from = bytes.len() / 4;
+            let to = bytes.len() * 3 / 4;
             bytes[from..to].fill(0xA5);
             fs::write(&path, bytes).unwrap();
         } else {
@@ -253,7 +255,8 @@ async fn a_node_comes_back_without_its_applied_state() {
             .enumerate()
     {
         let nodes = cluster.node_names_in("eu");
-        let (node, other) = (&nodes[at % nodes.len()], &nodes[(at + 1) % nodes.len()]);
+        let node = &nodes[at % nodes.len()];
+        let other = &nodes[(at + 1) % nodes.len()];
         ids.push(format!("before-{how}"));
         acknowledged(&user, &format!("before-{how}")).await;
         cluster.kill_node(node).await;
@@ -463,7 +466,8 @@ async fn with_home_gone_its_people_are_answered_lawfully_and_nothing_is_stored()
             lawful(&answer, "session_only");
             times.push(took);
         }
-        let (p50, p99) = (percentile(&times, 50), percentile(&times, 99));
+        let p50 = percentile(&times, 50);
+        let p99 = percentile(&times, 99);
         println!("{at}: after detection p50 {p50:?}, p99 {p99:?}");
         assert!(p99 <= Duration::from_millis(50), "{at}: p99 {p99:?}");
         let (without, _) = abroad(&user, at, None, deadline).await;

@@ -54,7 +54,8 @@ impl BenchDataset {
             rows.iter().try_for_each(|row| space.prepare_vector(row).map(|v| out.push(&v)))?;
             Ok(out)
         };
-        let (base, queries) = (prepared(&base)?, prepared(&queries)?);
+        let base = prepared(&base)?;
+        let queries = prepared(&queries)?;
         let case = |(filter, rows): (String, Option<Bitmap>)| {
             let count = if rows.is_some() { FILTERED_QUERIES_MAX } else { queries.row_count() };
             let case_queries: Vec<&[f32]> = queries.iter().take(count).collect();
@@ -95,7 +96,8 @@ impl BenchDataset {
         metric: Metric,
     ) -> Result<Self, BenchError> {
         let read = |name: &str| read_raw(&folder.join(name), width);
-        let (base, queries) = (read("base.f32")?, read("queries.f32")?);
+        let base = read("base.f32")?;
+        let queries = read("queries.f32")?;
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let mut filters = vec![("none".to_owned(), None)];
         for share in [0.5, 0.1, 0.01, 0.001] {

@@ -222,7 +222,8 @@ pub(crate) struct HnswEngine<'a> {
 
 impl<'a> HnswEngine<'a> {
     pub(crate) fn build(set: &'a BenchDataset, ef_construction: usize, threads: usize) -> Self {
-        let (began, before) = (ProcessTime::now(), resident_bytes());
+        let began = ProcessTime::now();
+        let before = resident_bytes();
         let graph =
             HnswBaseline::build(set.base.view(), set.space.metric, ef_construction, threads);
         let bytes =

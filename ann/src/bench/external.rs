@@ -102,7 +102,8 @@ fn spawn_script(script: &Path) -> Result<EngineProcess, BenchError> {
     let mut command = Command::new("python3");
     command.arg(script).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().map_err(|e| BenchError::from_io_error(script, e))?;
-    let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
+    let stdin = child.stdin.take();
+    let stdout = child.stdout.take();
     let no_pipe = || BenchError::Peers { why: "it has no pipes".to_owned() };
     let stdout = BufReader::new(stdout.ok_or_else(no_pipe)?);
     Ok(EngineProcess { stdin: stdin.ok_or_else(no_pipe)?, stdout, child })

@@ -187,12 +187,14 @@ impl LiveBench<'_> {
 
     /// Searches until `stop` returns true.
     fn measure_searches(&self, stop: impl Fn() -> bool) -> Result<LatencyPercentiles, BenchError> {
-        let (mut cpu, mut wall) = (Vec::new(), Vec::new());
+        let mut cpu = Vec::new();
+        let mut wall = Vec::new();
         for (number, query) in (1..).zip(self.set.queries.iter().cycle()) {
             if stop() {
                 break;
             }
-            let (began, started) = (ThreadTime::now(), Instant::now());
+            let began = ThreadTime::now();
+            let started = Instant::now();
             self.index.search(query, K, self.config.ef, Filter::All)?;
             wall.push(started.elapsed().as_secs_f64() * 1e6);
             cpu.push(began.elapsed().as_secs_f64() * 1e6);
@@ -228,7 +230,8 @@ impl LiveBench<'_> {
     /// Writes at the given rate: new rows, old rows again, and a few removals.
     fn run_writes(&self) -> Result<WriteStats, BenchError> {
         let all = self.config.rate as usize * self.config.seconds as usize;
-        let (began, gap) = (Instant::now(), 1.0 / f64::from(self.config.rate.max(1)));
+        let began = Instant::now();
+        let gap = 1.0 / f64::from(self.config.rate.max(1));
         let mut stats = WriteStats::default();
         let mut cpu = Vec::with_capacity(all);
         for number in 0..all {
@@ -262,7 +265,9 @@ impl LiveBench<'_> {
     /// Merges whenever a merge is due. Returns the number of merges, the seconds of the longest one, and the most
     /// vectors that waited.
     fn run_merges(&self) -> Result<(usize, f64, usize), BenchError> {
-        let (mut merges, mut longest, mut pending) = (0, 0.0_f64, 0);
+        let mut merges = 0;
+        let mut longest = 0.0_f64;
+        let mut pending = 0;
         while !self.is_finished.load(Ordering::Acquire) {
             pending = pending.max(self.index.unmerged_len());
             if self.index.needs_merge() {

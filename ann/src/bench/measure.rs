@@ -211,7 +211,8 @@ impl CurvePoint {
 
     /// The share of the wanted rows that was found. `None` if the point was never measured.
     fn recall(&self, set: &BenchDataset) -> Option<f64> {
-        let (pass, case) = (self.best.as_ref()?, set.cases.get(self.case)?);
+        let pass = self.best.as_ref()?;
+        let case = set.cases.get(self.case)?;
         Some(mean_recall(&case.ground_truth, &pass.found))
     }
 

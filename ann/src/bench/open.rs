@@ -71,7 +71,8 @@ impl fmt::Display for OpenReport {
             let OpenTimings { open_ms, search_us } = opening;
             writeln!(f, "{name:<7} {open_ms:>8.1} ms to open  {search_us:>7.1} µs a search")?;
         }
-        let (open, search) = (mapped.open_ms / read.open_ms, mapped.search_us / read.search_us);
+        let open = mapped.open_ms / read.open_ms;
+        let search = mapped.search_us / read.search_us;
         writeln!(
             f,
             "mapped / read: {open:.3} to open, {search:.3} to search; {} answers differ",
@@ -130,7 +131,8 @@ impl OpenReport {
             let us = began.elapsed().as_secs_f64() * 1e6 / set.queries.row_count().max(1) as f64;
             Ok((hits?, us))
         };
-        let ((read, read_us), (mapped, mapped_us)) = (search(read)?, search(mapped)?);
+        let (read, read_us) = search(read)?;
+        let (mapped, mapped_us) = search(mapped)?;
         self.read.search_us = self.read.search_us.min(read_us);
         self.mapped.search_us = self.mapped.search_us.min(mapped_us);
         self.differ = read.iter().zip(&mapped).filter(|(read, mapped)| read != mapped).count();

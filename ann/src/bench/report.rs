@@ -172,8 +172,10 @@ fn draw_curves(out: &mut String, rows: &[&ReportRow]) {
     let y = |log: f64| HEIGHT - MARGIN - (log - low) / (high - low) * (HEIGHT - 2.0 * MARGIN);
     let mut log = low;
     while log <= high {
-        let (at, qps) = (y(log), 10_f64.powf(log));
-        let (left, right) = (x(RECALL_MIN), x(1.0));
+        let at = y(log);
+        let qps = 10_f64.powf(log);
+        let left = x(RECALL_MIN);
+        let right = x(1.0);
         _ = writeln!(
             out,
             "<path d=\"M{left} {at}H{right}\" stroke=\"#ddd\"/><text x=\"4\" y=\"{at}\">{qps:.0}</text>"
@@ -181,7 +183,8 @@ fn draw_curves(out: &mut String, rows: &[&ReportRow]) {
         log += 1.0;
     }
     for recall in [0.7, 0.8, 0.9, 0.95, 1.0] {
-        let (at, bottom) = (x(recall), HEIGHT - MARGIN + 16.0);
+        let at = x(recall);
+        let bottom = HEIGHT - MARGIN + 16.0;
         _ = writeln!(out, "<text x=\"{at}\" y=\"{bottom}\" text-anchor=\"middle\">{recall}</text>");
     }
     let mut lines: BTreeMap<usize, (&str, Vec<&ReportRow>)> = BTreeMap::new();
@@ -197,7 +200,8 @@ fn draw_curves(out: &mut String, rows: &[&ReportRow]) {
         let points: Vec<String> = visible
             .map(|row| format!("{:.1},{:.1}", x(row.recall), y(row.qps.max(1.0).log10())))
             .collect();
-        let (left, top) = (WIDTH - 2.8 * MARGIN, 40.0 + 16.0 * at as f64);
+        let left = WIDTH - 2.8 * MARGIN;
+        let top = 40.0 + 16.0 * at as f64;
         _ = writeln!(
             out,
             "<polyline points=\"{}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"/>",

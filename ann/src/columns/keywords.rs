@@ -71,7 +71,8 @@ impl KeywordColumn {
 
     /// Returns the slots that have a keyword, or `None` if the column does not have it.
     pub(crate) fn find_slots(&self, keyword: &str) -> Result<Option<&RoaringBitmap>, AnnError> {
-        let (mut from, mut to) = (0, self.len());
+        let mut from = 0;
+        let mut to = self.len();
         while from < to {
             let middle = from.midpoint(to);
             match self.keyword_at(middle).cmp(keyword.as_bytes()) {
@@ -125,7 +126,9 @@ impl KeywordColumn {
 pub(crate) fn encode<'a>(
     keywords: impl Iterator<Item = (&'a str, &'a [u32])>,
 ) -> std::io::Result<Vec<u8>> {
-    let (mut ends, mut texts, mut stored) = (Vec::new(), Vec::new(), Vec::new());
+    let mut ends = Vec::new();
+    let mut texts = Vec::new();
+    let mut stored = Vec::new();
     for (keyword, slots) in keywords {
         texts.extend_from_slice(keyword.as_bytes());
         let set = RoaringBitmap::from_sorted_iter(slots.iter().copied());

@@ -233,7 +233,8 @@ fn parse_columns(bytes: &SharedBytes, slots: usize) -> Result<Vec<(String, Colum
     let unfit = || file_error("its columns contradict each other");
     let (head, rest) = bytes.split_prefix(HEAD_BYTES).ok_or_else(unfit)?;
     let mut head = HashingReader::new(&*head, HEAD_BYTES as u64);
-    let (of_slots, count) = (head.read_u32()? as usize, head.read_u32()? as usize);
+    let of_slots = head.read_u32()? as usize;
+    let count = head.read_u32()? as usize;
     if of_slots != slots || count > COLUMNS_MAX {
         return Err(unfit());
     }
@@ -272,7 +273,8 @@ impl ColumnHeader {
 
 impl HashingReader<&[u8]> {
     fn read_column_header(&mut self) -> Result<ColumnHeader, AnnError> {
-        let (kind, name_bytes) = (self.read_u32()?, self.read_u32()? as usize);
+        let kind = self.read_u32()?;
+        let name_bytes = self.read_u32()? as usize;
         let [count, body_bytes] =
             [self.read_u64()?, self.read_u64()?].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         Ok(ColumnHeader { kind, name_bytes, count, body_bytes })

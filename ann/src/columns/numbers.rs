@@ -53,7 +53,8 @@ impl NumberColumn {
 
     /// Counts the slots with a smaller number, by binary search.
     fn count_below(&self, number: i64) -> usize {
-        let (mut from, mut to) = (0, self.len());
+        let mut from = 0;
+        let mut to = self.len();
         while from < to {
             let middle = from.midpoint(to);
             match self.entry_at_rank(middle) {

@@ -202,15 +202,19 @@ impl HashingReader<&[u8]> {
     fn read_header(&mut self) -> Result<FileHeader, AnnError> {
         let stamp = self.read_u64()?;
         let space = self.read_space()?;
-        let (nodes, stride, parts) = (self.read_u64()?, self.read_u32()?, self.read_u32()?);
+        let nodes = self.read_u64()?;
+        let stride = self.read_u32()?;
+        let parts = self.read_u32()?;
         let [scale, norm_max, weight, middle] = self.read_f32_array()?;
         let quantizer_params = QuantizerParams { scale, norm_max, parts, weight, middle };
-        let (distance_profile, cost_model) = (self.read_f32_array()?, self.read_f32_array()?);
+        let distance_profile = self.read_f32_array()?;
+        let cost_model = self.read_f32_array()?;
         let flags = self.read_u32()?;
         if flags & !(COARSE | ROUNDED) != 0 {
             return Err(file_error("it has unknown flags"));
         }
-        let (exact_only, rounded) = (flags & COARSE != 0, flags & ROUNDED != 0);
+        let exact_only = flags & COARSE != 0;
+        let rounded = flags & ROUNDED != 0;
         let ef = self.read_u32()?;
         let mut header = FileHeader {
             stamp,

@@ -166,7 +166,8 @@ impl LiveIndex {
         }
         check_start(&mut source)?;
         let file = IndexFile::map(&source, expected).map_err(io)??;
-        let (needed, allowed) = (file.extra_memory_bytes(), options.memory_max);
+        let needed = file.extra_memory_bytes();
+        let allowed = options.memory_max;
         if needed > allowed {
             return Err(AnnError::Memory { needed, allowed });
         }

@@ -184,7 +184,8 @@ impl IndexFile {
     fn check_space(&self, space: &VectorSpace) -> Result<(), AnnError> {
         let found = &self.header.space;
         if found != space {
-            let (found, expected) = (found.to_string(), space.to_string());
+            let found = found.to_string();
+            let expected = space.to_string();
             return Err(AnnError::SpaceMismatch { found, expected });
         }
         Ok(())
@@ -195,7 +196,8 @@ impl IndexFile {
         frozen: FrozenIndex,
         options: IndexOptions,
     ) -> Result<LoadedIndex, AnnError> {
-        let (header, note) = (&self.header, self.section_table::<u8>(SectionKind::Note)?.to_vec());
+        let header = &self.header;
+        let note = self.section_table::<u8>(SectionKind::Note)?.to_vec();
         let state = self.load_snapshot(frozen)?;
         let bytes = self.store.as_bytes().len() as u64;
         let file_info =
@@ -207,7 +209,8 @@ impl IndexFile {
 
     fn load_frozen_index(&self) -> Result<FrozenIndex, AnnError> {
         let header = &self.header;
-        let (space, stride) = (&header.space, header.stride as usize);
+        let space = &header.space;
+        let stride = header.stride as usize;
         let nodes = usize::try_from(header.nodes).ok().filter(|&nodes| nodes <= NODES_MAX);
         let nodes = nodes.ok_or_else(|| file_error("it has too many nodes"))?;
         let unfit = || file_error("its measurements are invalid");
@@ -254,8 +257,8 @@ impl IndexFile {
 
     fn load_snapshot(&self, frozen: FrozenIndex) -> Result<IndexSnapshot, AnnError> {
         let space = &self.header.space;
-        let (dead, fresh) =
-            (self.section_table(SectionKind::Dead)?, self.section_table(SectionKind::FreshRows)?);
+        let dead = self.section_table(SectionKind::Dead)?;
+        let fresh = self.section_table(SectionKind::FreshRows)?;
         let vectors = self.section_table(SectionKind::FreshVectors)?;
         let rows = MatrixView::new(space.dimensions, &vectors);
         if fresh.len().checked_mul(space.dimensions) != Some(vectors.len()) {

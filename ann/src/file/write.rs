@@ -39,7 +39,8 @@ impl SectionContent<'_> {
 
     /// Returns the length and the checksum. The offset is not known yet.
     fn to_section_entry(self) -> std::io::Result<SectionEntry> {
-        let (mut bytes, mut crc) = (0, crc32fast::Hasher::new());
+        let mut bytes = 0;
+        let mut crc = crc32fast::Hasher::new();
         self.for_each_chunk(&mut |some| {
             bytes += some.len() as u64;
             crc.update(some);
@@ -127,7 +128,8 @@ pub(crate) fn write_index(
 ) -> std::io::Result<IndexFileInfo> {
     let state = index.state.load_full();
     let frozen = &state.generation.frozen;
-    let (tables, note) = (SegmentTables::from_snapshot(&state)?, note(frozen.row_map.rows()));
+    let tables = SegmentTables::from_snapshot(&state)?;
+    let note = note(frozen.row_map.rows());
     let contents = section_contents(frozen, &tables, &note);
     let mut header = FileHeader {
         stamp,

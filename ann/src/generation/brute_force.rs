@@ -62,7 +62,8 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
     #[inline(always)]
     fn nodes_of_slots(&self, set: &RoaringBitmap) -> impl Iterator<Item = u32> {
         let row_map = &self.frozen.row_map;
-        let (count, mut last) = (row_map.len(), None);
+        let count = row_map.len();
+        let mut last = None;
         let within = set.iter().take_while(move |&slot| (slot as usize) < count);
         within
             .map(|slot| row_map.node_of_slot(slot))
@@ -77,8 +78,11 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let query = graph.quantizer.encode_query(self.params.query);
         let SearchScratch { candidates, scored_ids, .. } = scratch;
         candidates.reset(self.params.k + SCAN_RESCORE_EXTRA_MIN.max(self.params.k / 4));
-        let (mut now, mut next) = ([0_u32; BLOCK], [0_u32; BLOCK]);
-        let (mut waiting, mut filled, mut compared) = (0, 0, 0);
+        let mut now = [0_u32; BLOCK];
+        let mut next = [0_u32; BLOCK];
+        let mut waiting = 0;
+        let mut filled = 0;
+        let mut compared = 0;
         let mut compare = |now: &[u32], next: &[u32]| {
             score_above(&graph.codes, &query, now, candidates.threshold(), scored_ids, next);
             for (score, node) in scored_ids.iter() {
@@ -96,7 +100,9 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
             compared += 1;
             if filled == BLOCK {
                 compare(now.get(..waiting).unwrap_or(&now), &next);
-                (now, waiting, filled) = (next, BLOCK, 0);
+                now = next;
+                waiting = BLOCK;
+                filled = 0;
             }
             compared < budget
         });

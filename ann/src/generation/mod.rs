@@ -93,7 +93,8 @@ impl FrozenIndex {
         let old_links =
             if rebuild { Vec::new() } else { build::run_in_thread_pool(options, among)? };
         let (built, order) = graph_vectors(space.metric, vectors.view());
-        let (rows, first) = (built.as_ref().unwrap_or(&vectors).view(), old_links.len());
+        let rows = built.as_ref().unwrap_or(&vectors).view();
+        let first = old_links.len();
         let mut links = build::build_links(rows, order, old_links, options)?;
         if space.metric == Metric::InnerProduct {
             inner_product::add_product_links(vectors.view(), rows, &mut links, first, options)?;

@@ -71,7 +71,8 @@ impl CostModel {
                 queries.map(|q| graph.search(&q, params, &|_| true, &mut scratch).compared);
             counts.sum::<usize>() as f32 / vectors.len().div_ceil(step).max(1) as f32
         };
-        let (low, high) = (compared(EF_LOW), compared(EF_HIGH));
+        let low = compared(EF_LOW);
+        let high = compared(EF_HIGH);
         let per_ef = ((high - low) / (EF_HIGH - EF_LOW) as f32).max(1.0);
         Self { base: (low - per_ef * EF_LOW as f32).max(1.0), per_ef }
     }
@@ -109,8 +110,8 @@ pub(crate) fn has_coarse_codes(graph: &QuantizedGraph, vectors: MatrixView<'_>) 
     let nodes = (0u32..).take(vectors.len()).step_by(step);
     let mut shares: Vec<f32> = nodes
         .map(|node| {
-            let (own, near) =
-                (vectors.row(node as usize), graph.adjacency.neighbors(node).to_vec());
+            let own = vectors.row(node as usize);
+            let near = graph.adjacency.neighbors(node).to_vec();
             let links = near.iter().map(|&link| squared_distance(own, vectors.row(link as usize)));
             let extent = links.fold(0.0, f32::max).sqrt();
             graph.quantizer.quantization_error(own) / extent.max(f32::MIN_POSITIVE)

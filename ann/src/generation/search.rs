@@ -226,7 +226,8 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         accepts: SlotFilter<'_>,
     ) -> Vec<Option<SearchOutput>> {
         let mut all: Vec<Option<SearchOutput>> = queries.iter().map(|_| None).collect();
-        let (matches_estimate, ef) = (self.estimate_matches(), self.params.ef.max(self.params.k));
+        let matches_estimate = self.estimate_matches();
+        let ef = self.params.ef.max(self.params.k);
         let plan = self.params.plan.unwrap_or_else(|| {
             self.frozen.cost_model.choose_plan(matches_estimate, self.frozen.node_count(), ef)
         });
@@ -255,9 +256,11 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
 
     /// Compares the vectors of all matching nodes.
     fn compare_vectors(&self, accepts: SlotFilter<'_>) -> SearchOutput {
-        let (frozen, params) = (self.frozen, self.params);
+        let frozen = self.frozen;
+        let params = self.params;
         let mut best: Vec<(f32, u32)> = Vec::new();
-        let (mut compared, mut buffer) = (0, Vec::new());
+        let mut compared = 0;
+        let mut buffer = Vec::new();
         let whole = self.visit_candidates(|node| {
             let score =
                 params.space.score_pair(params.query, frozen.node_vector(node, &mut buffer));
@@ -358,7 +361,8 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
 
     fn beam_params(&self, plan: ExecutionPlan, filter_mode: FilterMode) -> BeamParams<'static> {
         let share = plan.matches_estimate.max(1) as f32 / self.frozen.node_count().max(1) as f32;
-        let (k, candidates_min) = (self.params.k, rescore_count(self.params.k, RESCORE_EXTRA_MIN));
+        let k = self.params.k;
+        let candidates_min = rescore_count(self.params.k, RESCORE_EXTRA_MIN);
         let (ef, early_stop) =
             self.frozen.distance_profile.beam_limits(k, candidates_min, plan.ef, share);
         BeamParams { ef, budget: plan.budget, filter_mode, early_stop, extra_entry_points: &[] }
@@ -391,15 +395,18 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         count: usize,
         accepts: SlotFilter<'_>,
     ) -> (Vec<(f32, u32)>, usize) {
-        let (frozen, params) = (self.frozen, self.params);
+        let frozen = self.frozen;
+        let params = self.params;
         let mut best = Vec::with_capacity(count);
         for (_, node) in scratch.candidates.iter_passing().take(count) {
             frozen.prefetch_vector(node);
             frozen.row_map.prefetch_row(node);
         }
-        let (mut scored, mut buffer) = (0, Vec::new());
+        let mut scored = 0;
+        let mut buffer = Vec::new();
         for (_, node) in scratch.candidates.iter_passing() {
-            let (before, mut score) = (best.len(), None);
+            let before = best.len();
+            let mut score = None;
             for slot in frozen.row_map.slots_of_node(node) {
                 if best.len() - before < params.k && accepts(slot) {
                     let compute =

@@ -67,7 +67,8 @@ impl VectorStorage {
         codes: &QuantizedVectors,
         buffer: &'a mut Vec<f32>,
     ) -> &'a [f32] {
-        let (node, width) = (node as usize, quantizer.width());
+        let node = node as usize;
+        let width = quantizer.width();
         match self {
             Self::Exact(values) => values.get(node * width..(node + 1) * width).unwrap_or_default(),
             Self::Residuals(bytes) => {

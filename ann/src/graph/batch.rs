@@ -59,7 +59,8 @@ impl<P: Fn(u32) -> bool, D: FnMut(usize, &SearchScratch, SearchStats)> dispatch:
     #[inline(always)]
     fn run(mut self) {
         (0..SEARCHES_IN_FLIGHT).for_each(|at| self.start_next_query(at));
-        let (mut last, mut waiting) = (0, None);
+        let mut last = 0;
+        let mut waiting = None;
         loop {
             let ready = (1..=SEARCHES_IN_FLIGHT).map(|step| (last + step) % SEARCHES_IN_FLIGHT);
             let next = ready.filter(|&at| Some(at) != waiting).find(|&at| self.advance_search(at));
@@ -86,7 +87,8 @@ impl<P: Fn(u32) -> bool, D: FnMut(usize, &SearchScratch, SearchStats)>
         if let Some(query) = query {
             *queries_started += 1;
             search.query = batch.graph.quantizer.encode_query(query);
-            let (params, passes) = (batch.params, batch.passes);
+            let params = batch.params;
+            let passes = batch.passes;
             search.stats =
                 batch.graph.start_search(&search.query, params, passes, &mut search.scratch);
         }

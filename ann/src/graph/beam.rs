@@ -28,7 +28,8 @@ const THRESHOLD_UPDATE_INTERVAL: usize = 4;
 
 #[expect(clippy::indexing_slicing, reason = "the compiler runs it")]
 const fn count_up() -> [u32; ENTRY_POINTS] {
-    let (mut numbers, mut number) = ([0; ENTRY_POINTS], 0);
+    let mut numbers = [0; ENTRY_POINTS];
+    let mut number = 0;
     while (number as usize) < ENTRY_POINTS {
         numbers[number as usize] = number;
         number += 1;
@@ -250,7 +251,8 @@ impl QuantizedGraph {
             }
             let next = next.unwrap_or(now.end..now.end);
             let (front, list) = scratch.split_borrows(params.filter_mode, 0..next.end);
-            let (now_list, next_list) = (list.get(now).unwrap_or_default(), list.get(next.clone()));
+            let now_list = list.get(now).unwrap_or_default();
+            let next_list = list.get(next.clone());
             // The next codes arrive while these are compared.
             self.score_nodes(query, params, passes, front, now_list, next_list.unwrap_or_default());
             now = next;
@@ -334,7 +336,8 @@ impl QuantizedGraph {
             stats.budget_exhausted = candidates.expand_next().is_some();
             return None;
         }
-        let (met, taken) = (visited_nodes.len(), two_hop_nodes.len());
+        let met = visited_nodes.len();
+        let taken = two_hop_nodes.len();
         let before = stats.expanded;
         while stats.expanded < before + EXPANSION_BATCH {
             let Some(node) = candidates.expand_next() else { break };
@@ -387,7 +390,8 @@ impl QuantizedGraph {
 /// branch, and the best of all is among them.
 #[inline(always)]
 fn find_best_of_lanes(scores: &[i32]) -> impl Iterator<Item = (i32, usize)> {
-    let (mut best, mut rounds) = ([i32::MIN; BEST_ENTRY_POINTS], [0_u32; BEST_ENTRY_POINTS]);
+    let mut best = [i32::MIN; BEST_ENTRY_POINTS];
+    let mut rounds = [0_u32; BEST_ENTRY_POINTS];
     let (whole, rest) = scores.as_chunks::<BEST_ENTRY_POINTS>();
     let mut last = best;
     last.iter_mut().zip(rest).for_each(|(slot, score)| *slot = *score);
@@ -448,7 +452,8 @@ mod tests {
                 let stats = graph.search(&query, params, &passes, &mut scratch);
                 (stats, scratch.candidates.iter_passing().collect::<Vec<_>>())
             };
-            let (k, candidates_min) = (5, 15);
+            let k = 5;
+            let candidates_min = 15;
             let (whole, all) = search(None);
             assert_eq!(
                 search(Some(EarlyStop { k, candidates_min, gap_ratio: 1e6 })),

@@ -61,7 +61,8 @@ struct GraphBuilder<'a> {
 
 impl GraphBuilder<'_> {
     fn build(&mut self) -> Result<(), AnnError> {
-        let (old_count, all) = (self.lists.len(), self.rows.len());
+        let old_count = self.lists.len();
+        let all = self.rows.len();
         if old_count == 0 {
             self.lists =
                 hnsw::build_neighbors(self.rows.first_rows(all.min(HNSW_NODES_MAX)), self.options);

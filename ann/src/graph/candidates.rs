@@ -49,8 +49,11 @@ impl CandidateList {
     /// Empties the list, which then holds up to `ef` passing candidates.
     pub(crate) fn reset(&mut self, ef: usize) {
         self.blocks.clear();
-        (self.len, self.cursor, self.passing_len) = (0, 0, 0);
-        (self.ef, self.threshold) = (ef.max(1), i32::MIN);
+        self.len = 0;
+        self.cursor = 0;
+        self.passing_len = 0;
+        self.ef = ef.max(1);
+        self.threshold = i32::MIN;
     }
 
     #[inline(always)]
@@ -108,7 +111,8 @@ impl CandidateList {
         if score <= self.threshold {
             return;
         }
-        let (key, last) = (pack_key(score, node, passes), self.len / BLOCK_KEYS);
+        let key = pack_key(score, node, passes);
+        let last = self.len / BLOCK_KEYS;
         if last == self.blocks.len() {
             self.blocks.push([i64::MAX; BLOCK_KEYS]);
         }

@@ -29,8 +29,9 @@ impl DistanceProfile {
     /// Measures the profile on vectors from all parts of the graph.
     pub(crate) fn measure(graph: &QuantizedGraph, vectors: MatrixView<'_>) -> Self {
         let step = (vectors.len() / VECTORS_SAMPLED).max(1);
-        let (mut sums, mut count, mut scratch) =
-            ([0.0_f32; RANKS], 0_u16, SearchScratch::default());
+        let mut sums = [0.0_f32; RANKS];
+        let mut count = 0_u16;
+        let mut scratch = SearchScratch::default();
         for vector in vectors.iter().step_by(step) {
             let query = graph.quantizer.encode_query(vector);
             let ef = NEIGHBORS_MEASURED + 1;

@@ -56,7 +56,8 @@ fn choose_product_links(
     near: &[u32],
     most: usize,
 ) -> Vec<u32> {
-    let (own, direction) = (vectors.row(node), directions.row(node));
+    let own = vectors.row(node);
+    let direction = directions.row(node);
     let others = near.iter().copied().filter(|&other| other as usize != node);
     let mut ranked: Vec<(f32, u32)> =
         others.map(|other| (dot(own, vectors.row(other as usize)), other)).collect();
@@ -66,7 +67,8 @@ fn choose_product_links(
         if chosen.len() == most {
             break;
         }
-        let (vector, its_direction) = (vectors.row(other as usize), directions.row(other as usize));
+        let vector = vectors.row(other as usize);
+        let its_direction = directions.row(other as usize);
         let apart = squared_distance(its_direction, direction);
         let stands_out = chosen.iter().all(|&c| dot(vector, vectors.row(c as usize)) < product)
             || chosen

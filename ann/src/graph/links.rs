@@ -50,7 +50,8 @@ impl NeighborGraph {
     ) -> Result<Self, AnnError> {
         let per_line = if nodes <= NARROW_NODES { NARROW } else { WIDE };
         let stride = links_max.div_ceil(per_line).max(1) * LINE;
-        let (mut bytes, narrow) = (HugePageBuf::zeros(nodes * stride)?, nodes <= NARROW_NODES);
+        let mut bytes = HugePageBuf::zeros(nodes * stride)?;
+        let narrow = nodes <= NARROW_NODES;
         for ((row, list), own) in bytes.chunks_exact_mut(stride).zip(lists).zip(0u32..) {
             let links = list.take(links_max).chain(std::iter::repeat(own));
             for (slot, link) in link_slots(row, narrow).zip(links) {

@@ -98,14 +98,16 @@ impl PruneScratch {
     /// Drops the kept `link` from the candidates, and all that it hides in both passes. That takes no branch.
     #[inline(always)]
     fn hide_behind(&mut self, graph: &QuantizedGraph, link: u32) {
-        let (to_distance, mut len) = (self.score_from(graph, link), 0);
+        let to_distance = self.score_from(graph, link);
+        let mut len = 0;
         for (at, (score, node)) in self.scored_ids.iter().enumerate() {
             let Some(mut candidate) = self.candidates.get(at).copied() else { break };
             let apart = to_distance(score, candidate.square);
             candidate.is_hidden |= apart < candidate.distance;
             if let (Some(slot), Some(id)) = (self.candidates.get_mut(len), self.nodes.get_mut(len))
             {
-                (*slot, *id) = (candidate, node);
+                *slot = candidate;
+                *id = node;
             }
             len += usize::from((apart >= candidate.mild_distance) & (node != link));
         }

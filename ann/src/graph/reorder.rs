@@ -19,7 +19,8 @@ pub(crate) fn breadth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
 
 /// The nodes in an order in which most follow a near neighbour. Searches in that order find their codes in the cache.
 pub(crate) fn depth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
-    let (mut order, mut placed) = (Vec::with_capacity(lists.len()), vec![false; lists.len()]);
+    let mut order = Vec::with_capacity(lists.len());
+    let mut placed = vec![false; lists.len()];
     let mut path = Vec::new();
     for start in (0u32..).take(lists.len()) {
         path.push(start);

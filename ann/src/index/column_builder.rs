@@ -120,7 +120,8 @@ impl ColumnBuilders {
         let count = self.columns.len();
         let mut head = Vec::with_capacity(HEAD_BYTES + count * ENTRY_BYTES);
         head.extend([number(self.slots), number(count)].concat());
-        let (mut names, mut bodies) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut bodies = Vec::new();
         for (name, column) in &mut self.columns {
             let (entries, body) = column.encode(self.slots)?;
             head.extend(

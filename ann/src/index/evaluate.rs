@@ -174,7 +174,8 @@ fn compile_or(parts: Vec<CompiledFilter<'_>>) -> CompiledFilter<'_> {
 fn partition_sets(
     parts: Vec<CompiledFilter<'_>>,
 ) -> (Vec<Cow<'_, RoaringBitmap>>, Vec<CompiledFilter<'_>>) {
-    let (mut sets, mut others) = (Vec::new(), Vec::new());
+    let mut sets = Vec::new();
+    let mut others = Vec::new();
     for part in parts {
         match part {
             CompiledFilter::Set(set) => sets.push(set),
@@ -202,7 +203,8 @@ impl IndexSnapshot {
         queries: &[&[f32]],
         compiled: &CompiledFilter<'_>,
     ) -> Vec<SearchOutput> {
-        let (generation, frozen) = (&*self.generation, &self.generation.frozen);
+        let generation = &*self.generation;
+        let frozen = &self.generation.frozen;
         let accepts =
             |slot: u32| generation.is_live_at(slot, self.sequence) && compiled.accepts(slot);
         let matches = match compiled {

@@ -39,7 +39,8 @@ impl LiveIndex {
     ) -> Result<MergeReport, AnnError> {
         let _one_at_a_time = self.lock_merge()?;
         if other.space != self.space {
-            let (found, expected) = (other.space.to_string(), self.space.to_string());
+            let found = other.space.to_string();
+            let expected = self.space.to_string();
             return Err(AnnError::SpaceMismatch { found, expected });
         }
         let began = Instant::now();
@@ -114,7 +115,8 @@ fn tombstone_mismatches(
         }
     }
     let mut kept = vec![false; input.rows.len()];
-    let (row_map, mut buffer) = (&generation.frozen.row_map, Vec::new());
+    let row_map = &generation.frozen.row_map;
+    let mut buffer = Vec::new();
     for (row, slot) in rows.iter().zip(0u32..) {
         let place = row.and_then(|row| at.get(row as usize)).copied().unwrap_or(NONE) as usize;
         let found = generation.frozen.node_vector(row_map.node_of_slot(slot), &mut buffer);

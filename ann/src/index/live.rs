@@ -153,7 +153,8 @@ impl IndexSnapshot {
     }
 
     fn all_rows_hint(&self) -> MatchHint<'static> {
-        let (slots, fresh) = (self.generation.frozen.row_map.len(), self.segment.len());
+        let slots = self.generation.frozen.row_map.len();
+        let fresh = self.segment.len();
         // The generation has at least as many live slots as `live_len` less all fresh vectors.
         let dead = slots.saturating_sub(self.live_len.saturating_sub(fresh));
         if dead * DEAD_SHARE < slots { MatchHint::NearlyAllLive } else { MatchHint::AllLive }
@@ -318,7 +319,8 @@ impl LiveIndex {
         let vector = self.space.prepare_vector(vector)?;
         let mut writer = self.lock_writer();
         let state = self.state.load();
-        let (pending, max) = (state.segment.len(), self.options.unmerged_max);
+        let pending = state.segment.len();
+        let max = self.options.unmerged_max;
         if pending >= max || state.sequence >= SequenceNumber::MAX - 2 {
             return Err(AnnError::SegmentFull { pending, max });
         }

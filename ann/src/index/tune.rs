@@ -47,7 +47,8 @@ impl LiveIndex {
     ) -> Result<Option<TuningResult>, AnnError> {
         let best = |ef: usize, plan: SearchPlan| -> Result<Vec<Vec<RowId>>, AnnError> {
             let rows = |query: &&[f32]| {
-                let (filter, plan) = (Filter::All, Some(plan));
+                let filter = Filter::All;
+                let plan = Some(plan);
                 let response =
                     self.search_with(&SearchRequest { query, k, ef, filter, budget: None, plan })?;
                 Ok(response.hits.iter().map(|hit| hit.row).collect())

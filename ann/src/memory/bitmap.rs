@@ -123,7 +123,8 @@ mod tests {
         #[test]
         fn it_is_a_set(a in prop::collection::btree_set(0u32..500, 0..60),
                        b in prop::collection::btree_set(0u32..500, 0..60)) {
-            let (x, y): (Bitmap, Bitmap) = (a.iter().copied().collect(), b.iter().copied().collect());
+            let x: Bitmap = a.iter().copied().collect();
+            let y: Bitmap = b.iter().copied().collect();
             let check = |set: &Bitmap, wanted: BTreeSet<u32>| {
                 assert_eq!(set.iter().collect::<BTreeSet<_>>(), wanted);
                 assert_eq!(set.len(), wanted.len());

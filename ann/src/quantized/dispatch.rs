@@ -89,8 +89,10 @@ const LANES: usize = 32;
 #[inline(never)]
 fn lanes(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     let mut sums = [0.0_f32; LANES];
-    let (xs, ys) = (a.chunks_exact(LANES), b.chunks_exact(LANES));
-    let (x_rest, y_rest) = (xs.remainder(), ys.remainder());
+    let xs = a.chunks_exact(LANES);
+    let ys = b.chunks_exact(LANES);
+    let x_rest = xs.remainder();
+    let y_rest = ys.remainder();
     for (x, y) in xs.zip(ys) {
         for ((sum, &x), &y) in sums.iter_mut().zip(x).zip(y) {
             *sum += term(x, y);
@@ -142,7 +144,8 @@ fn sum_terms_avx2<const IS_DISTANCE: bool, const HAS_REST: bool>(a: &[f32], b: &
             *sum = _mm256_add_ps(*sum, _mm256_mul_ps(x, y));
         }
     };
-    let ((xs, x_rest), (ys, y_rest)) = (a.as_chunks(), b.as_chunks());
+    let (xs, x_rest) = a.as_chunks();
+    let (ys, y_rest) = b.as_chunks();
     xs.iter().zip(ys).for_each(|(x, y)| add_terms(x, y));
     if HAS_REST {
         let pad =

@@ -45,7 +45,8 @@ fn insert_key_avx2(mut blocks: &mut [KeyBlock], key: i64) -> usize {
     let new = _mm256_set1_epi64x(key);
     while let Some((block, earlier)) = blocks.split_last_mut() {
         let before = earlier.last().map_or(i64::MIN, |[.., before]| *before);
-        let (mut carried, mut kept) = (_mm256_set1_epi64x(before), 0);
+        let mut carried = _mm256_set1_epi64x(before);
+        let mut kept = 0;
         for four in block.as_chunks_mut::<4>().0 {
             // SAFETY: the array has the size of a register, and the load needs no alignment.
             let own = unsafe { _mm256_loadu_si256(four.as_ptr().cast()) };
@@ -79,7 +80,8 @@ mod tests {
         #[test]
         fn every_form_keeps_the_keys_sorted(keys in prop::collection::vec(-50..50_i64, 0..64)) {
             for isa in available_isas() {
-                let (mut blocks, mut sorted) = ([[i64::MAX; BLOCK_KEYS]; 4], Vec::new());
+                let mut blocks = [[i64::MAX; BLOCK_KEYS]; 4];
+                let mut sorted = Vec::new();
                 for &key in &keys {
                     let at = sorted.partition_point(|other| *other < key);
                     sorted.insert(at, key);

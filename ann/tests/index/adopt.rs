@@ -126,7 +126,8 @@ fn what_is_written_while_a_generation_is_adopted_outlives_it() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("index");
     let wide = |of: u32| vector(of).map(|v| v + (of / 97) as f32 * 1e-3);
-    let (builder, mine) = (index(), index());
+    let builder = index();
+    let mine = index();
     let names: BTreeMap<RowId, u32> = (0..ROWS).map(|row| (row, row)).collect();
     for row in 0..ROWS {
         builder.upsert(row, &wide(row)).unwrap();

@@ -153,7 +153,8 @@ fn answer(
     plan: Option<SearchPlan>,
 ) -> SearchResponse {
     let filter = Filter::Matching(predicate);
-    let (k, ef) = (ROWS as usize, ROWS as usize);
+    let k = ROWS as usize;
+    let ef = ROWS as usize;
     index.search_with(&SearchRequest { query: &query, k, ef, filter, budget: None, plan }).unwrap()
 }
 
@@ -178,7 +179,8 @@ proptest! {
         seed in any::<u32>(),
     ) {
         let folder = tempfile::tempdir().unwrap();
-        let (mut index, mut held) = (empty(), Held::new());
+        let mut index = empty();
+        let mut held = Held::new();
         for (number, step) in steps.into_iter().enumerate() {
             index = take(index, &mut held, step, &folder.path().join(number.to_string()));
         }
@@ -230,7 +232,8 @@ fn many_matches_are_walked_to_and_few_listed() {
     });
     let check = |predicate: Predicate, plan: SearchPlan| {
         let matching = index.matching_rows(&predicate).unwrap();
-        let (mut found, mut all) = (0, 0);
+        let mut found = 0;
+        let mut all = 0;
         for query in (0..20).map(|n| at(MANY * 2 + n)) {
             let search = |filter| {
                 let request = SearchRequest {

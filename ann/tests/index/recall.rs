@@ -90,7 +90,8 @@ fn recall(index: &LiveIndex, queries: &[Vec<f32>], filter: Filter<'_>, plan: Sea
         let request = SearchRequest { query, k: K, ef: 80, filter, budget: None, plan: Some(plan) };
         index.search_with(&request).unwrap().hits.iter().map(|hit| hit.row).collect()
     };
-    let (mut found, mut wanted) = (0, 0);
+    let mut found = 0;
+    let mut wanted = 0;
     for query in queries {
         let exact = rows(query, SearchPlan::Scan);
         wanted += exact.len();
@@ -102,7 +103,8 @@ fn recall(index: &LiveIndex, queries: &[Vec<f32>], filter: Filter<'_>, plan: Sea
 /// The same share for one call with all queries. Each hit must have the score that a separate search gives.
 fn recall_of_batch(index: &LiveIndex, queries: &[Vec<f32>], filter: Filter<'_>) -> f64 {
     let batch: Vec<&[f32]> = queries.iter().map(Vec::as_slice).collect();
-    let (mut found, mut wanted) = (0, 0);
+    let mut found = 0;
+    let mut wanted = 0;
     for (query, hits) in batch.iter().zip(index.search_batch(&batch, K, 80, filter).unwrap()) {
         let request = SearchRequest {
             query,
@@ -246,14 +248,16 @@ fn what_was_tuned_holds_and_travels() {
             .collect();
         let rows = |plan: SearchPlan| -> Vec<Vec<RowId>> {
             let found = queries.iter().map(|query| {
-                let (ef, filter) = (index.ef(), Filter::All);
+                let ef = index.ef();
+                let filter = Filter::All;
                 let request =
                     SearchRequest { query, k: 30, ef, filter, budget: None, plan: Some(plan) };
                 index.search_with(&request).unwrap().hits.iter().map(|hit| hit.row).collect()
             });
             found.collect()
         };
-        let (wanted, found) = (rows(SearchPlan::Scan), rows(SearchPlan::PostFilter));
+        let wanted = rows(SearchPlan::Scan);
+        let found = rows(SearchPlan::PostFilter);
         let hits: usize =
             wanted.iter().zip(found).map(|(w, f)| f.iter().filter(|r| w.contains(r)).count()).sum();
         assert!(hits * 100 >= queries.len() * 30 * 90, "{metric:?}: {hits}");

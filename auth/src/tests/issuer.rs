@@ -11,7 +11,8 @@ fn read_settings(text: &str) -> Result<TokenSettings, Vec<SettingProblem>> {
 fn open_issuers(dir: &tempfile::TempDir, rules: &str) -> (TokenVerifier, [TokenMinter; 2]) {
     let mut text = String::new();
     let minters = [("dev", rules), ("other", "")].map(|(issuer, rules)| {
-        let (minter, jwks) = (minter(dir, &format!("{issuer}.pem")), dir.path().join(issuer));
+        let minter = minter(dir, &format!("{issuer}.pem"));
+        let jwks = dir.path().join(issuer);
         minter.write_jwks(&jwks).unwrap();
         text += &format!("[[providers]]\nissuer = {issuer:?}\njwks = {jwks:?}\n{rules}\n");
         minter

@@ -16,8 +16,10 @@ fn read_guide(provider: &str) -> String {
 
 /// Signs a token with ES384, as Logto does. Returns how it is read, and the advice on it.
 fn read_token(settings: &str, mut claims: Value) -> (Result<String, TokenRefusal>, String) {
-    (claims["iat"], claims["exp"]) = (json!(NOW.0 / 1000), json!(NOW.0 / 1000 + 3600));
-    let ((key, token), dir) = (sign_with_curve(384, "k", &claims), tempfile::tempdir().unwrap());
+    claims["iat"] = json!(NOW.0 / 1000);
+    claims["exp"] = json!(NOW.0 / 1000 + 3600);
+    let (key, token) = sign_with_curve(384, "k", &claims);
+    let dir = tempfile::tempdir().unwrap();
     let jwks = dir.path().join("jwks.json");
     std::fs::write(&jwks, json!({"keys": [key]}).to_string()).unwrap();
     let raw: RawTokens = toml::from_str(&format!("jwks = {jwks:?}\n{settings}")).unwrap();

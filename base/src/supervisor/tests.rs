@@ -40,7 +40,8 @@ async fn rows_name_what_runs_and_under_whom() {
 #[tokio::test(start_paused = true)]
 async fn work_may_end_by_itself_within_the_grace() {
     let tasks = TaskSupervisor::new();
-    let (token, done) = (tasks.cancellation_token(), Arc::new(AtomicBool::new(false)));
+    let token = tasks.cancellation_token();
+    let done = Arc::new(AtomicBool::new(false));
     let flag = done.clone();
     tasks.spawn("flush", async move {
         token.cancelled().await;

@@ -28,7 +28,8 @@ impl PinnedCluster {
     /// Starts the cluster, and notes in `report` which cores it has.
     pub(super) async fn start(report: &mut ScenarioReport) -> Result<Self, ChaosError> {
         let state = tempfile::tempdir()?;
-        let (binary, path) = (std::env::current_exe()?, state.path().join("state"));
+        let binary = std::env::current_exe()?;
+        let path = state.path().join("state");
         // As on a machine with one core.
         let settings = [("TOKIO_WORKER_THREADS", "1")];
         let cluster =

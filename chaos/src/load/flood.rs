@@ -68,7 +68,8 @@ pub async fn run(args: &FloodArgs) -> Result<ScenarioReport, ChaosError> {
         flooded = measure() => flooded?,
         () = caller.flood() => return Err(io::Error::other("the flood has no connections").into()),
     };
-    let (slates, refusals) = (caller.slates.into_inner(), caller.refusals.into_inner());
+    let slates = caller.slates.into_inner();
+    let refusals = caller.refusals.into_inner();
     run.notes.push(format!("quiet: {}", quiet.summarize()));
     run.notes.push(format!("flooded: {}", flooded.summarize()));
     run.notes.push(format!("the flood got {slates} slates and {refusals} refusals"));

@@ -59,7 +59,8 @@ pub(super) async fn run_closed_loop(
 ) -> Vec<Duration> {
     let end = Instant::now() + duration;
     let one = || async {
-        let (body, mut took) = (request_body(), Vec::new());
+        let body = request_body();
+        let mut took = Vec::new();
         while Instant::now() < end {
             let began = Instant::now();
             if send_request(client, &body).await.is_ok_and(|raw| raw.status.is_success()) {
@@ -85,8 +86,10 @@ pub(super) async fn run_open_loop(
         errors: Vec::new(),
         took: duration,
     };
-    let (body, interval) = (request_body(), Duration::from_secs_f64(1.0 / rate));
-    let (start, timer) = (Instant::now(), ExactTimer::start(interval)?);
+    let body = request_body();
+    let interval = Duration::from_secs_f64(1.0 / rate);
+    let start = Instant::now();
+    let timer = ExactTimer::start(interval)?;
     let one = |due: Instant| {
         let body = &body;
         async move { (send_request(client, body).await, due.elapsed()) }

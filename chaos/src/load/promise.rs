@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn one_bad_run_is_outvoted_and_two_are_not() {
-        let (good, bad) = (figures(2.0, 0.8, 0.0), figures(9.0, 0.3, 0.5));
+        let good = figures(2.0, 0.8, 0.0);
+        let bad = figures(9.0, 0.3, 0.5);
         assert_eq!(LoadFigures::find_median(&[good, bad, good]), good);
         assert_eq!(LoadFigures::find_median(&[bad, good, bad]), bad);
     }

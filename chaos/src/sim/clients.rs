@@ -304,7 +304,8 @@ impl SimWorkload {
             for body in past.iter().filter(|_| dice.random_ratio(1, 2)) {
                 self.send(ERASED_USER, "eu", Method::POST, "/v1/events", body).await;
             }
-            let (mut sent, mut stored) = (BTreeSet::new(), Vec::new());
+            let mut sent = BTreeSet::new();
+            let mut stored = Vec::new();
             for _ in 0..dice.random_range(1..5) {
                 let id = format!("{CANARY_PREFIX}{}", self.next_number());
                 sent.insert(id.clone());
@@ -376,7 +377,8 @@ impl SimWorkload {
     }
 
     async fn write_interest(&self, user: &str) {
-        let (value, began) = (self.next_number(), self.trace.now_us());
+        let value = self.next_number();
+        let began = self.trace.now_us();
         let body = json!({ "categories": [format!("{CANARY_PREFIX}{value}")] });
         let answer = self.send(user, "eu", Method::PUT, "/v1/me/interests", &body).await;
         self.record_write(user, value, began, answer.as_ref());
@@ -430,7 +432,8 @@ impl SimWorkload {
             if self.histories.is_full(item) {
                 continue;
             }
-            let (value, began) = (self.next_number(), self.trace.now_us());
+            let value = self.next_number();
+            let began = self.trace.now_us();
             let put = json!({ "item": item, "title": value.to_string() });
             let answer = self.put_item(at, &put).await;
             self.record_write(item, value, began, answer.as_ref());

@@ -242,8 +242,10 @@ impl SimCluster {
             detector.inspect_traffic(&from.name, &to.name, bytes)
         }));
         let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
-        let (trace, began) = (SimTrace::new(root), Instant::now());
-        let (mut nodes, mut spare_nodes) = (BTreeMap::new(), Vec::new());
+        let trace = SimTrace::new(root);
+        let began = Instant::now();
+        let mut nodes = BTreeMap::new();
+        let mut spare_nodes = Vec::new();
         for place in number_places(list_nodes(scenario).chain(SPARE_NODES)) {
             let at = place.number;
             let is_spare = SPARE_NODES.contains(&(place.name, place.domain, place.region));
@@ -292,7 +294,8 @@ fn open_routers(
 ) -> Result<BTreeMap<String, Arc<EmbeddedRouter>>, SimError> {
     let address = |node: &SimNode| {
         let identity = &node.setup().identity;
-        let (name, domain) = (identity.name.clone(), identity.domain.clone());
+        let name = identity.name.clone();
+        let domain = identity.domain.clone();
         let site = NodeLocation { name, domain, region: identity.region.clone() };
         NodeAddress { site, address: node.setup().config.listen_edge.into() }
     };

@@ -162,7 +162,8 @@ mod tests {
     fn a_seeded_thread_draws_what_its_seed_says_and_others_do_not() {
         assert_eq!(drawn(Some(7)), drawn(Some(7)));
         assert_ne!(drawn(Some(7)), drawn(Some(8)));
-        let (one, other) = (drawn(None), drawn(None));
+        let one = drawn(None);
+        let other = drawn(None);
         assert!(one.0 != other.0 && one.1 != other.1 && one.2 != other.2);
     }
 }

@@ -199,7 +199,8 @@ impl FaultInjector {
     }
 
     async fn power_cut(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
-        let (name, rows) = (self.pick_node(cluster), self.pick_data_loss());
+        let name = self.pick_node(cluster);
+        let rows = self.pick_data_loss();
         self.cut_power(cluster, &name, rows).await?;
         self.wait_duration().await;
         self.start_node(cluster, &name).await
@@ -207,8 +208,9 @@ impl FaultInjector {
 
     /// Cuts the power in the middle of a disk call.
     async fn power_cut_at_call(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
-        let (name, rows, nth) =
-            (self.pick_node(cluster), self.pick_data_loss(), self.dice.random_range(1..12));
+        let name = self.pick_node(cluster);
+        let rows = self.pick_data_loss();
+        let nth = self.dice.random_range(1..12);
         if let Some(node) = cluster.nodes.get(&name) {
             let due = node.disk().call_count() + nth;
             node.disk().cut_power_at(nth);
@@ -252,7 +254,8 @@ impl FaultInjector {
         let leaders: Vec<&SimNode> = cluster.nodes.values().filter(leads).collect();
         let at = self.dice.random_range(0..leaders.len().max(1) * 2);
         let Some(node) = leaders.get(at) else { return };
-        let (slow, lasts) = (self.dice.random_range(200..1_500), self.dice.random_range(100..900));
+        let slow = self.dice.random_range(200..1_500);
+        let lasts = self.dice.random_range(100..900);
         cluster.trace.add_line(format_args!("  {} has a slow disk", node.name()));
         node.set_disk_delay(Duration::from_millis(slow));
         sleep(Duration::from_millis(lasts)).await;

@@ -94,7 +94,8 @@ impl SimNode {
         began: Instant,
         links: SimLinks,
     ) -> Self {
-        let (skew_ms, slow_us) = (Arc::default(), Arc::default());
+        let skew_ms = Arc::default();
+        let slow_us = Arc::default();
         let disk = SimDisk::default();
         Self {
             plan,
@@ -198,9 +199,11 @@ impl SimNode {
     }
 
     fn build_environment(&self) -> Environment {
-        let (began, skew) = (self.began, Arc::clone(&self.skew_ms));
+        let began = self.began;
+        let skew = Arc::clone(&self.skew_ms);
         let clock = move || read_clock(began).plus_ms(skew.load(Ordering::Relaxed));
-        let (dice, slow) = (Mutex::new(self.rng_for(1)), Arc::clone(&self.slow_us));
+        let dice = Mutex::new(self.rng_for(1));
+        let slow = Arc::clone(&self.slow_us);
         let pace = move || {
             let mut dice = dice.lock();
             let slow = slow.load(Ordering::Relaxed);

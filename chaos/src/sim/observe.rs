@@ -63,7 +63,8 @@ impl GroupObserver {
         let mut watched = BTreeMap::<GroupId, (Weak<RaftGroup>, RaftId)>::new();
         loop {
             for group in groups.iter() {
-                let (id, raft_id) = (group.id(), *group.raft().node_id());
+                let id = group.id();
+                let raft_id = *group.raft().node_id();
                 match watched.insert(id.clone(), (Arc::downgrade(&group), raft_id)) {
                     Some((before, _)) if before.as_ptr() == Arc::as_ptr(&group) => continue,
                     Some((_, before)) if before == raft_id => {
@@ -87,7 +88,8 @@ impl GroupObserver {
     }
 
     async fn watch_leadership(self, node: String, group: Arc<RaftGroup>) {
-        let (id, mut metrics) = (group.id().to_string(), group.raft().metrics());
+        let id = group.id().to_string();
+        let mut metrics = group.raft().metrics();
         // This is the membership on the node's disk. A membership that its log will refuse is not in it yet.
         let found = metrics.borrow_watched().membership_config.membership().clone();
         self.check_member_placement(&node, group.id(), &found);
@@ -133,10 +135,12 @@ impl GroupObserver {
     }
 
     async fn watch_applied(self, node: String, group: Arc<RaftGroup>) {
-        let (group_id, reader) = (group.id().clone(), group.reader().clone());
+        let group_id = group.id().clone();
+        let reader = group.reader().clone();
         let id = group_id.to_string();
         drop(group);
-        let (mut announced, mut last) = (reader.watch_applied_index(), 0);
+        let mut announced = reader.watch_applied_index();
+        let mut last = 0;
         loop {
             let applied = *announced.borrow_and_update();
             let state = reader.applied_state();

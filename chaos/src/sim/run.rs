@@ -190,7 +190,8 @@ async fn play_scenario(
     faults: &mut FaultInjector,
 ) -> Result<CheckResult, SimError> {
     let workload = start_cluster(cluster, observer).await?;
-    let (acting, is_stopped) = (workload.clone(), AtomicBool::new(false));
+    let acting = workload.clone();
+    let is_stopped = AtomicBool::new(false);
     let scenario = faults.scenario();
     let staff = match scenario {
         Scenario::Law | Scenario::Alone => Some(SimStaff::new(cluster).await?),

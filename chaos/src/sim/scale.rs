@@ -86,7 +86,8 @@ async fn measure_idle_traffic(cluster: &SimCluster) -> String {
     let mut sent = Vec::from_iter(sent.into_values());
     sent.sort_by_key(|traffic| traffic.frames);
     let [median, busiest] = [sent.get(sent.len() / 2), sent.last()].map(|traffic| {
-        let (traffic, seconds) = (traffic.copied().unwrap_or_default(), IDLE_TIME.as_secs());
+        let traffic = traffic.copied().unwrap_or_default();
+        let seconds = IDLE_TIME.as_secs();
         format!("{} messages and {} bytes", traffic.frames / seconds, traffic.bytes / seconds)
     });
     format!("an idle node sends {median} a second; the busiest {busiest}")

@@ -84,8 +84,10 @@ impl SimStaff {
         let user_apps =
             cluster.routers.values().map(|router| SimClient::new(router, &token)).collect();
         let place = PLACE.parse().map_err(SimError::from_error)?;
-        let (links, processes) = (cluster.links.clone(), cluster.list_processes());
-        let (audience, began) = (status.audience, cluster.began);
+        let links = cluster.links.clone();
+        let processes = cluster.list_processes();
+        let audience = status.audience;
+        let began = cluster.began;
         Ok(Self { console, user_apps, audience, place, began, links, processes })
     }
 
@@ -95,7 +97,8 @@ impl SimStaff {
         scenario: Scenario,
         is_stopped: &AtomicBool,
     ) -> Result<u64, String> {
-        let (mut checked, mut round) = (0, 1);
+        let mut checked = 0;
+        let mut round = 1;
         if scenario == Scenario::Alone {
             // A lease shows only if a change misses one side. So the first one is a suspension, made during the cut.
             sleep(LONG_CUT_BEGUN).await;
@@ -149,7 +152,8 @@ impl SimStaff {
     /// Returns the id of the change, and the change that takes it back.
     async fn tighten(&self, version: u32) -> Result<(String, DraftChange), String> {
         if version.is_multiple_of(2) {
-            let (place, target) = (Some(self.place.clone()), "contextual".into());
+            let place = Some(self.place.clone());
+            let target = "contextual".into();
             let id = self
                 .sign(1, StaffAction::Suspend { place, target, reason: "a drill".into() }, None)
                 .await?;
@@ -188,7 +192,8 @@ impl SimStaff {
         source: Option<String>,
     ) -> Result<String, String> {
         let now = read_clock(self.began);
-        let (path, key) = (action.http_path(), staff_key(person));
+        let path = action.http_path();
+        let key = staff_key(person);
         let signed = StaffStatement::new(&self.audience, now, action).sign(&key, source);
         let mut last = String::new();
         for _ in 0..ATTEMPTS_MAX {

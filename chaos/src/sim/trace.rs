@@ -28,7 +28,8 @@ impl SimTrace {
     /// run.
     #[must_use]
     pub fn new(root: &Path) -> Self {
-        let (began, root) = (Instant::now(), root.display().to_string());
+        let began = Instant::now();
+        let root = root.display().to_string();
         Self(Arc::new(Mutex::new(TraceInner { began, root, text: String::new() })))
     }
 

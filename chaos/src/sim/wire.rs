@@ -60,8 +60,10 @@ impl SimLinks {
     /// Creates the links beside the nodes' own network `net`.
     #[must_use]
     pub fn new(seed: u64, net: SimNetwork, tap: Arc<LeakDetector>) -> Self {
-        let (listeners, cuts) = (Mutex::default(), watch::Sender::default());
-        let (weather, dials) = (Mutex::default(), Mutex::default());
+        let listeners = Mutex::default();
+        let cuts = watch::Sender::default();
+        let weather = Mutex::default();
+        let dials = Mutex::default();
         Self(Arc::new(SimLinksInner { seed, net, tap, listeners, cuts, weather, dials }))
     }
 
@@ -199,7 +201,8 @@ pub struct SimNodeConnector {
 impl NodeConnector for SimNodeConnector {
     fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String> {
         let address = node.address.as_ip().ok_or("the simulation has no host names")?;
-        let (links, router) = (self.wires.clone(), self.router.clone());
+        let links = self.wires.clone();
+        let router = self.router.clone();
         let connector = tower::service_fn(move |_| {
             let connecting = links.clone().connect(router.clone(), address);
             async move { connecting.await.map(TokioIo::new) }

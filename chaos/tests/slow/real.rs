@@ -9,8 +9,8 @@ fn chaos(arguments: &[&str]) -> Output {
 
 /// Fails if a promise did not hold.
 fn check(arguments: &[&str], done: &Output) {
-    let (stdout, stderr) =
-        (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
+    let stdout = String::from_utf8_lossy(&done.stdout);
+    let stderr = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success(), "{arguments:?}\n{stdout}\n{stderr}");
 }
 

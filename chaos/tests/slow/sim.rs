@@ -10,8 +10,8 @@ use bailiwick_proto::routes::{CallEffect, Operation};
 fn check(arguments: &[&str]) {
     let done =
         Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos")).args(arguments).output().unwrap();
-    let (stdout, stderr) =
-        (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
+    let stdout = String::from_utf8_lossy(&done.stdout);
+    let stderr = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success(), "{arguments:?}\n{stdout}\n{stderr}");
 }
 

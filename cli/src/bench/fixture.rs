@@ -53,7 +53,8 @@ impl BenchFixture {
         .await?;
         let run_id = format!("{:x}", jiff::Timestamp::now().as_millisecond());
         let echo = v1::EchoRequest::default();
-        let (echo_recommend, echo_event) = (echo.clone(), echo);
+        let echo_recommend = echo.clone();
+        let echo_event = echo;
         let fixture = Self {
             address: client.address().to_owned(),
             client: bench_client,
@@ -70,7 +71,8 @@ impl BenchFixture {
     /// Sizes the echo requests by one real request of each kind.
     async fn with_measured_echoes(mut self) -> Result<Self, BenchError> {
         let token = self.user_tokens.first().cloned().unwrap_or_default();
-        let (slate, event) = (build_recommend_request(), self.build_event_request(0));
+        let slate = build_recommend_request();
+        let event = self.build_event_request(0);
         let answer =
             self.client.recommend(&token, &slate).await.map_err(first_request_error("a slate"))?;
         self.echo_recommend =
@@ -209,7 +211,8 @@ async fn put_items(
     args: &BenchArgs,
     say: &mut impl FnMut(&str),
 ) -> Result<(), BenchError> {
-    let (count, dimensions) = (args.items, args.dimensions);
+    let count = args.items;
+    let dimensions = args.dimensions;
     say(&format!("adding {count} made-up items with vectors of {dimensions} values"));
     let client = client.with_token(admin).map_err(preparation_error("the admin token"))?;
     let columns = usize::try_from(dimensions).unwrap_or(1);
@@ -224,7 +227,9 @@ async fn put_items(
         let answer =
             client.put_items(&items).await.map_err(preparation_error("an upload of items"))?;
         if let Some(first) = answer.errors.first() {
-            let (count, line, error) = (answer.errors.len(), first.line, first.error.clone());
+            let count = answer.errors.len();
+            let line = first.line;
+            let error = first.error.clone();
             return Err(BenchError::ItemsRejected { count, line, error });
         }
     }

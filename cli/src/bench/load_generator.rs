@@ -61,7 +61,8 @@ pub(super) async fn run_schedule(
     schedule: &RequestSchedule,
     fixture: &BenchFixture,
 ) -> Result<LoadMeasurement, BenchError> {
-    let (load, baseline) = (LatencyRecorder::new()?, LatencyRecorder::new()?);
+    let load = LatencyRecorder::new()?;
+    let baseline = LatencyRecorder::new()?;
     let mut measured = LoadMeasurement { load, baseline, duration: Duration::ZERO };
     let start = Instant::now();
     let mut under_way = FuturesUnordered::new();
@@ -100,7 +101,8 @@ async fn send_request(
     request: ScheduledRequest,
     due_at: Instant,
 ) -> CompletedRequest {
-    let (client, token) = (&fixture.client, fixture.user_token(request.number));
+    let client = &fixture.client;
+    let token = fixture.user_token(request.number);
     let result = match request.kind {
         RequestKind::Recommend => client.recommend(token, &build_recommend_request()).await,
         // The preparation has already used number 0.

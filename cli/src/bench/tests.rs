@@ -93,7 +93,8 @@ async fn serve(behaviour: Arc<Behaviour>, supervisor: &TaskSupervisor) -> String
 }
 
 async fn bench(behaviour: Behaviour, line: &str) -> (Arc<Behaviour>, BenchReport, Vec<String>) {
-    let (behaviour, supervisor) = (Arc::new(behaviour), TaskSupervisor::new());
+    let behaviour = Arc::new(behaviour);
+    let supervisor = TaskSupervisor::new();
     let target = serve(behaviour.clone(), &supervisor).await;
     let scratch = tempfile::tempdir().unwrap();
     let key = scratch.path().join("key.pem");

@@ -173,7 +173,8 @@ impl OperatorSession {
 
 impl RestoreArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        let (options, loaded) = (self.options.to_order(None), load_config(&self.config)?);
+        let options = self.options.to_order(None);
+        let loaded = load_config(&self.config)?;
         restore_node(&loaded, options).await?.into_iter().for_each(print_line);
         adopt_groups(&self.config, &loaded, options)?;
         if let Some(count) = options.groups {

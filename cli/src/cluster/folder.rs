@@ -66,7 +66,8 @@ impl AccessArgs {
 
 impl OperatorFolder {
     pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
-        let (dir, shown) = (access.find_dir(), access.dir.display());
+        let dir = access.find_dir();
+        let shown = access.dir.display();
         if !dir.join(TRUST_DIR).is_dir() {
             return Err(OperationError::refused(format!(
                 "{shown} is no operator's folder: name yours with --dir, or make one with `bailiwick cluster init`"

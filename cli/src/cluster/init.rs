@@ -33,7 +33,8 @@ impl InitArgs {
             .as_deref()
             .map(|file| std::fs::read(file).map_err(FileError::io("read", file)))
             .transpose()?;
-        let (settings, home) = (self.format_settings(), access.dir.join(domain.as_str()));
+        let settings = self.format_settings();
+        let home = access.dir.join(domain.as_str());
         check_settings(&settings, jwks.is_some())?;
         crate::pki::create_domain(&access.dir, &self.cluster, domain)?;
         secret::replace_public_file(&home.join(SETTINGS_FILE), settings.as_bytes())?;

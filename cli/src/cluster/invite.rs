@@ -53,15 +53,16 @@ fn plan_shard_split(settings: &Path, count: u32) -> Result<(), OperationError> {
 
 impl OperatorSession {
     pub(super) async fn invite(&self, args: &InviteArgs) -> Result<String, OperationError> {
-        let (folder, home) = (&self.folder, self.folder.home());
+        let folder = &self.folder;
+        let home = self.folder.home();
         let is_first = self.check_first(args).await?;
         let roster =
             if is_first { MachineRoster::default() } else { folder.read_roster(&folder.domain)? };
         if let Some(count) = args.restore_options.groups {
             plan_shard_split(&home.join(SETTINGS_FILE), count.into())?;
         }
-        let (settings, jwks) =
-            (read_or_empty(&home.join(SETTINGS_FILE))?, read_or_empty(&home.join(JWKS_FILE))?);
+        let settings = read_or_empty(&home.join(SETTINGS_FILE))?;
+        let jwks = read_or_empty(&home.join(JWKS_FILE))?;
         check_settings(&settings, !jwks.is_empty()).map_err(|error| {
             OperationError::refused(format!("{}: {error}", home.join(SETTINGS_FILE).display()))
         })?;
@@ -70,7 +71,8 @@ impl OperatorSession {
         } else {
             ProcessRole::InvitedRouter
         };
-        let (cluster, name) = (folder.bundle.cluster.clone(), choose_name(args, &roster)?);
+        let cluster = folder.bundle.cluster.clone();
+        let name = choose_name(args, &roster)?;
         let identity = ProcessIdentity {
             cluster,
             domain: folder.domain.clone(),
@@ -168,7 +170,8 @@ impl OperatorSession {
             // An answer is noted in the roster.
             let _ = self.fetch_report().await;
         }
-        let (roster, domain) = (self.folder.read_roster(&self.folder.domain)?, &self.folder.domain);
+        let roster = self.folder.read_roster(&self.folder.domain)?;
+        let domain = &self.folder.domain;
         match (args.first || self.list_contacts()?.is_empty(), roster.is_founded) {
             (false, _) => Ok(false),
             (true, true) => Err(OperationError::refused(format!(
@@ -184,7 +187,8 @@ impl OperatorSession {
     }
 
     async fn prepare_founding(&self, args: &InviteArgs) -> Result<Founding, OperationError> {
-        let (folder, mut nodes) = (&self.folder, Vec::new());
+        let folder = &self.folder;
+        let mut nodes = Vec::new();
         for domain in folder.bundle.domains.keys().filter(|domain| **domain != folder.domain) {
             nodes.extend(folder.read_roster(domain)?.nodes.into_iter().map(|(name, node)| {
                 KnownNode {

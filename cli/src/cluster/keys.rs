@@ -72,7 +72,8 @@ impl OperatorSession {
 
     /// Returns the number of the next receipt key, which the folder then has.
     fn prepare_receipt_key(&self, survey: &ClusterSurvey) -> Result<u32, OperationError> {
-        let (folder, in_use) = (self.folder.key_folder(), survey.report.receipt_key_number);
+        let folder = self.folder.key_folder();
+        let in_use = survey.report.receipt_key_number;
         let newest = folder.read_receipt_keys()?.pop().unwrap_or_default();
         if newest.number < in_use {
             return Err(OperationError::refused(format!(
@@ -85,14 +86,16 @@ impl OperatorSession {
         if newest.number > in_use && is_unspoiled {
             return Ok(newest.number);
         }
-        let (root, number) = (self.folder.load_root()?, newest.number + 1);
+        let root = self.folder.load_root()?;
+        let number = newest.number + 1;
         let new =
             vouch_for_seed(&root, self.domain(), number, &SecretKey::generate()?, system_clock())?;
         Ok(folder.add_receipt_key(&new).map(|()| number)?)
     }
 
     pub(super) async fn replace_keys(&self) -> Result<(), OperationError> {
-        let (survey, folder) = (self.fetch_report().await?, self.folder.key_folder());
+        let survey = self.fetch_report().await?;
+        let folder = self.folder.key_folder();
         self.require_all_nodes(&survey)?;
         let number = self.prepare_receipt_key(&survey)?;
         for key in folder.read_receipt_keys()? {
@@ -110,7 +113,8 @@ impl OperatorSession {
     }
 
     pub(super) async fn spread_epoch(&self) -> Result<(), OperationError> {
-        let (survey, folder) = (self.fetch_report().await?, self.folder.key_folder());
+        let survey = self.fetch_report().await?;
+        let folder = self.folder.key_folder();
         let newest = folder.read_epochs().await?.into_keys().next_back().unwrap_or_default();
         let nodes = || survey.statuses_in(self.domain());
         if let Some(ahead) = nodes().find(|node| node.newest_key_epoch() > newest) {

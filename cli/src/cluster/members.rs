@@ -76,7 +76,8 @@ impl OperatorSession {
 
     /// Checks that the domain can do without a node. If that node has led, the others first need an election.
     async fn check_leave(&self, name: &NodeName) -> Result<(), OperationError> {
-        let (domain, deadline) = (self.domain(), Instant::now() + STATEMENT_TIME_MAX);
+        let domain = self.domain();
+        let deadline = Instant::now() + STATEMENT_TIME_MAX;
         let is_successor =
             |node: &v1::NodeStatus| node.node != name.as_str() && node.ready && !node.draining;
         loop {
@@ -172,7 +173,8 @@ impl OperatorSession {
             .map(|host| crate::setup::settings::advertised_addresses(host, 0))
             .transpose()?;
         self.remove(&name).await?;
-        let (name, role) = (Some(with.unwrap_or(name)), InvitedRole::Node);
+        let name = Some(with.unwrap_or(name));
+        let role = InvitedRole::Node;
         self.invite(&InviteArgs {
             region,
             role,

@@ -62,7 +62,8 @@ impl OperatorSession {
     ) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         survey.require_holders()?;
-        let (lost, mut plans) = (self.parse_lost(&survey, names)?, Vec::new());
+        let lost = self.parse_lost(&survey, names)?;
+        let mut plans = Vec::new();
         for group in &survey.status.groups {
             let id: Option<GroupId> = group.group.parse().ok();
             if id.is_some_and(|id| id.pinned_to().is_none_or(|home| *home == self.folder.domain)) {

@@ -64,7 +64,8 @@ impl OperatorSession {
 
     async fn revoke_name(&self, name: &NodeName) -> Result<(), OperationError> {
         // The stolen node itself must not take the order, since it could drop it.
-        let (domain, at_ms) = (self.domain().to_owned(), system_clock().0);
+        let domain = self.domain().to_owned();
+        let at_ms = system_clock().0;
         self.verifier.add_revocations(&[Revocation {
             domain,
             name: name.to_string(),

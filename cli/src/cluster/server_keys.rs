@@ -75,8 +75,8 @@ fn parse_scopes(text: &str) -> Result<Vec<String>, OperationError> {
 
 fn describe_key(key: &ServerKey) -> String {
     let ServerKey { name, domain, client, service, quota, .. } = key;
-    let (scopes, day) =
-        (key.scopes.join(" "), UnixMillis(key.created_ms).utc_date().unwrap_or_default());
+    let scopes = key.scopes.join(" ");
+    let day = UnixMillis(key.created_ms).utc_date().unwrap_or_default();
     let state = if key.is_revoked { ", revoked" } else { "" };
     format!(
         "{name} in {domain}{state}: {scopes}; app {client} ({service}); {quota} a second; made {day}"

@@ -84,8 +84,8 @@ fn load_credentials(folder: &OperatorFolder) -> Result<TlsCredentials, Operation
 impl OperatorSession {
     pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
         let folder = OperatorFolder::open(access)?;
-        let (verifier, credentials) =
-            (PeerVerifier::new(&folder.bundle)?, Arc::new(load_credentials(&folder)?));
+        let verifier = PeerVerifier::new(&folder.bundle)?;
+        let credentials = Arc::new(load_credentials(&folder)?);
         verifier.add_revocations(&folder.read_roster(&folder.domain)?.revocations());
         let channels = ChannelFactory::new(Arc::clone(&verifier), credentials, CONNECT_TIMEOUT);
         Ok(Self { folder, verifier, channels, first_contact: access.node.clone() })
@@ -318,7 +318,8 @@ impl OperatorSession {
         &self,
         find_obstacle: impl Fn(&ClusterSurvey) -> Option<String>,
     ) -> Result<(), OperationError> {
-        let (deadline, mut told) = (Instant::now() + WAIT_MAX, String::new());
+        let deadline = Instant::now() + WAIT_MAX;
+        let mut told = String::new();
         while let Some(obstacle) = find_obstacle(&self.fetch_report().await?) {
             if Instant::now() > deadline {
                 return Err(OperationError::refused(format!(

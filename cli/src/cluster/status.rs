@@ -156,7 +156,8 @@ fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
 
 fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String> {
     let nodes = || status.domains.iter().flat_map(|domain| &domain.nodes);
-    let (ready, all) = (nodes().filter(|node| node.ready).count(), nodes().count());
+    let ready = nodes().filter(|node| node.ready).count();
+    let all = nodes().count();
     let verdict = if faults.is_empty() { "is well" } else { "needs attention" };
     let mut lines =
         vec![format!("Cluster {} {verdict}: {ready} of {all} nodes are ready.", status.cluster)];

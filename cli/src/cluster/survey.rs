@@ -62,7 +62,8 @@ impl ClusterSurvey {
 pub(super) async fn choose_survey<E>(
     mut answers: impl Stream<Item = Result<ClusterSurvey, E>> + Unpin,
 ) -> Result<ClusterSurvey, Option<E>> {
-    let (mut best, mut deadline) = (Err(None), None);
+    let mut best = Err(None);
+    let mut deadline = None;
     loop {
         let answer = match deadline {
             Some(deadline) => timeout_at(deadline, answers.next()).await.ok().flatten(),
@@ -112,7 +113,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_node_that_has_not_met_a_peer_does_not_make_it_look_dead() {
-        let (gap, all) = ([true, true, false], [true; 3]);
+        let gap = [true, true, false];
+        let all = [true; 3];
         let answers = vec![new_survey("a:1", true, gap), new_survey("b:1", true, all)];
         assert_eq!(time_choice(answers).await, ("b:1".into(), Duration::ZERO));
         let answers = vec![new_survey("a:1", false, all), new_survey("b:1", true, gap)];

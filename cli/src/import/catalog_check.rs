@@ -76,7 +76,8 @@ impl CatalogCheck {
     }
 
     pub(super) fn to_notes(&self) -> Vec<String> {
-        let (missing, checked) = (self.missing_count, self.checked.len());
+        let missing = self.missing_count;
+        let checked = self.checked.len();
         match (&self.additions, self.first_missing_line) {
             _ if self.is_refused => vec![
                 "The token may not read the catalog, so the items were not looked up.".to_owned(),

@@ -172,7 +172,8 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
 /// Makes the numbers unique that several people have, as in a file that counts each customer's orders from 1. The cluster
 /// would take them for one order.
 fn part_shared_orders(events: &mut [NumberedEvent]) {
-    let (mut first_people, mut shared) = (HashMap::new(), HashSet::new());
+    let mut first_people = HashMap::new();
+    let mut shared = HashSet::new();
     for (_, event) in events.iter() {
         let Some(order) = &event.order else { continue };
         if *first_people.entry(order).or_insert(&event.person) != &event.person {
@@ -211,7 +212,8 @@ async fn send_events(
 
 fn row_to_message(row: EventRow) -> v1::ImportedEvent {
     let EventRow { person, home, id, item, value, at, order, price, quantity, .. } = row;
-    let (age_band, consent) = (row.age_band.map(str::to_owned), row.consent.map(str::to_owned));
+    let age_band = row.age_band.map(str::to_owned);
+    let consent = row.consent.map(str::to_owned);
     let event = v1::ImportedEvent {
         of: None,
         event: None,

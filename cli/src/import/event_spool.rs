@@ -70,9 +70,11 @@ impl EventSpool {
 impl SpoolPart {
     /// Reads up to `count` more events. Returns none at the end.
     pub(super) fn read_events(&mut self, count: usize) -> io::Result<Vec<NumberedEvent>> {
-        let (mut events, mut message) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut message = Vec::new();
         while events.len() < count && !self.reader.fill_buf()?.is_empty() {
-            let (line, length) = (self.read_number()?, self.read_number()?);
+            let line = self.read_number()?;
+            let length = self.read_number()?;
             message.clear();
             self.reader.by_ref().take(length).read_to_end(&mut message)?;
             events.push((line, v1::ImportedEvent::decode(message.as_slice())?));

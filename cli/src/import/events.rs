@@ -116,8 +116,9 @@ fn visit_events(
     args: &EventArgs,
     mut visit: impl FnMut(EventRow) -> Result<(), ImportError>,
 ) -> Result<(ReadSummary, RowReport), ImportError> {
-    let (mut outcome, mut homeless, mut future) =
-        (Ok(()), RowReport::default(), RowReport::default());
+    let mut outcome = Ok(());
+    let mut homeless = RowReport::default();
+    let mut future = RowReport::default();
     let now = jiff::Timestamp::now().to_string();
     let summary = file.read_events(|row| {
         let home = decide_home(&row, file, args);

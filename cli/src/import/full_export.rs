@@ -44,7 +44,8 @@ async fn patch_catalog(
     router: &RetryingClient,
     choose: impl Fn(&v1::Item) -> Option<v1::PatchItemRequest>,
 ) -> Result<u64, ImportError> {
-    let (mut changed, mut after) = (0, Some(String::new()));
+    let mut changed = 0;
+    let mut after = Some(String::new());
     while let Some(last) = after {
         let page = router.list_items(&last).await?;
         let patches = page.items.iter().filter_map(|item| {
@@ -52,7 +53,8 @@ async fn patch_catalog(
         });
         let answer: v1::PutItemsResponse =
             router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
-        (changed, after) = (changed + u64::from(answer.upserted), page.next);
+        changed = changed + u64::from(answer.upserted);
+        after = page.next;
     }
     Ok(changed)
 }

@@ -117,8 +117,9 @@ fn visit_items(
     args: &FileArgs,
     mut visit: impl FnMut(ItemRow) -> Result<(), ImportError>,
 ) -> Result<ReadSummary, ImportError> {
-    let (mut outcome, mut invalid, mut remarks) =
-        (Ok(()), RowReport::default(), RowReport::default());
+    let mut outcome = Ok(());
+    let mut invalid = RowReport::default();
+    let mut remarks = RowReport::default();
     let summary = file.read_items(|mut row| {
         if let Some(origin) = row.origin.take() {
             row.origin = place_to_code(&origin, None);

@@ -164,8 +164,8 @@ fn format_counts(summary: &ReadSummary) -> String {
     let count = |number: u64, one: &str, many: &str| {
         format!("{number} {}", if number == 1 { one } else { many })
     };
-    let (items, rows) =
-        (count(summary.items, "item", "items"), count(summary.reported.row_count(), "row", "rows"));
+    let items = count(summary.items, "item", "items");
+    let rows = count(summary.reported.row_count(), "row", "rows");
     match summary.events {
         0 => format!("{items}; {rows} reported."),
         events => format!(

@@ -9,7 +9,8 @@ const TICK: Duration = Duration::from_millis(200);
 
 /// Shows the rows that `check` has read, while it runs.
 pub(super) fn with_spinner<T>(check: impl FnOnce(ReadProgress) -> T) -> T {
-    let (spinner, progress) = (ProgressBar::new_spinner(), ReadProgress::default());
+    let spinner = ProgressBar::new_spinner();
+    let progress = ReadProgress::default();
     if let Ok(style) =
         ProgressStyle::with_template("{spinner} checking the file: {rows} rows [{elapsed}]")
     {

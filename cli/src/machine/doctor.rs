@@ -94,7 +94,8 @@ impl DoctorReport {
         };
         let token = token.split_whitespace().next_back().unwrap_or_default();
         let verifier = TokenVerifier::open(tokens).map_err(OperationError::refused)?;
-        let (tasks, mut headers) = (TaskSupervisor::new(), http::HeaderMap::new());
+        let tasks = TaskSupervisor::new();
+        let mut headers = http::HeaderMap::new();
         headers.extend(format!("Bearer {token}").parse().map(|value| (AUTHORIZATION, value)));
         verifier.follow_providers(&tasks);
         verifier.fetch_missing_key(&headers).await;

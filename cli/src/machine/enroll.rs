@@ -40,7 +40,8 @@ pub(super) fn check_validity(invited: &TlsCredentials) -> Result<(), OperationEr
     else {
         return Ok(());
     };
-    let (end, shown) = (format_time(own.not_after), format_time(now));
+    let end = format_time(own.not_after);
+    let shown = format_time(now);
     Err(OperationError::refused(if now > own.not_after {
         format!(
             "the invitation ended at {end}, and this machine's clock says {shown}: make a new one with `bailiwick cluster invite`"
@@ -75,11 +76,13 @@ pub(super) async fn ask_issuer(
     let invited_key = invited.details().first().map(|own| own.key_hash()).unwrap_or_default();
     let join =
         JoinRequest { public_key: key.public_key(), proof: key.prove_possession(&invited_key)? };
-    let (contacts, verifier) = (&invitation.contacts, PeerVerifier::new(bundle)?);
+    let contacts = &invitation.contacts;
+    let verifier = PeerVerifier::new(bundle)?;
     verifier.add_revocations(&invitation.revocations);
     let nodes = ExpectedPeer::RoleInDomain(ProcessRole::Node, invited.identity().domain.clone());
     let channels = ChannelFactory::new(verifier, Arc::new(invited), CONNECT_TIMEOUT);
-    let (deadline, mut told) = (Instant::now() + WAIT_MAX, Vec::new());
+    let deadline = Instant::now() + WAIT_MAX;
+    let mut told = Vec::new();
     loop {
         let mut queue = VecDeque::from_iter(contacts.iter().map(|contact| (contact.clone(), true)));
         while let Some((contact, may_refer)) = queue.pop_front() {

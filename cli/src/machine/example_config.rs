@@ -141,10 +141,8 @@ mod tests {
 
     #[test]
     fn every_line_is_a_setting_and_the_defaults_are_the_real_ones() {
-        let (node, router) = (
-            format_example(ProcessKind::Node).unwrap(),
-            format_example(ProcessKind::Router).unwrap(),
-        );
+        let node = format_example(ProcessKind::Node).unwrap();
+        let router = format_example(ProcessKind::Router).unwrap();
         for text in [router.clone(), uncomment(&router, |_| true)] {
             toml::from_str::<bailiwick_router::RawConfig>(&text).unwrap();
         }

@@ -119,7 +119,8 @@ impl JoinArgs {
             identity: ProcessIdentity { role, ..invited.identity().clone() },
             invitation,
         };
-        let (config, mark) = (joiner.config_file(), joiner.layout.dir.join(MARK_FILE));
+        let config = joiner.config_file();
+        let mark = joiner.layout.dir.join(MARK_FILE);
         let key =
             invited.details().first().map(|own| sha256_hex(&own.public_key)).unwrap_or_default();
         close_secrets(&joiner.layout.dir);
@@ -155,7 +156,8 @@ impl JoinArgs {
 
     fn choose_layout(&self, invitation: &Invitation) -> Result<MachineLayout, OperationError> {
         let absolute = |path: &Path| std::path::absolute(path).map_err(FileError::io("find", path));
-        let (dir, data_dir) = (absolute(&self.dir)?, absolute(&self.data_dir)?);
+        let dir = absolute(&self.dir)?;
+        let data_dir = absolute(&self.data_dir)?;
         if dir.starts_with(&data_dir) {
             return Err(OperationError::refused(
                 "--dir can't be inside --data-dir, or a copy of the data would have the keys",
@@ -182,7 +184,8 @@ impl Joiner {
 
     /// Checks all that could fail here, before the invitation is used up. Returns the trust so far.
     async fn check_machine(&self) -> Result<TrustBundle, OperationError> {
-        let (dir, trust) = (&self.layout.dir, self.layout.dir.join(TRUST_DIR));
+        let dir = &self.layout.dir;
+        let trust = self.layout.dir.join(TRUST_DIR);
         durable::create_dir(dir).map_err(FileError::io("create", dir))?;
         let other = TlsCredentials::load(&dir.join(IDENTITY_DIR))
             .ok()
@@ -217,8 +220,8 @@ impl Joiner {
 
     async fn enroll(&self, invited: TlsCredentials) -> Result<(), OperationError> {
         check_validity(&invited)?;
-        let (bundle, pending) =
-            (self.check_machine().await?, self.layout.dir.join(PENDING_KEY_FILE));
+        let bundle = self.check_machine().await?;
+        let pending = self.layout.dir.join(PENDING_KEY_FILE);
         if !pending.exists() {
             secret::replace(&pending, &NewKey::generate()?.private_key())?;
         }
@@ -250,7 +253,8 @@ impl Joiner {
 
     /// Writes the keys and the settings. A machine that joins again keeps the settings that it has.
     async fn write_config(&self, answer: &JoinAnswer) -> Result<(), OperationError> {
-        let (own, invitation) = (&self.identity, &self.invitation);
+        let own = &self.identity;
+        let invitation = &self.invitation;
         let mut nodes =
             Vec::from_iter(answer.nodes.iter().filter(|node| {
                 node.name != own.name.as_str() || node.domain != own.domain.as_str()
@@ -276,7 +280,8 @@ impl Joiner {
     }
 
     fn prepare_founding(&self, founding: &Founding) -> Result<(), FileError> {
-        let (dir, policies) = (&self.layout.dir, self.layout.dir.join(POLICIES_DIR));
+        let dir = &self.layout.dir;
+        let policies = self.layout.dir.join(POLICIES_DIR);
         write_credentials(
             &dir.join(IDENTITY_DIR).join(ISSUER_DIR),
             &founding.issuer.clone().unwrap_or_default(),

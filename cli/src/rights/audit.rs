@@ -77,7 +77,8 @@ impl PeriodArgs {
         while whole.next.is_some() {
             let page: v1::LogAudit =
                 client.get(&self.to_path(check, "after_file", &whole.next)).await?;
-            (whole.ok, whole.next) = (whole.ok && page.ok, page.next);
+            whole.ok = whole.ok && page.ok;
+            whole.next = page.next;
             whole.files += page.files;
             whole.records += page.records;
             whole.unsealed_bytes += page.unsealed_bytes;

@@ -242,8 +242,9 @@ pub(super) async fn run_audit(
     out: &mut impl Write,
 ) -> Result<(), RightsError> {
     let knock = async |client: &ApiClient| client.post("/v1/audit/residency", &json!({})).await;
-    let (auditors, mut people, mut edges) =
-        (staff.connect_auditors(knock).await?, Vec::new(), Vec::new());
+    let auditors = staff.connect_auditors(knock).await?;
+    let mut people = Vec::new();
+    let mut edges = Vec::new();
     for auditor in &auditors {
         people.push(make_up_person(auditor).await?);
         edges = auditor.get::<v1::ListEdgesResponse>("/v1/edges").await?.edges;

@@ -48,8 +48,8 @@ async fn ask_desk(
     action: &str,
     request: &v1::DeskRequest,
 ) -> Result<RawResponse, ClientError> {
-    let (path, mut refusal) =
-        (format!("/v1/users/{action}"), ClientError::Usage("there is no router"));
+    let path = format!("/v1/users/{action}");
+    let mut refusal = ClientError::Usage("there is no router");
     for client in clients {
         let raw = client.send(Method::POST, &path, json!(request).to_string().into()).await?;
         match parse_response::<IgnoredAny>(&raw) {
@@ -71,8 +71,10 @@ impl UserCommand {
             Self::Export(args) => ("export", args),
             Self::Erase(args) => ("erase", args),
         };
-        let (user, home) = (args.id.clone(), args.home.clone());
-        let (issuer, received) = (args.issuer.clone(), args.received.clone());
+        let user = args.id.clone();
+        let home = args.home.clone();
+        let issuer = args.issuer.clone();
+        let received = args.received.clone();
         let request = v1::DeskRequest { user, home, issuer, received, ..Default::default() };
         let clients = args.staff.connect()?;
         let mut raw = ask_desk(&clients, action, &request).await?;

@@ -100,8 +100,8 @@ impl MachineLayout {
         if invitation.founding.is_some() {
             config.entry("policies_dir").or_insert(self.path(POLICIES_DIR).into());
         }
-        let ([peers, edge, admin], listen) =
-            (node_ports(invitation.port), |port| SocketAddr::new(self.bind, port).to_string());
+        let [peers, edge, admin] = node_ports(invitation.port);
+        let listen = |port| SocketAddr::new(self.bind, port).to_string();
         fill_table(
             &mut config,
             "listen",
@@ -191,8 +191,8 @@ pub(crate) fn find_users_groups(text: &str) -> Result<Option<Spanned<u32>>, toml
 
 /// Checks that a node would start with a domain's settings.
 pub(crate) fn check_settings(settings: &str, has_jwks: bool) -> Result<(), OperationError> {
-    let (settings, jwks) =
-        (settings.to_owned(), if has_jwks { "{}".into() } else { String::new() });
+    let settings = settings.to_owned();
+    let jwks = if has_jwks { "{}".into() } else { String::new() };
     let layout = MachineLayout {
         dir: PathBuf::new(),
         data_dir: PathBuf::new(),

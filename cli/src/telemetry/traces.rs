@@ -29,8 +29,8 @@ impl HttpClient for BlockingClient {
         let answer = self.0.execute(request.map(Vec::from).try_into()?)?;
         // The exporter decides by the status and `Retry-After` whether to try again.
         let mut response = Response::new(Bytes::new());
-        (*response.status_mut(), *response.headers_mut()) =
-            (answer.status(), answer.headers().clone());
+        *response.status_mut() = answer.status();
+        *response.headers_mut() = answer.headers().clone();
         *response.body_mut() = answer.bytes()?;
         Ok(response)
     }

@@ -36,7 +36,8 @@ async fn import_table(table: &str, flags: &str) -> Result<Vec<Value>, String> {
 async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
-    let (base, calls) = (address.clone(), Arc::new(Mutex::new(Vec::<String>::new())));
+    let base = address.clone();
+    let calls = Arc::new(Mutex::new(Vec::<String>::new()));
     let homes = async move |headers: HeaderMap, body: String| {
         assert!(!body.contains("lee"));
         let domain = headers["authorization"].to_str().unwrap().trim_start_matches("Bearer ");
@@ -51,7 +52,8 @@ async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<Strin
             let rows: Vec<Value> = body.lines().map(|line| line.parse().unwrap()).collect();
             let people: Vec<&str> =
                 rows.iter().map(|row| row["person"].as_str().unwrap()).collect();
-            let (call, mut calls) = (format!("{domain}: {}", people.join(" ")), calls.lock());
+            let call = format!("{domain}: {}", people.join(" "));
+            let mut calls = calls.lock();
             let status = if domain == "eu" && !calls.contains(&call) {
                 first_status
             } else {

@@ -72,10 +72,11 @@ impl BlendTrial {
             for (part, _) in parts.filter(|(_, column)| column.iter().any(|score| *score > 0.0)) {
                 let others = with_weight(best.0, part, 0.0).normalized();
                 let alone = with_weight(Blend { weights: [0.0; PART_COUNT], ..others }, part, 1.0);
-                let (rest, own) = (self.score_all(&others), self.score_all(&alone));
+                let rest = self.score_all(&others);
+                let own = self.score_all(&alone);
                 for weight in WEIGHTS {
-                    let (tried, mut scores) =
-                        (with_weight(others, part, weight).normalized(), rest.clone());
+                    let tried = with_weight(others, part, weight).normalized();
+                    let mut scores = rest.clone();
                     add_scaled(&mut scores, &own, weight);
                     keep_better(&mut best, tried, judge(&tried, &scores));
                 }
@@ -89,7 +90,8 @@ impl BlendTrial {
 
     /// Returns the share of the gain from `first` to `found` that is more than chance.
     fn trust_gain(&self, first: &Blend, found: &Blend) -> f32 {
-        let (before, after) = (self.score_all(first), self.score_all(found));
+        let before = self.score_all(first);
+        let after = self.score_all(found);
         let gains = self.list_worths(&after).zip(self.list_worths(&before)).map(|(a, b)| a - b);
         let (gain, variance) =
             gains.fold((0.0, 0.0), |(sum, squares), gain| (sum + gain, squares + gain * gain));
@@ -178,7 +180,8 @@ mod tests {
 
     /// Returns cases with random scores, in which users take the candidate that `appeal` likes best.
     fn trial(cases: usize, appeal: impl Fn(&PartScores) -> f32) -> BlendTrial {
-        let (mut trial, mut rng) = (BlendTrial::default(), SplitMix64::new(7));
+        let mut trial = BlendTrial::default();
+        let mut rng = SplitMix64::new(7);
         let mut draw = || (rng.next_f64() as f32).powi(3);
         for _ in 0..cases {
             let mut candidate =

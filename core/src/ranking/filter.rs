@@ -166,7 +166,8 @@ pub(super) fn combine_filters(
         if let Some((_, is_allowed)) = kept.and_then(Cell::get).filter(|(own, _)| *own == row) {
             return is_allowed;
         }
-        let (open_since, item) = (catalog.open_since(row), LazyCell::new(|| catalog.metadata(row)));
+        let open_since = catalog.open_since(row);
+        let item = LazyCell::new(|| catalog.metadata(row));
         let is_allowed = (open_since.is_some() || item.is_some())
             && filters.iter().all(|filter| {
                 let verdict = open_since.and_then(|since| filter.is_open_row_allowed(row, since));

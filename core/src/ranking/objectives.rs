@@ -258,7 +258,8 @@ impl<'a> ObjectiveScorer<'a> {
     /// Returns the value of the objective function for a finished slate.
     fn objective_value(&self, items: &[(RowId, f32)]) -> f64 {
         let mut calibration = CalibrationState::new(&self.context.target_distribution);
-        let (mut value, mut weight) = (0.0, 0.0);
+        let mut value = 0.0;
+        let mut weight = 0.0;
         for ((row, score), place) in items.iter().zip(1..) {
             calibration.add_item(&self.item_features(*row).categories);
             value += position_weight(place) * self.item_value(*row, *score);

@@ -105,8 +105,8 @@ pub fn rank_items(
         keep: &keep,
     };
     let queried_sources = context.sources.iter().map(|source| source.name()).collect();
-    let (later_pins, is_minor) =
-        (list_later_pins(request, &keep), |name: &str| scorer.is_minor(name));
+    let later_pins = list_later_pins(request, &keep);
+    let is_minor = |name: &str| scorer.is_minor(name);
     let eligible = EligibleRows { keep: &keep, later_pins: &later_pins };
     let (table, failures) =
         score_candidates(request, &context.sources, &is_minor, eligible, catalog);
@@ -344,7 +344,8 @@ impl RankingContext<'_> {
         }
         let chosen = BTreeSet::from_iter(rows.iter().copied());
         let before = self.rank_rows(scores);
-        let (is_chosen, mut found) = (|row| chosen.contains(&row), FoundRows::new());
+        let is_chosen = |row| chosen.contains(&row);
+        let mut found = FoundRows::new();
         let failures = collect_candidates(
             &ordering,
             SourceQuota { most: rows.len(), is_minor: &|_| false },
@@ -381,7 +382,8 @@ impl RankingContext<'_> {
     }
 
     fn explain_candidate(&self, candidate: Candidate) -> ScoredItem {
-        let (row, score) = (candidate.row, self.scorer.score(&candidate));
+        let row = candidate.row;
+        let score = self.scorer.score(&candidate);
         let explain = |source_score: SourceScore| {
             let share = self.scorer.contribution(row, &source_score);
             if ScoredItem::is_reason(share, score) {

@@ -38,8 +38,9 @@ pub fn compose_slate(
     let quota = RemainingQuotas::new(&constraints.origin_quotas, limit);
     let has_quota: Vec<bool> =
         ranked.iter().map(|(row, _)| quota.has_quota_for(catalog, *row)).collect();
-    let (objective_scorer, similarity, has_quota) =
-        (&objective_scorer, &similarity, has_quota.as_slice());
+    let objective_scorer = &objective_scorer;
+    let similarity = &similarity;
+    let has_quota = has_quota.as_slice();
     let build = |active_objectives| {
         SlateBuilder {
             shelf: catalog,
@@ -99,7 +100,8 @@ impl SlateBuilder<'_> {
             return plain.0;
         }
         let mut best = self.build_with_tradeoff(1.0);
-        let (mut low, mut high) = (0.0, 1.0);
+        let mut low = 0.0;
+        let mut high = 1.0;
         for _ in 0..BISECTION_STEPS {
             let trade = (low + high) / 2.0;
             let tried = self.build_with_tradeoff(trade);

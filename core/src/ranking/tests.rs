@@ -150,7 +150,8 @@ impl CandidateSource for Making<'_> {
 
 fn rules(granted: &[Signal], limit: usize) -> RankingRequest {
     let granted = granted.iter().copied().collect();
-    let (constraints, objectives) = (SlateConstraints::default(), ObjectiveContext::default());
+    let constraints = SlateConstraints::default();
+    let objectives = ObjectiveContext::default();
     RankingRequest {
         pins: Vec::new(),
         granted_signals: granted,

@@ -37,7 +37,8 @@ impl ArmMeasure<'_> {
     fn measure_rate(&self) -> Option<(f64, f64)> {
         let total: f64 = self.values.iter().map(|value| *value as f64).sum();
         let lists = self.lists.sum_kind(TallyKind::List);
-        let (rate, buckets) = (total / lists as f64, BUCKETS as f64);
+        let rate = total / lists as f64;
+        let buckets = BUCKETS as f64;
         let residuals = (0..BUCKETS).map(|bucket| {
             let counts = self.lists.buckets.get(bucket).copied().unwrap_or_default();
             let value = self.values.get(bucket).copied().unwrap_or_default();
@@ -80,11 +81,13 @@ fn compare_arms(
     control: &ArmMeasure<'_>,
     groups: usize,
 ) -> Option<LiftInterval> {
-    let ((rate, variance), (base, base_variance)) = (main.measure_rate()?, control.measure_rate()?);
+    let (rate, variance) = main.measure_rate()?;
+    let (base, base_variance) = control.measure_rate()?;
     let progress = (main.reactions + control.reactions) as f64 / MIXTURE_REACTIONS;
     let error_rate = ERROR_RATE / groups as f64;
     let squared_errors = (1.0 + 1.0 / progress) * ((progress + 1.0) / error_rate.powi(2)).ln();
-    let (ratio, factor) = (rate / base, (squared_errors * (variance + base_variance)).sqrt().exp());
+    let ratio = rate / base;
+    let factor = (squared_errors * (variance + base_variance)).sqrt().exp();
     Some(LiftInterval {
         estimate: ratio - 1.0,
         low: ratio / factor - 1.0,
@@ -99,9 +102,11 @@ mod tests {
 
     /// Returns the interval of each of 28 days. Each shopper has a pace and a taste for clicking, and both stay.
     fn simulate_shop(seed: u64, shoppers: usize, lift: f64) -> Vec<LiftInterval> {
-        let (mut rng, mut arms) = (SplitMix64::new(seed), <[Tally; 2]>::default());
+        let mut rng = SplitMix64::new(seed);
+        let mut arms = <[Tally; 2]>::default();
         let mut draw_shopper = || {
-            let (visits, clicks) = (rng.next_f64().powi(3), 0.6 * rng.next_f64().powi(3));
+            let visits = rng.next_f64().powi(3);
+            let clicks = 0.6 * rng.next_f64().powi(3);
             (rng.next_index(2), rng.next_index(BUCKETS), visits, clicks)
         };
         let shoppers = Vec::from_iter((0..shoppers).map(|_| draw_shopper()));

@@ -47,7 +47,10 @@ pub fn measure_list(
     if rows.len() < 2 {
         return None;
     }
-    let (mut novelty, mut attention, mut small, mut local) = (0.0, 0.0, 0.0, 0.0);
+    let mut novelty = 0.0;
+    let mut attention = 0.0;
+    let mut small = 0.0;
+    let mut local = 0.0;
     for (position, row) in (1_u32..).zip(rows) {
         let weight = f64::from(1 + position).log2().recip();
         let creator = catalog.metadata(*row).and_then(|item| item.creator.as_deref());
@@ -86,7 +89,8 @@ impl MeanEstimate {
     /// Returns half the width of the 95 % interval. One person's values are alike, so only the people count.
     #[must_use]
     pub fn margin(&self, people: u32) -> f64 {
-        let ([count, _, squares], mean) = (self.0, self.mean().unwrap_or_default());
+        let [count, _, squares] = self.0;
+        let mean = self.mean().unwrap_or_default();
         let variance = (squares / count.max(1.0) - mean * mean).max(0.0);
         ERRORS_PER_SIDE * (variance / (f64::from(people).min(count) - 1.0).max(1.0)).sqrt()
     }
@@ -143,7 +147,8 @@ mod tests {
     fn a_list_of_two_is_measured_by_the_formulas() {
         let catalog =
             TwoItems([("ann", "US"), ("a large studio", "EU-DE")].map(|(name, origin)| {
-                let (creator, origin) = (Some(name.into()), Some(origin.into()));
+                let creator = Some(name.into());
+                let origin = Some(origin.into());
                 ItemMetadata { creator, origin, ..ItemMetadata::new("x".parse().unwrap()) }
             }));
         let found = measure_list(&catalog, &[0, 1], "EU-DE", |row| [0.5, 0.125][row as usize]);
@@ -156,8 +161,8 @@ mod tests {
         let count_alerts = |bias: f64| {
             let has_alert = |seed: &u64| {
                 let groups = [(0, 0.3), (1, 0.3), (2, 0.3 * bias)].map(|(group, share)| {
-                    let (draws, mut all) =
-                        (CounterRng::new(3 * seed + group), MeanEstimate::default());
+                    let draws = CounterRng::new(3 * seed + group);
+                    let mut all = MeanEstimate::default();
                     (0..200)
                         .for_each(|user| all.add_value(f64::from(draws.bernoulli(user, share))));
                     (group, all, 200)

@@ -100,9 +100,11 @@ pub fn release_revenue<const NAMES: usize, const ARMS: usize>(
     today: u32,
     k_min: u32,
 ) -> Vec<(CensusPeriod, RevenueCells<NAMES, ARMS>)> {
-    let (mut released, mut months) = (Vec::new(), BTreeMap::<_, RevenueCells<NAMES, ARMS>>::new());
+    let mut released = Vec::new();
+    let mut months = BTreeMap::<_, RevenueCells<NAMES, ARMS>>::new();
     for (day, cells) in days.into_iter().filter(|(day, _)| *day < today) {
-        let (shown, month) = (fold_by_row(cells.clone(), k_min), day_to_month(day));
+        let shown = fold_by_row(cells.clone(), k_min);
+        let month = day_to_month(day);
         if *month.end() < today {
             for (names, arms) in cells {
                 if !(0..=NAMES).any(|kept| shown.contains_key(&keep_names(names.clone(), kept))) {

@@ -70,8 +70,8 @@ fn open_file(path: &Path, notes: &mut Vec<String>) -> Result<EventFile, ReadErro
     let made_up =
         [ColumnRole::Home, ColumnRole::Age, ColumnRole::Consent].map(|role| choose(role, ""));
     let recognized = ReadOptions { columns: made_up.into(), ..ReadOptions::default() };
-    let (mut read, mut options) =
-        (recognized.clone(), EventOptions { is_literal: true, ..EventOptions::default() });
+    let mut read = recognized.clone();
+    let mut options = EventOptions { is_literal: true, ..EventOptions::default() };
     read.columns.extend([choose(ColumnRole::Person, "user"), choose(ColumnRole::Item, "item")]);
     loop {
         let (role, column) = match EventFile::open(path, &read, options.clone()) {
@@ -117,7 +117,8 @@ impl DatasetBuilder {
             ],
             ..Dataset::default()
         };
-        let (user_indices, item_indices) = (BTreeMap::new(), BTreeMap::new());
+        let user_indices = BTreeMap::new();
+        let item_indices = BTreeMap::new();
         Ok(Self {
             rule: SyntheticUserRule::read()?,
             dataset,

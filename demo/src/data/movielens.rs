@@ -78,8 +78,8 @@ pub(super) fn load_directory(directory: &Path) -> Result<Dataset, DataError> {
     let folder = DatasetFolder::open(directory)?;
     let (films, films_path) = folder.find_file(&FILM_FILES)?;
     let (ratings, ratings_path) = folder.find_file(&RATING_FILES)?;
-    let (film_lines, rating_lines) =
-        (LineReader::from_file(films_path)?, LineReader::from_file(ratings_path)?);
+    let film_lines = LineReader::from_file(films_path)?;
+    let rating_lines = LineReader::from_file(ratings_path)?;
     let colons = Separator::Plain("::");
     let films = match films {
         "movies.dat" => TableReader::without_header(film_lines, colons, &FILM_COLUMNS),
@@ -116,7 +116,8 @@ fn load_tables(name: &str, films: TableReader, ratings: TableReader) -> Result<D
 }
 
 fn read_films(table: TableReader, dataset: &mut Dataset) -> Result<(), DataError> {
-    let (id, name) = (table.require_column("movieId")?, table.require_column("title")?);
+    let id = table.require_column("movieId")?;
+    let name = table.require_column("title")?;
     let genre_flags: Vec<(&str, ColumnRef)> = (U_ITEM_COLUMNS.iter().skip(U_ITEM_GENRES_FROM))
         .filter_map(|genre| Some((*genre, table.find_column(genre)?)))
         .collect();
@@ -156,7 +157,8 @@ fn parse_categories(genres: &str) -> Vec<String> {
 fn read_editorial_ranks() -> Result<BTreeMap<u64, u32>, DataError> {
     let Some(dir) = find_demo_dir() else { return Ok(BTreeMap::new()) };
     let mut table = TableReader::open(LineReader::from_file(&dir.join("editorial.tsv"))?)?;
-    let (rank, film) = (table.require_column("rank")?, table.require_column("movieId")?);
+    let rank = table.require_column("rank")?;
+    let film = table.require_column("movieId")?;
     let mut ranks = BTreeMap::new();
     while let Some(row) = table.next_row()? {
         ranks.insert(
@@ -169,8 +171,10 @@ fn read_editorial_ranks() -> Result<BTreeMap<u64, u32>, DataError> {
 
 fn read_ratings(table: TableReader, dataset: &mut Dataset) -> Result<(), DataError> {
     let rule = SyntheticUserRule::read()?;
-    let (user, film) = (table.require_column("userId")?, table.require_column("movieId")?);
-    let (rating, time) = (table.require_column("rating")?, table.require_column("timestamp")?);
+    let user = table.require_column("userId")?;
+    let film = table.require_column("movieId")?;
+    let rating = table.require_column("rating")?;
+    let time = table.require_column("timestamp")?;
     let mut user_indices: BTreeMap<u64, usize> = BTreeMap::new();
     let mut rated: HashSet<(u64, u64)> = HashSet::new();
     let Dataset { users, events, read_notes, .. } = dataset;

@@ -27,8 +27,10 @@ pub(super) fn load() -> Result<Dataset, DataError> {
 
 fn read_items(dataset: &mut Dataset) -> Result<(), DataError> {
     let table = TableReader::open(LineReader::from_bytes("deploy/catalog/items.tsv", ITEMS)?)?;
-    let (item, title) = (table.require_column("item")?, table.require_column("title")?);
-    let (category, origin) = (table.require_column("category")?, table.require_column("origin")?);
+    let item = table.require_column("item")?;
+    let title = table.require_column("title")?;
+    let category = table.require_column("category")?;
+    let origin = table.require_column("origin")?;
     table.read_rows(&mut dataset.read_notes, |row| {
         let price = PRICES.iter().cycle().nth(dataset.items.len()).copied();
         dataset.items.push(row.check_item(v1::Item {
@@ -48,7 +50,8 @@ fn read_items(dataset: &mut Dataset) -> Result<(), DataError> {
 fn read_likes(dataset: &mut Dataset) -> Result<(), DataError> {
     let rule = SyntheticUserRule::read()?;
     let table = TableReader::open(LineReader::from_bytes("deploy/catalog/likes.tsv", LIKES)?)?;
-    let (person, items) = (table.require_column("person")?, table.require_column("items")?);
+    let person = table.require_column("person")?;
+    let items = table.require_column("items")?;
     let Dataset { users, events, read_notes, .. } = dataset;
     table.read_rows(read_notes, |row| {
         let number: u64 = row.parse_value(person, "write the person's number")?;

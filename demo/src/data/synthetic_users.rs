@@ -83,8 +83,11 @@ impl SyntheticUserRule {
         ];
         let preset = example.and_then(|user| self.example.iter().find(|e| e.user == user));
         if let Some(PresetUser { why, home, age_band, consent, toggle, .. }) = preset {
-            let (home, example) = (home.clone(), Some(why.clone()));
-            let (age_band, consent, toggle) = (*age_band, *consent, *toggle);
+            let home = home.clone();
+            let example = Some(why.clone());
+            let age_band = *age_band;
+            let consent = *consent;
+            let toggle = *toggle;
             return Ok(DemoUser {
                 subject,
                 home,

@@ -39,7 +39,8 @@ pub(super) fn print_banner(
     }
     print_line(&format!("\nready after {:.1} s", elapsed.as_secs_f64()));
     for router in plan.routers() {
-        let (location, url) = (&router.location, router.url());
+        let location = &router.location;
+        let url = router.url();
         print_line(&format!("  {location:<6} {url}   admin http://{}", router.admin_address));
     }
     if let Some(source) = summary.describe_source() {

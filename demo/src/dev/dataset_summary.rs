@@ -79,7 +79,8 @@ impl LoadedDataset {
             ));
         }
         (self.users < wanted.users).then(|| {
-            let (held, asked) = (self.users, wanted.users);
+            let held = self.users;
+            let asked = wanted.users;
             format!(
                 "{name}: the cluster holds {held} users, not {asked}. To load them, add --fresh"
             )

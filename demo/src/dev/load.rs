@@ -235,7 +235,8 @@ async fn put_users(
     let mut uploads = stream::iter(jobs)
         .map(|(user, events)| put_user(plan, tokens, packs, user, events))
         .buffer_unordered(CONCURRENT_USERS_MAX);
-    let (mut refused_count, mut first_refusal) = (0, None);
+    let mut refused_count = 0;
+    let mut first_refusal = None;
     while let Some(refused) = uploads.try_next().await? {
         refused_count += refused.len();
         first_refusal = first_refusal.or(refused.into_iter().next());

@@ -39,8 +39,8 @@ mod tests {
     #[test]
     fn an_edited_pack_is_not_lost() {
         let folder = tempfile::tempdir().unwrap();
-        let (layout, copies) =
-            (StateLayout::new(folder.path()), folder.path().join("replaced-policies"));
+        let layout = StateLayout::new(folder.path());
+        let copies = folder.path().join("replaced-policies");
         write_packs(&layout).unwrap();
         fs::write(layout.policies_dir().join("EU.toml"), "edited").unwrap();
         write_packs(&layout).unwrap();

@@ -29,7 +29,8 @@ fn list_pairs(
 
 /// Returns how often a value of `key` repeats, or `None` if one has several values of `column`.
 fn count_agreeing_repeats(table: &Table, key: usize, column: usize) -> Option<usize> {
-    let (mut values, mut rows) = (BTreeMap::new(), 0);
+    let mut values = BTreeMap::new();
+    let mut rows = 0;
     for (key, value) in list_pairs(table, key, column).filter_map(|(key, value)| key.zip(value)) {
         rows += 1;
         if *values.entry(key).or_insert(value) != value {
@@ -56,7 +57,8 @@ impl ColumnMap {
             return Ok(());
         }
         let Some(&first) = self.columns_of(Person).first() else { return Ok(()) };
-        let (name, rivals) = (table.column_name(first), self.list_rival_people(table));
+        let name = table.column_name(first);
+        let rivals = self.list_rival_people(table);
         let buyer = rivals.iter().copied().find(|rival| {
             let own = table.column_name(*rival);
             has_part(BUYERS, own) && has_part("id no nr num code", own) && has_part("userid", name)

@@ -95,7 +95,8 @@ impl EventLayout {
             ));
         }
         let parser = |role: ColumnRole| IdParser::new(table, &columns, role, options.is_literal);
-        let (person_ids, item_ids) = (parser(Person), parser(Item));
+        let person_ids = parser(Person);
+        let item_ids = parser(Item);
         notes.extend([person_ids, item_ids].into_iter().filter_map(IdParser::to_note));
         let has_skus = fold_text(columns.name_of(table, Item)).contains("sku");
         let has_guest_zero = implied_kind == "purchase"

@@ -55,7 +55,9 @@ impl InputFile {
 
     /// Returns the first lines that can hold data.
     pub(super) fn read_head(&self) -> Result<Vec<TextLine>, ReadError> {
-        let (mut text, mut head, mut bytes) = (self.read_text(1)?, Vec::new(), 0);
+        let mut text = self.read_text(1)?;
+        let mut head = Vec::new();
+        let mut bytes = 0;
         while head.len() < HEAD_ROWS
             && bytes < 2 * LINE_BYTES_MAX
             && let Some(line) = text.next_text_line()?

@@ -75,7 +75,8 @@ fn find_layout(text: &mut TextReader, content: FileContent) -> Result<JsonLayout
     let is_events = content == FileContent::Events;
     let is_record_list =
         |key: &str| !(PART_LISTS.contains(&key) || (is_events && key == "products"));
-    let (mut sizes, mut documents) = (BTreeMap::<String, usize>::new(), Vec::new());
+    let mut sizes = BTreeMap::<String, usize>::new();
+    let mut documents = Vec::new();
     split_json(text, &is_record_list, &mut |piece| {
         match piece.list {
             Some(key) if sizes.len() < LISTS_MAX => {

@@ -114,7 +114,9 @@ impl Table {
     }
 
     fn read_sample(&self) -> Result<Vec<StringRecord>, ReadError> {
-        let (mut sample, mut bytes, mut has_rows) = (Vec::new(), 0, false);
+        let mut sample = Vec::new();
+        let mut bytes = 0;
+        let mut has_rows = false;
         self.scan_rows(&mut |_, cells| {
             has_rows = true;
             bytes +=

@@ -52,8 +52,10 @@ pub(super) fn open_nested(
     content: FileContent,
     options: &ReadOptions,
 ) -> Result<Table, ReadError> {
-    let (mut columns, mut names) = (HashMap::new(), StringRecord::new());
-    let (mut first_error, mut count) = (None, 0);
+    let mut columns = HashMap::new();
+    let mut names = StringRecord::new();
+    let mut first_error = None;
+    let mut count = 0;
     records.scan_records(&mut |line, record| {
         count += 1;
         options.progress.set_row_count(count);

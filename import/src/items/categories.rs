@@ -44,7 +44,8 @@ fn unpack_list(cell: &str) -> Option<String> {
     if !rest.contains(['"', '\'']) {
         return Some(rest.replace(',', "|"));
     }
-    let (mut texts, mut key) = (Vec::new(), "name");
+    let mut texts = Vec::new();
+    let mut key = "name";
     while let Some(quote) = rest.chars().find(|c| matches!(c, '"' | '\'')) {
         let text;
         (text, rest) = rest.split_once(quote)?.1.split_once(quote)?;

@@ -138,7 +138,8 @@ fn survey_rows(
     ids: IdParser,
     now: Timestamp,
 ) -> Result<(ChildIndex, DateSurvey), ReadError> {
-    let (mut children, mut dates) = (ChildIndex::default(), DateSurvey::default());
+    let mut children = ChildIndex::default();
+    let mut dates = DateSurvey::default();
     if !DATE_ROLES.iter().chain(&[Children]).any(|role| columns.has_role(*role)) {
         return Ok((children, dates));
     }

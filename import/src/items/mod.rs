@@ -127,8 +127,10 @@ impl ItemFile {
     pub fn open(path: &Path, options: &ReadOptions) -> Result<Self, ReadError> {
         let mut notes = Vec::new();
         let layout = ItemLayout::open(path, options, &mut notes)?;
-        let (mut groups, mut row_count) = (ProductGroups::default(), 0);
-        let (mut product, mut ids) = (None, BTreeSet::new());
+        let mut groups = ProductGroups::default();
+        let mut row_count = 0;
+        let mut product = None;
+        let mut ids = BTreeSet::new();
         notes.extend(layout.table.scan_rows(&mut |_, cells| {
             row_count += 1;
             ids.extend(
@@ -212,8 +214,9 @@ impl ItemFile {
         &self,
         mut visit: impl FnMut(ItemRow) -> ControlFlow<()>,
     ) -> Result<ReadSummary, ReadError> {
-        let (mut summary, mut remarks, mut number) =
-            (ReadSummary::default(), RowReport::default(), 0);
+        let mut summary = ReadSummary::default();
+        let mut remarks = RowReport::default();
+        let mut number = 0;
         let mut product = None;
         self.layout.table.scan_rows(&mut |line, cells| {
             number += 1;

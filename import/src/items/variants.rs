@@ -144,7 +144,8 @@ impl ProductGroup {
 
 /// Joins the offers of one SKU, such as its rows for several warehouses. It is in stock if any of them has it.
 fn merge_offers(offers: &[Offer]) -> Vec<Offer> {
-    let (mut merged, mut places) = (Vec::<Offer>::new(), BTreeMap::new());
+    let mut merged = Vec::<Offer>::new();
+    let mut places = BTreeMap::new();
     for offer in offers {
         let place = offer.sku.as_ref().map(|sku| *places.entry(sku).or_insert(merged.len()));
         let Some(first) = place.and_then(|place| merged.get_mut(place)) else {
@@ -153,7 +154,8 @@ fn merge_offers(offers: &[Offer]) -> Vec<Offer> {
         };
         first.is_in_stock = first.is_in_stock.max(offer.is_in_stock);
         if offer.price.is_some_and(|price| first.price.is_none_or(|known| price < known)) {
-            (first.price, first.regular_price) = (offer.price, offer.regular_price);
+            first.price = offer.price;
+            first.regular_price = offer.regular_price;
         }
         first.options.extend_from_slice(&offer.options);
     }
@@ -179,7 +181,8 @@ impl ProductGroups {
             .or_insert(ProductGroup { main_row: row.number, ..Default::default() });
         let is_repeated = row.has_title && group.has_title && !row.is_variant;
         if row.has_title && !group.has_title {
-            (group.main_row, group.has_title) = (row.number, true);
+            group.main_row = row.number;
+            group.has_title = true;
             group.image = row.image.clone().or(group.image.take());
         }
         group.tracking = group.tracking.or(row.tracking);
@@ -215,7 +218,8 @@ impl ProductGroups {
                 None if offer.options.is_empty() => continue,
                 None => {}
             }
-            let (parent, skus) = (Some(parent.to_owned()), Vec::from_iter(offer.sku.clone()));
+            let parent = Some(parent.to_owned());
+            let skus = Vec::from_iter(offer.sku.clone());
             rows.push(RowFacts { parent, skus, offer, ..RowFacts::default() });
         }
         for row in rows {

@@ -24,10 +24,8 @@ fn encodings_and_compression_change_nothing() {
 
 #[test]
 fn layouts_change_nothing() {
-    let (one, two) = (
-        r#"{"user":"zoë","item":"007","rating":4.5}"#,
-        r#"{"user":"bob","item":"b2","rating":3,"x":"\"]}"}"#,
-    );
+    let one = r#"{"user":"zoë","item":"007","rating":4.5}"#;
+    let two = r#"{"user":"bob","item":"b2","rating":3,"x":"\"]}"}"#;
     let files = [
         TABLE.replace('\n', "\r"),
         TABLE.replace(',', "|"),

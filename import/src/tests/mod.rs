@@ -30,7 +30,8 @@ fn with_file<T>(bytes: impl AsRef<[u8]>, read: impl FnOnce(&Path) -> T) -> T {
 
 /// Reads events with flags such as `kind:play column:person=2`.
 fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary), ReadError> {
-    let (mut read, mut options) = (ReadOptions::default(), EventOptions::default());
+    let mut read = ReadOptions::default();
+    let mut options = EventOptions::default();
     for (flag, value) in flags.split(' ').filter_map(|flag| flag.split_once(':')) {
         match flag {
             "column" => read.columns.push(value.parse().unwrap()),

@@ -16,8 +16,8 @@ fn read_small_table(bytes: impl AsRef<[u8]>) -> String {
 
 #[test]
 fn a_stray_cell_far_away_changes_nothing() {
-    let (texts, cells) =
-        (list_texts("x"), |row, column| [&TABLE[..], &[(row, column, 4)]].concat());
+    let texts = list_texts("x");
+    let cells = |row, column| [&TABLE[..], &[(row, column, 4)]].concat();
     assert_eq!(show_events(write_xlsx(&texts, &cells(1_000_000, 16_000)), ""), "ann a view");
     assert_eq!(show_events(write_xlsb(&texts, &cells(1_000_000, 16_000)), ""), "ann a view");
     let xls = write_xls(&texts, &[cells(60_000, 2), vec![(65_535, 255, 4)]].concat());

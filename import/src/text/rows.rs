@@ -79,7 +79,8 @@ impl RowSplitter {
     #[must_use]
     pub fn new(text: TextReader, separator: Separator, header: &StringRecord) -> Self {
         let unnamed = header.iter().rev().take_while(|name| name.trim().is_empty()).count();
-        let (width_min, width_max) = (header.len() - unnamed, header.len());
+        let width_min = header.len() - unnamed;
+        let width_max = header.len();
         Self {
             text,
             separator,
@@ -167,7 +168,8 @@ impl RowSplitter {
                 readings.push((escape, self.cells.len()));
             }
         }
-        let (mut text, mut taken) = (first.text.clone(), Vec::new());
+        let mut text = first.text.clone();
+        let mut taken = Vec::new();
         while !readings.is_empty()
             && taken.len() < ROW_LINES_MAX
             && let Some((line, attempts)) = self.next_line()?
@@ -181,7 +183,8 @@ impl RowSplitter {
             }
             text.extend(["\n", &line.text]);
             // The line starts inside a value. With a quote in front, it can be split without the lines before it.
-            let (continuation, mut is_closed) = (format!("\"{}", line.text), false);
+            let continuation = format!("\"{}", line.text);
+            let mut is_closed = false;
             readings.retain_mut(|(escape, columns)| {
                 let state = split_row(&continuation, separator, *escape, &mut self.cells);
                 is_closed |= state == QuoteState::Closed;

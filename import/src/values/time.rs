@@ -235,7 +235,8 @@ fn parse_clock(text: &str) -> Option<(Time, Option<Offset>, &str)> {
     );
     let padding = if digits.find(':')? == 1 { "0" } else { "" };
     let mut clock: Time = format!("{padding}{digits}").parse().ok()?;
-    let (mut offset, mut year) = (None, "");
+    let mut offset = None;
+    let mut year = "";
     for word in rest.split('(').next()?.split_whitespace() {
         match fold_text(word).as_str() {
             "am" => clock = clock.with().hour(clock.hour() % 12).build().ok()?,

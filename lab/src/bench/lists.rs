@@ -34,11 +34,13 @@ impl ListsArgs {
     /// # Errors
     /// As [`DomainLists::build`].
     pub fn run(&self) -> Result<String, LearningError> {
-        let (users, items, floor) =
-            (self.make_users(), self.items as usize, SupportFloor::default());
+        let users = self.make_users();
+        let items = self.items as usize;
+        let floor = SupportFloor::default();
         let histories =
             Vec::from_iter(users.iter().map(|(items, times)| TimedHistory { items, times }));
-        let (began, now) = (Instant::now(), UnixMillis(SPAN_MS));
+        let began = Instant::now();
+        let now = UnixMillis(SPAN_MS);
         let lists = DomainLists::build(items, &histories, &OrderCounts::default(), floor)?;
         let timeline = EventTimeline::new(items, &histories, Vec::new(), floor.item_min);
         std::hint::black_box(timeline.trends_at(now, now, &[]));
@@ -56,12 +58,15 @@ impl ListsArgs {
 
     /// Makes the histories. The `n`th item is taken in proportion to `1 / n`, or because it lies near the item before.
     fn make_users(&self) -> Vec<(Vec<u32>, Vec<UnixMillis>)> {
-        let (mut rng, mut users, mut left) = (SplitMix64::new(1), Vec::new(), self.events as usize);
+        let mut rng = SplitMix64::new(1);
+        let mut users = Vec::new();
+        let mut left = self.events as usize;
         while left > 0 {
             let length = (HISTORY_ITEMS_MAX.powf(rng.next_f64()) as usize)
                 .min(left)
                 .min(self.items as usize / 2);
-            let (mut taken, mut items) = (BTreeSet::new(), Vec::new());
+            let mut taken = BTreeSet::new();
+            let mut items = Vec::new();
             while items.len() < length {
                 let item = match items.last() {
                     Some(before) if rng.next_index(2) == 0 => {

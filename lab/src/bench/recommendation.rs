@@ -107,7 +107,8 @@ pub fn run(
     args: &RecommendationArgs,
     say: &mut impl FnMut(&str),
 ) -> Result<RecommendationReport, BenchError> {
-    let (rows, width) = (args.rows as usize, args.dimensions as usize);
+    let rows = args.rows as usize;
+    let width = args.dimensions as usize;
     say("making items");
     let vectors = SyntheticVectors::generate(rows, width, SEED)?;
     let items = (0..)
@@ -291,7 +292,8 @@ impl SearchBenchmark<'_> {
         rounds: u32,
         search: impl Fn(&SyntheticUser) -> Result<Vec<RowId>, BenchError>,
     ) -> Result<EngineRun, BenchError> {
-        let (mut results, mut took_us) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut took_us = Vec::new();
         for user in self.users {
             let (rows, took) = time_best_of(rounds, || search(user));
             results.push(rows?);

@@ -95,7 +95,8 @@ async fn put_users(
     split: &TrainTestSplit,
     say: &mut impl FnMut(&str),
 ) -> Result<(), EvalError> {
-    let (done, at) = (AtomicUsize::new(0), jiff::Timestamp::now());
+    let done = AtomicUsize::new(0);
+    let at = jiff::Timestamp::now();
     let trainable_users = || split.users().filter(|&user| split.may_train_on(user));
     let count = trainable_users().count();
     let put = |user: usize| {

@@ -128,8 +128,10 @@ fn evaluate_variants(
     sources: Vec<Box<dyn SlateSource + '_>>,
     say: &mut impl FnMut(&str),
 ) -> Result<EvalMetrics, EvalError> {
-    let (mut variants, mut domains) = (BTreeMap::new(), BTreeMap::new());
-    let (mut groups, mut against) = (FairnessReport::default(), BaselineComparisons::default());
+    let mut variants = BTreeMap::new();
+    let mut domains = BTreeMap::new();
+    let mut groups = FairnessReport::default();
+    let mut against = BaselineComparisons::default();
     for variant in sources {
         let slates = collect_slates(variant.as_ref(), evaluator, say)?;
         let evaluation = evaluator.evaluate_slates(&slates);
@@ -152,7 +154,8 @@ fn collect_slates(
     evaluator: &Evaluator<'_>,
     say: &mut impl FnMut(&str),
 ) -> Result<Vec<Vec<u32>>, EvalError> {
-    let (name, count) = (variant.name(), evaluator.users().len());
+    let name = variant.name();
+    let count = evaluator.users().len();
     let mut slates = Vec::with_capacity(count);
     for users in evaluator.users().chunks(SLATES_PER_PROGRESS_LINE) {
         slates.extend(variant.make_slates(users, SLATE_LEN)?);

@@ -74,7 +74,8 @@ fn a_split_is_judged_from_files_to_report() {
     let domain_wise = args(directory.path());
     for args in [domain_wise.clone(), EvalArgs { central: true, ..domain_wise }] {
         let report = run(&args, |_| ()).unwrap();
-        let (full, popular) = (&report.variants["profile_std"], &report.variants["popular_k"]);
+        let full = &report.variants["profile_std"];
+        let popular = &report.variants["popular_k"];
         assert!(full.ndcg > popular.ndcg && full.ndcg > 0.3, "{report}");
         let json: Value = serde_json::from_str(&serde_json::to_string(&report).unwrap()).unwrap();
         let metrics = &json["variants"]["profile_std"];
@@ -165,7 +166,8 @@ fn texts_recommend_where_no_users_overlap() {
     let authors: String = (0..1600).map(|item| format!("{item}\twriter {}\n", item / 8)).collect();
     std::fs::write(directory.path().join("items.tsv.gz"), format!("item\tauthor\n{authors}"))
         .unwrap();
-    let (rounds, dimensions) = (Some(40), Some(8));
+    let rounds = Some(40);
+    let dimensions = Some(8);
     let args = EvalArgs { domains: Some(1), rounds, dimensions, ..args(directory.path()) };
     let report = run(&args, |_| ()).unwrap();
     let recall = |variant: &str| report.variants[variant].recall;
@@ -219,7 +221,8 @@ fn the_floors_cost_is_swept_and_plotted() {
     for points in
         [&sweep.objectives.calibration, &sweep.objectives.freshness, &sweep.objectives.creators]
     {
-        let (first, last) = (&points[0], &points[points.len() - 1]);
+        let first = &points[0];
+        let last = &points[points.len() - 1];
         assert_eq!(first.ndcg_loss, 0.0, "{sweep}");
         assert!(last.reached <= first.reached, "the knob moves what it is for: {sweep}");
     }
@@ -314,7 +317,8 @@ fn a_share_of_the_train_side_can_be_held_out() {
     let count = |side: fn(&TrainTestSplit, usize) -> usize| {
         held.users().map(|p| side(&held, p)).sum::<usize>()
     };
-    let (train, test) = (count(|s, p| s.train_items(p).len()), count(|s, p| s.test_items(p).len()));
+    let train = count(|s, p| s.train_items(p).len());
+    let test = count(|s, p| s.test_items(p).len());
     assert!((40..104).contains(&test) && train + test == 180, "{train} {test}");
 }
 
@@ -323,7 +327,8 @@ fn a_share_of_the_train_side_can_be_held_out() {
 fn privacy_costs_and_is_plotted() {
     let directory = two_tastes();
     let svg = directory.path().join("privacy.svg");
-    let (epsilon, svg_file) = (vec![0.1, 1000.0], Some(svg.clone()));
+    let epsilon = vec![0.1, 1000.0];
+    let svg_file = Some(svg.clone());
     let dimensions = Some(8);
     let args = EvalArgs { epsilon, dimensions, svg: svg_file, ..args(directory.path()) };
     run_and_report(&args).unwrap();
@@ -363,7 +368,9 @@ fn quickly_learned_item_vectors_recommend_well() {
         let directions = EmbeddingModel::new(vectors.clone(), vectors).unwrap();
         let directions = directions.target_vectors().clone();
         let model = EmbeddingModel::from_raw_vectors(directions.clone(), directions).unwrap();
-        let (mut users, mut recalls, mut ndcgs) = (0.0, 0.0, 0.0);
+        let mut users = 0.0;
+        let mut recalls = 0.0;
+        let mut ndcgs = 0.0;
         for user in split.users().filter(|&user| !split.test_items(user).is_empty()) {
             let taken = split.train_items(user);
             users += 1.0;
@@ -379,7 +386,8 @@ fn quickly_learned_item_vectors_recommend_well() {
             recalls += recall(&list, split.test_items(user));
             ndcgs += ndcg(&list, split.test_items(user));
         }
-        let (recall, ndcg) = (recalls / users, ndcgs / users);
+        let recall = recalls / users;
+        let ndcg = ndcgs / users;
         println!("{set}: {recall:.4} {ndcg:.4}");
         assert!(recall > recall_min && ndcg > ndcg_min, "{set}: {recall} {ndcg}");
     }

@@ -75,8 +75,10 @@ impl TrainedModel {
         say: &mut impl FnMut(&str),
     ) -> Result<Self, EvalError> {
         let texts = Arc::new(TextIndex::default().with_items(split.items().iter().map(Some)));
-        let (threads, interactions) = (args.thread_count(), read_domains(split, options, &texts)?);
-        let (mut noise, mut circles) = (NoiseGenerator::new(options, args.seed), Vec::new());
+        let threads = args.thread_count();
+        let interactions = read_domains(split, options, &texts)?;
+        let mut noise = NoiseGenerator::new(options, args.seed);
+        let mut circles = Vec::new();
         for domains in plan_circles(args)? {
             let name = name_circle(&domains);
             let users: Vec<_> =
@@ -122,8 +124,8 @@ impl TrainedModel {
 
 /// Returns the users of a circle without the items below the built-in floor.
 fn drop_rare_items(domains: &[InteractionMatrix]) -> Vec<InteractionMatrix> {
-    let (support, users_min) =
-        (ItemSupport::from_domains(domains), SupportFloor::default().item_min);
+    let support = ItemSupport::from_domains(domains);
+    let users_min = SupportFloor::default().item_min;
     domains
         .iter()
         .map(|users| users.retain_items(|item| support.is_supported(item, users_min)))
@@ -274,7 +276,8 @@ mod tests {
                 let split = TrainTestSplit::read(&data.join(name)).unwrap().with_domains(domains);
                 split.interactions_by_domain(options.person_items_max).unwrap()
             };
-            let (pooled, by_domain) = (interactions_for(1), interactions_for(3));
+            let pooled = interactions_for(1);
+            let by_domain = interactions_for(3);
             let population = by_domain
                 .iter()
                 .map(PopulationStats::from_interactions)
@@ -286,14 +289,16 @@ mod tests {
                 "{name}"
             );
             let training = TrainingRun::start(options, pooled[0].item_count(), population).unwrap();
-            let (round, model) =
-                (training.next_round().unwrap(), training.model_for_round().unwrap());
+            let round = training.next_round().unwrap();
+            let model = training.model_for_round().unwrap();
             let exact = |domains| bailiwick_learning::sum_updates(domains, &round, &model);
             let quantized =
                 |domains| sum_quantized_updates(domains, &round, &model, options.balance, 2);
-            let (central, federated) = (exact(&pooled).unwrap(), exact(&by_domain).unwrap());
+            let central = exact(&pooled).unwrap();
+            let federated = exact(&by_domain).unwrap();
             assert!(central.matrices()[1] == federated.matrices()[1], "{name}: by history vectors");
-            let (central, federated) = (numbers(&central), numbers(&federated));
+            let central = numbers(&central);
+            let federated = numbers(&federated);
             let quantized_values = numbers(&quantized(&by_domain).unwrap());
             let greatest = central.iter().fold(0.0_f32, |most, v| most.max(v.abs()));
             let near = |found: &[f32], most: f32| {
@@ -307,7 +312,8 @@ mod tests {
                 "{name}"
             );
             let off = sorted_off(&learned(&pooled, options), &learned(&by_domain, options));
-            let (most, nearly_most) = (off[off.len() - 1], off[off.len() * 999 / 1000]);
+            let most = off[off.len() - 1];
+            let nearly_most = off[off.len() * 999 / 1000];
             assert!(nearly_most <= 1e-6 && most <= 5e-4, "{name}: {nearly_most} {most}");
         }
     }

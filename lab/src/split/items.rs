@@ -21,7 +21,8 @@ fn open_table(path: &Path) -> Result<TableReader, DataError> {
 pub(super) fn read_items(directory: &Path, count: usize) -> Result<Vec<ItemMetadata>, DataError> {
     let ids = (0..count).filter_map(|number| format!("{number:08}").parse().ok());
     let mut items: Vec<ItemMetadata> = ids.map(ItemMetadata::new).collect();
-    let (own, map) = (directory.join("items.tsv.gz"), directory.join("item_map.tsv.gz"));
+    let own = directory.join("items.tsv.gz");
+    let map = directory.join("item_map.tsv.gz");
     if own.exists() {
         describe_items(&own, "item", |number| number.parse().ok(), &mut items)?;
     } else if map.exists() {
@@ -44,7 +45,8 @@ fn read_numbers(
 ) -> Result<Option<HashMap<String, usize>>, DataError> {
     let mut table = open_table(path)?;
     let Some(id) = table.find_column(key) else { return Ok(None) };
-    let (item, mut numbers) = (table.require_column("item")?, HashMap::new());
+    let item = table.require_column("item")?;
+    let mut numbers = HashMap::new();
     while let Some(row) = table.next_row()? {
         numbers.insert(row.text(id).to_owned(), row.parse_value(item, "number items from 0")?);
     }
@@ -70,7 +72,9 @@ fn describe_items(
             columns.map(|column| row.non_empty_text(column?).map(replace_control_chars));
         let categories = categories.iter().flat_map(|text| text.split('|'));
         item.category = categories.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-        (item.title, item.creator, item.language) = (title.unwrap_or_default(), creator, language);
+        item.title = title.unwrap_or_default();
+        item.creator = creator;
+        item.language = language;
     }
     Ok(())
 }

@@ -106,7 +106,8 @@ impl TrainTestSplit {
     pub fn read_slates(&self, path: &Path, most: usize) -> Result<Vec<Vec<u32>>, DataError> {
         let mut slates = vec![Vec::new(); self.users.len()];
         let mut table = TableReader::open(LineReader::from_file(path)?)?;
-        let (user, item) = (table.require_column("user")?, table.require_column("item")?);
+        let user = table.require_column("user")?;
+        let item = table.require_column("item")?;
         while let Some(row) = table.next_row()? {
             let remedy = "number users and items as in train.tsv.gz";
             let user_index: usize = row.parse_value(user, remedy)?;
@@ -122,7 +123,8 @@ impl TrainTestSplit {
     fn read_users(&mut self, path: &Path) -> Result<(), DataError> {
         let mut table = TableReader::open(LineReader::from_file(path)?)?;
         let user = table.require_column("user")?;
-        let (country, age) = (table.find_column("country"), table.find_column("age"));
+        let country = table.find_column("country");
+        let age = table.find_column("age");
         self.has_ages = age.is_some();
         while let Some(row) = table.next_row()? {
             let user_index: usize = row.parse_value(user, "number users as in train.tsv.gz")?;
@@ -197,8 +199,10 @@ impl TrainTestSplit {
         side: fn(&mut UserSplit) -> &mut Vec<u32>,
     ) -> Result<(), DataError> {
         let mut table = TableReader::open(LineReader::from_file(path)?)?;
-        let (user, item) = (table.require_column("user")?, table.require_column("item")?);
-        let (mut pairs, mut highest) = (Vec::new(), (0, 0));
+        let user = table.require_column("user")?;
+        let item = table.require_column("item")?;
+        let mut pairs = Vec::new();
+        let mut highest = (0, 0);
         while let Some(row) = table.next_row()? {
             let remedy = "number users and items from 0, below 16 million";
             let user_index: usize = row.parse_value(user, remedy)?;

@@ -57,7 +57,8 @@ impl DomainLists {
         histories.iter().try_for_each(|history| users.push(history.items, usize::MAX))?;
         let user_counts = count_users(items, histories, floor.item_min);
         let [next, adjacent] = sequence::build_lists(histories, &user_counts, floor.pair_min);
-        let (taste, orders) = (HomeNeighbors::build(&users), orders.build_lists(items, floor));
+        let taste = HomeNeighbors::build(&users);
+        let orders = orders.build_lists(items, floor);
         Ok(Self {
             floor,
             user_counts,

@@ -47,7 +47,8 @@ impl OrderCounts {
     /// Adds the linked purchases of each user, oldest first. A user counts once for an item and for a pair.
     #[must_use]
     pub fn with_purchases(&self, users: impl Iterator<Item = Vec<(UnixMillis, u32)>>) -> Self {
-        let (mut buyers, mut linked) = (vec![0; self.item_users.len()], BTreeMap::new());
+        let mut buyers = vec![0; self.item_users.len()];
+        let mut linked = BTreeMap::new();
         for purchases in users {
             for item in BTreeSet::from_iter(purchases.iter().map(|(_, item)| *item)) {
                 if let Some(count) = buyers.get_mut(item as usize) {

@@ -85,7 +85,8 @@ impl RoughCounts {
             }
         }
         ranked.retain(|item| counts.count_users(*item) > 0);
-        (counts.popular, counts.members) = (ranked, members);
+        counts.popular = ranked;
+        counts.members = members;
         counts
     }
 

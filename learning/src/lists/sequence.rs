@@ -75,7 +75,8 @@ pub(super) fn build_lists(
     let by_item = options.each_ref().map(|by| {
         Vec::from_iter(user_counts.iter().map(|count| (*count as f32).powf(-by.item_exponent)))
     });
-    let (mut sums, mut all) = (PairSums::new(user_counts.len()), <[ItemNeighbors; 2]>::default());
+    let mut sums = PairSums::new(user_counts.len());
+    let mut all = <[ItemNeighbors; 2]>::default();
     for (item, places) in (0..).zip(&places) {
         for &(user, place) in places {
             let steps = users.get(user as usize).map_or(&[][..], Vec::as_slice);
@@ -107,7 +108,8 @@ impl RuleOptions {
 
 fn list_steps(history: TimedHistory<'_>, user_counts: &[u32]) -> Vec<HistoryStep> {
     let supported = history.events().filter(|(item, _)| user_counts.get(*item as usize) > Some(&0));
-    let (mut moment, mut before) = (0, None);
+    let mut moment = 0;
+    let mut before = None;
     let to_step = |(item, at)| {
         moment += u32::from(before.replace(at) != Some(at));
         HistoryStep { item, moment }
@@ -144,7 +146,8 @@ fn normalize_list(list: &mut [Neighbor]) {
 }
 
 fn remove_shared_part(next: &ItemNeighbors, adjacent: &ItemNeighbors) -> ItemNeighbors {
-    let (mut shared, mut all) = (vec![0.0_f32; next.item_count()], ItemNeighbors::default());
+    let mut shared = vec![0.0_f32; next.item_count()];
+    let mut all = ItemNeighbors::default();
     for item in 0..next.item_count() as u32 {
         let mut list: Vec<Neighbor> = next.list_entries(item).collect();
         // Only the places of this list are read, so only they are cleared.

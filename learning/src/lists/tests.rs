@@ -144,7 +144,8 @@ proptest! {
             items.splice(1..1, rare.get(user).into_iter().flatten().copied());
             to_user(items)
         });
-        let (with, without) = (build([&mixed.collect()]), build([&without]));
+        let with = build([&mixed.collect()]);
+        let without = build([&without]);
         prop_assert_eq!(learned(&with), learned(&without));
         prop_assert_eq!(with.user_counts, without.user_counts);
     }

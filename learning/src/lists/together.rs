@@ -45,7 +45,8 @@ pub fn build_neighbors<const N: usize>(
     users: &InteractionMatrix,
     options: [NeighborOptions; N],
 ) -> [ItemNeighbors; N] {
-    let (floor, counts) = (users.support_floor(), users.count_item_users());
+    let floor = users.support_floor();
+    let counts = users.count_item_users();
     let users = users.retain_items(|item| counts.get(item as usize) >= Some(&floor.item_min));
     let mut users_by_item: Vec<Vec<u32>> = vec![Vec::new(); users.item_count()];
     let mut weights = Vec::with_capacity(users.user_count());

@@ -176,7 +176,8 @@ impl EventTimeline {
         let age_days =
             |at: UnixMillis| (moment.0.saturating_sub(at.0).max(0)) as f32 / DAY_MS as f32;
         let place_after = |time: UnixMillis| self.events.partition_point(|(at, _)| *at <= time);
-        let (start, end) = (place_after(moment.plus_ms(-WINDOW_MS)), place_after(moment));
+        let start = place_after(moment.plus_ms(-WINDOW_MS));
+        let end = place_after(moment);
         let mut sums: BTreeMap<u32, TrendSums> = BTreeMap::new();
         for &(at, item) in self.events.get(start..end).unwrap_or_default() {
             let own = sums.entry(item).or_default();
@@ -193,7 +194,8 @@ impl EventTimeline {
             own.rate += weight * count.recent;
             own.rough_rate += weight * rough_users as f32;
             // The linked users may be the same people.
-            (own.users, own.total) = (own.users.max(count.users), own.total.max(count.total));
+            own.users = own.users.max(count.users);
+            own.total = own.total.max(count.total);
         }
         let dated = self.dates.get(self.dates.partition_point(|(date, _)| *date > dated_until)..);
         let new = dated.unwrap_or_default().iter().take(NEW_ITEMS_MAX);

@@ -33,8 +33,10 @@ impl RowProducts {
 impl Matrix {
     /// Returns `self * other'`.
     pub(crate) fn multiply_transposed(&self, other: &Self) -> Self {
-        let ((rows, depth), columns) = (self.shape(), other.shape().0);
-        let (products, mut values) = (RowProducts::new(other), Vec::with_capacity(rows * columns));
+        let (rows, depth) = self.shape();
+        let columns = other.shape().0;
+        let products = RowProducts::new(other);
+        let mut values = Vec::with_capacity(rows * columns);
         for block in self.values().chunks(BLOCK_ROWS * depth.max(1)) {
             values.extend_from_slice(products.multiply(block).values());
         }
@@ -47,10 +49,8 @@ impl Matrix {
         let columns = self.shape().1;
         let mut gram = vec![0.0; columns * columns];
         for block in self.values().chunks(BLOCK_ROWS * columns.max(1)) {
-            let (left, right) = (
-                PackedLhs::from_transposed(block, columns),
-                PackedRhs::from_row_major(block, columns),
-            );
+            let left = PackedLhs::from_transposed(block, columns);
+            let right = PackedRhs::from_row_major(block, columns);
             let part = dispatch(ProductKernel(&left, &right)).to_matrix(columns, columns);
             gram.iter_mut().zip(part.values()).for_each(|(sum, value)| *sum += f64::from(*value));
         }

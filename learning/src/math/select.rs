@@ -21,7 +21,8 @@ pub(crate) fn select_shown(
     most: usize,
     shown: impl Fn(u32) -> bool,
 ) -> Vec<(u32, f32)> {
-    let (mut best, mut least) = (Vec::new(), f32::NEG_INFINITY);
+    let mut best = Vec::new();
+    let mut least = f32::NEG_INFINITY;
     for (item, score) in scores {
         if score > least && shown(item) {
             best.push((item, score));

@@ -128,7 +128,8 @@ impl NeighborScores {
     /// Adds other sums with a factor.
     pub(crate) fn add_sums(&mut self, other: &Self, factor: f32) {
         for entry in other.entries.iter().filter(|entry| entry.sum > 0.0) {
-            let (sum, share_max) = (entry.sum * factor, entry.share_max * factor);
+            let sum = entry.sum * factor;
+            let share_max = entry.share_max * factor;
             self.add_entry(ScoreEntry { sum, share_max, ..*entry });
         }
     }
@@ -147,7 +148,8 @@ impl NeighborScores {
         };
         entry.sum += new.sum;
         if new.share_max > entry.share_max {
-            (entry.share_max, entry.explanation_item) = (new.share_max, new.explanation_item);
+            entry.share_max = new.share_max;
+            entry.explanation_item = new.explanation_item;
         }
     }
 

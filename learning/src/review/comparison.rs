@@ -92,7 +92,8 @@ fn compare_group(group: &str, users: &[&UserComparison], errors_min: f64) -> Gro
     let old: Option<Vec<_>> = users.iter().map(|user| user.old).collect();
     let old = old.as_deref().map(RankingQuality::from_mean);
     let clear_loss = old.map_or(0.0, |old| {
-        let (loss, count) = (old.ndcg - new.ndcg, users.len() as f64);
+        let loss = old.ndcg - new.ndcg;
+        let count = users.len() as f64;
         let squares =
             users.iter().filter_map(|user| Some((user.old?.ndcg - user.new.ndcg - loss).powi(2)));
         let standard_error = (squares.sum::<f64>() / (count * (count - 1.0))).sqrt();

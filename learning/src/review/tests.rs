@@ -64,8 +64,8 @@ fn a_model_that_scores_all_items_alike_finds_nothing() {
 #[test]
 fn the_probes_of_a_grown_domain_and_catalog_were_probes_before() {
     let ids: Vec<ItemId> = (0..110).map(|number| format!("i{number}").parse().unwrap()).collect();
-    let (earlier, later) =
-        (ProbeSampler::new(&ids[10..], Some(6_000)), ProbeSampler::new(&ids, Some(100_000)));
+    let earlier = ProbeSampler::new(&ids[10..], Some(6_000));
+    let later = ProbeSampler::new(&ids, Some(100_000));
     let mut probes = 0;
     for tag in 0..1000 {
         let before = earlier.split_history(tag, &(0..100).collect::<Vec<_>>()).hidden;

@@ -73,7 +73,8 @@ impl EmbeddingModel {
     pub fn from_raw_vectors(targets: Matrix, history: Matrix) -> Result<Self, LearningError> {
         history.expect_shape(targets.shape())?;
         let contrastive_dimensions = targets.shape().1;
-        let (spectral_scale, score_weights) = (SpectralScale::OwnItems, ScoreWeights::DEFAULT);
+        let spectral_scale = SpectralScale::OwnItems;
+        let score_weights = ScoreWeights::DEFAULT;
         Ok(Self { targets, history, contrastive_dimensions, spectral_scale, score_weights })
     }
 

@@ -172,7 +172,8 @@ pub(crate) fn mean_spectral_target(
     taken: impl IntoIterator<Item = (u32, f32)>,
 ) -> Vec<f32> {
     let first = model.contrastive_dimensions();
-    let (mut mean, mut total) = (vec![0.0; model.dimensions() - first], NORM_MIN);
+    let mut mean = vec![0.0; model.dimensions() - first];
+    let mut total = NORM_MIN;
     for (item, weight) in taken.into_iter().filter(|(item, _)| model.has_embedding(*item)) {
         let target = model.target_vectors().row(item as usize).and_then(|row| row.get(first..));
         add_scaled(&mut mean, target.unwrap_or_default(), weight);
@@ -253,7 +254,8 @@ mod tests {
     fn one_item_is_as_near_as_its_cosine() {
         let model = model();
         let scorer = SimilarityScorer::from_history(&model, [(0, 1.0)]).unwrap();
-        let (score, pooled) = (scorer.score(1), scorer.pooled_similarity(1));
+        let score = scorer.score(1);
+        let pooled = scorer.pooled_similarity(1);
         assert!((score - pooled).abs() < 1e-6 && (0.9..1.0).contains(&score), "{score}");
         assert_eq!(scorer.score(2), 0.0);
         assert_eq!(scorer.score(9), 0.0, "not known");

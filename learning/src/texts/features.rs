@@ -92,7 +92,8 @@ impl ItemFeatures {
         {
             split_words(&label).for_each(|word| add(Kind::LabelWord, &word));
         }
-        let (tags, mut seen) = (Vec::from_iter(list_texts(TAGS)).join(" "), HashSet::new());
+        let tags = Vec::from_iter(list_texts(TAGS)).join(" ");
+        let mut seen = HashSet::new();
         let words = split_words(&tags).chain(split_words(&item.description));
         let mut describing = 0..DESCRIBING_WORDS_MAX;
         for word in words.filter(|word| seen.insert(hash_text(word))).take(MENTIONED_WORDS_MAX) {

@@ -22,7 +22,8 @@ impl TextIndex {
     ) -> NeighborScores {
         let mut scores = NeighborScores::new(self.items.len());
         for word in split_words(query).take(QUERY_WORDS_MAX) {
-            let (mut found, mut count) = (Vec::new(), 0);
+            let mut found = Vec::new();
+            let mut count = 0;
             for form in list_forms(&word) {
                 for (kind, weight) in PLACE_WEIGHTS {
                     let items = self.items_of(TextFeature::new(kind, &form));

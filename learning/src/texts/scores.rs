@@ -31,7 +31,8 @@ impl TextIndex {
     /// Returns the first step of [`Self::score_history`], which no filter changes.
     #[must_use]
     pub fn sum_history(&self, taken: impl IntoIterator<Item = (u32, f32)>) -> TextSums {
-        let (mut rare, mut common) = (NeighborScores::new(self.items.len()), Vec::new());
+        let mut rare = NeighborScores::new(self.items.len());
+        let mut common = Vec::new();
         let taken = Vec::from_iter(taken.into_iter().take(HISTORY_ITEMS_MAX));
         let unit_min = SIMILARITY_MIN * taken.iter().map(|(_, weight)| *weight).fold(0.0, f32::max);
         for share in self.sum_features(&taken) {
@@ -77,7 +78,8 @@ impl TextIndex {
             }
         }
         let weigh = |(feature, (sum, (_, by))): (TextFeature, (f32, (f32, u32)))| {
-            let (items, rarity) = (self.items_of(feature).len(), self.rarity(feature));
+            let items = self.items_of(feature).len();
+            let rarity = self.rarity(feature);
             let weight = sum * feature.weight() * rarity * rarity;
             (items > 1).then_some(FeatureShare { feature, weight, by })
         };

@@ -172,12 +172,13 @@ impl<'a> GroupGradientKernel<'a> {
         for strip in weights.column_strips() {
             scale.iter_mut().zip(strip).for_each(|(sum, row)| *sum += row.iter().sum::<f32>());
         }
-        let (mut targets, mut loss) = (Vec::with_capacity(examples.len()), 0.0);
+        let mut targets = Vec::with_capacity(examples.len());
+        let mut loss = 0.0;
         let directions = pooled.directions.chunks_exact(dimensions);
         for ((example, scale), direction) in examples.iter().zip(&mut scale).zip(directions) {
             let own = self.softmax_weight(dot(direction, self.target_vector(example.target)));
-            let (share, weight) =
-                (1.0 / (*scale + own), self.people.user_weight(example.user_index));
+            let share = 1.0 / (*scale + own);
+            let weight = self.people.user_weight(example.user_index);
             *scale = weight * share;
             targets.push(weight * (own * share - 1.0));
             loss -= (own * share).ln();

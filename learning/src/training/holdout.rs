@@ -56,7 +56,8 @@ mod tests {
         }
         let holdout = HoldoutSplit { seed: 3, user_fraction: 0.5, item_fraction: 0.2 };
         let rest = holdout.training_part(&people);
-        let (mut touched, mut pairs) = (0, 0);
+        let mut touched = 0;
+        let mut pairs = 0;
         for (person, (tag, taken)) in people.tagged_rows().enumerate() {
             let (kept, held) = holdout.split_items(tag, taken);
             assert_eq!(rest.row(person), kept);

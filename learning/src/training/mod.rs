@@ -76,7 +76,8 @@ impl TrainingRun {
         let (rows, columns) = model.target_vectors().shape();
         let adam = AdamOptimizer::new(rows, columns);
         let history_sum = options.budget.map(|_| Matrix::zeros(items, options.dimensions));
-        let (spectrum, weight_search_result) = (None, None);
+        let spectrum = None;
+        let weight_search_result = None;
         let quantization_steps = options.noise_quantization_steps().unwrap_or_default();
         Ok(Self {
             options,
@@ -173,7 +174,8 @@ impl TrainingRun {
     pub fn apply_update(&mut self, total: &DomainUpdate) -> Result<UpdateCounts, LearningError> {
         let Some(round) = self.next_round() else { return Ok(total.counts()) };
         let (items, dimensions) = self.model.target_vectors().shape();
-        let (found, expected) = (total.shape(), round.update_shape(items, dimensions));
+        let found = total.shape();
+        let expected = round.update_shape(items, dimensions);
         if found != expected {
             return Err(LearningError::ShapeMismatch { found, expected });
         }
@@ -279,7 +281,8 @@ impl TrainingRun {
     /// The learning rate of this round. It rises over the first rounds, then falls linearly.
     fn current_learning_rate(&self) -> f64 {
         let (done, rounds) = self.schedule().contrastive_progress(self.rounds_done);
-        let (done, rounds) = (f64::from(done), f64::from(rounds));
+        let done = f64::from(done);
+        let rounds = f64::from(rounds);
         let up = ((done + 1.0) / f64::from(self.options.warm_up.max(1))).min(1.0);
         self.options.learning_rate * up * (1.0 - done / rounds)
     }

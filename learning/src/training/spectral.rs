@@ -136,7 +136,8 @@ fn compute_item_scales(user_counts: &[f32]) -> Vec<f32> {
     let total: f64 = taken().map(|count| f64::from(*count)).sum();
     let shares = taken().map(|count| f64::from(*count) / total);
     let entropy = shares.map(|share| -share * share.ln()).sum::<f64>() as f32;
-    let ([narrow, broad], [low, high]) = (CATALOG_BREADTHS.map(f32::ln), ITEM_EXPONENTS);
+    let [narrow, broad] = CATALOG_BREADTHS.map(f32::ln);
+    let [low, high] = ITEM_EXPONENTS;
     let exponent = low + (high - low) * ((entropy - narrow) / (broad - narrow)).clamp(0.0, 1.0);
     let mean = (total / taken().count().max(1) as f64) as f32;
     let scale =
@@ -152,7 +153,8 @@ pub(crate) fn add_user_contributions(
     user_indices: &[usize],
 ) {
     for &person in user_indices {
-        let (taken, user_weight) = (people.row(person), people.user_weight(person));
+        let taken = people.row(person);
+        let user_weight = people.user_weight(person);
         dispatch(UserContributionKernel { update, block, taken, user_weight });
     }
     update.add_counts(user_indices.len(), user_indices.len(), 0.0);

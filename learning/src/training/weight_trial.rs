@@ -82,7 +82,8 @@ impl<'a> WeightTrial<'a> {
 
     /// Returns each user's NDCG@20 and Recall@20 at every grid point.
     fn evaluate_users(&self, users: &[HistorySplit]) -> Vec<[Vec<f32>; 2]> {
-        let (first, all) = (self.model.contrastive_dimensions(), self.model.dimensions());
+        let first = self.model.contrastive_dimensions();
+        let all = self.model.dimensions();
         let pool = |user| self.model.pool_history(newest_first(user)).unwrap_or(vec![0.0; all]);
         let pooled: Vec<Vec<f32>> = users.iter().map(pool).collect();
         let [contrastive, spectral] = &self.targets;
@@ -176,7 +177,8 @@ impl SimdKernel for GridKernel<'_> {
             self.terms;
         let gains: [f32; METRIC_CUTOFF] = std::array::from_fn(|at| 1.0 / (at as f32 + 2.0).log2());
         let ideal: f32 = gains.iter().take(self.hidden_count).sum();
-        let (mut ndcgs, mut recalls) = (Vec::new(), Vec::new());
+        let mut ndcgs = Vec::new();
+        let mut recalls = Vec::new();
         let [mut vectors, mut one, mut two, mut three] = [0; 4].map(|_| contrastive.clone());
         for (decay, weight) in WeightGrid::spectral_points() {
             add_weighted(
@@ -217,7 +219,8 @@ fn add_weighted(out: &mut [f32], base: &[f32], term: &[f32], weight: f32) {
 /// Of two equal candidates, the earlier one wins.
 #[inline(always)]
 fn sum_gains(scores: &[f32], hits: &[usize], gains: &[f32]) -> (f32, f32) {
-    let (mut gained, mut found) = (0.0, 0.0);
+    let mut gained = 0.0;
+    let mut found = 0.0;
     for &hit in hits {
         let Some((before, [own, after @ ..])) = scores.split_at_checked(hit) else { continue };
         let mut better = 0_u32;
@@ -228,7 +231,8 @@ fn sum_gains(scores: &[f32], hits: &[usize], gains: &[f32]) -> (f32, f32) {
             better = better.wrapping_add(u32::from(score > own));
         }
         if let Some(gain) = gains.get(better as usize) {
-            (gained, found) = (gained + gain, found + 1.0);
+            gained = gained + gain;
+            found = found + 1.0;
         }
     }
     (gained, found)
@@ -240,7 +244,8 @@ mod tests {
 
     #[test]
     fn a_hit_is_worth_what_its_place_says() {
-        let (scores, gains) = ([0.5, 0.9, 0.5, 0.1], [8.0, 4.0, 2.0]);
+        let scores = [0.5, 0.9, 0.5, 0.1];
+        let gains = [8.0, 4.0, 2.0];
         assert_eq!(sum_gains(&scores, &[1], &gains), (8.0, 1.0));
         assert_eq!(sum_gains(&scores, &[0, 2], &gains), (6.0, 2.0), "equals take turns");
         assert_eq!(sum_gains(&scores, &[3], &gains), (0.0, 0.0), "below the slate");

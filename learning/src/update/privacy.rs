@@ -44,7 +44,8 @@ impl PrivacyBudget {
             if range.contains(&value) {
                 Ok(())
             } else {
-                let (least, most) = (*range.start(), *range.end());
+                let least = *range.start();
+                let most = *range.end();
                 Err(LearningError::InvalidBudget { field, value, least, most })
             }
         };

@@ -235,7 +235,8 @@ impl QuantizedUpdate {
                 Err(LearningError::Overflow)
             }
         };
-        let (targets, history) = (block(0, by_target)?, block(1, by_history)?);
+        let targets = block(0, by_target)?;
+        let history = block(1, by_history)?;
         let counts = [examples, people, loss].map(u64::cast_signed).to_vec();
         DomainUpdate::new(targets, history, FixedPointMatrix::new(1, COUNTS, counts)?)
     }

@@ -84,7 +84,8 @@ impl Ledger {
         now: UnixMillis,
     ) -> Result<(), LedgerRefusal> {
         let source_bytes = |own: &StaffSignature| own.source.as_ref().map_or(0, String::len);
-        let (mut count, mut bytes) = (1, source_bytes(signed));
+        let mut count = 1;
+        let mut bytes = source_bytes(signed);
         let statements = self.entries.iter().rev().filter_map(|own| own.entry.statement.as_ref());
         for (origin, content) in statements.filter_map(|own| open_statement(own).ok()) {
             match content {
@@ -92,7 +93,8 @@ impl Ledger {
                     if origin.at < now.plus_ms(-DAY_MS) {
                         break;
                     }
-                    (count, bytes) = (count + 1, bytes + source_bytes(&own));
+                    count = count + 1;
+                    bytes = bytes + source_bytes(&own);
                 }
                 _ => {}
             }

@@ -40,7 +40,8 @@ impl Ledger {
         signed: &StaffSignature,
     ) -> CheckResult<StatementVerdict> {
         let (signer, action) = self.authenticate(origin, signed)?;
-        let (domain, staff) = (&origin.domain, self.require_staff(&origin.domain)?);
+        let domain = &origin.domain;
+        let staff = self.require_staff(&origin.domain)?;
         let has_file =
             matches!(action, StaffAction::Draft { change: DraftChange::Pack { .. }, .. });
         let surplus = LedgerRefusal::invalid("source", "only the draft of a pack has a file");

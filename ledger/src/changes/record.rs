@@ -21,7 +21,8 @@ impl Ledger {
         signed: &StaffSignature,
         is_tightening: bool,
     ) -> Option<()> {
-        let (domain, key) = (origin.domain.clone(), signed.key.parse().ok()?);
+        let domain = origin.domain.clone();
+        let key = signed.key.parse().ok()?;
         let id = StaffStatement::derive_id(&signed.statement, &key);
         let person = self.staff.get(&domain)?.keys.get(&key)?.grant.person.clone();
         let step = SignedStep { person, key, at: origin.at, position: self.position() + 1 };
@@ -47,7 +48,8 @@ impl Ledger {
             }
             StaffAction::Submit { draft, public } => {
                 let draft = self.drafts.get_mut(&draft)?;
-                (draft.phase, draft.is_public) = (DraftPhase::Submitted, public);
+                draft.phase = DraftPhase::Submitted;
+                draft.is_public = public;
             }
             StaffAction::Approve { draft } => self.drafts.get_mut(&draft)?.approvals.push(step),
             StaffAction::Activate { draft } => self.activate_draft(&draft, origin.at)?,
@@ -83,7 +85,8 @@ impl Ledger {
             return self.start_draft(id);
         }
         let wait_ms = i64::from(self.staff.get(&draft.domain)?.wait_seconds) * 1000;
-        (draft.phase, draft.starts_at) = (DraftPhase::Scheduled, Some(now.plus_ms(wait_ms)));
+        draft.phase = DraftPhase::Scheduled;
+        draft.starts_at = Some(now.plus_ms(wait_ms));
         Some(())
     }
 

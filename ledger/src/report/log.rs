@@ -26,7 +26,8 @@ impl Ledger {
 
     fn describe_entry(&self, position: u64, entry: &LedgerEntry) -> Option<v1::LawLogEntry> {
         let (origin, content) = open_statement(entry.statement.as_ref()?).ok()?;
-        let (at, domain) = (format_time(origin.at), origin.domain.to_string());
+        let at = format_time(origin.at);
+        let domain = origin.domain.to_string();
         let mut report = v1::LawLogEntry { position, at, domain, ..v1::LawLogEntry::default() };
         report.summary = match content? {
             Content::Join(_) | Content::Settings(_) | Content::Node(_) | Content::Machine(_) => {
@@ -52,7 +53,8 @@ impl Ledger {
                 let summary = self.summarize_action(&origin.domain, &signed)?;
                 report.person =
                     Some(self.report_key(&origin.domain, &signed.key.parse().ok()?)?.person);
-                (report.statement, report.key) = (Some(signed.statement), Some(signed.key));
+                report.statement = Some(signed.statement);
+                report.key = Some(signed.key);
                 report.signature = Some(signed.signature);
                 summary
             }

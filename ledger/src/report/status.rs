@@ -23,7 +23,8 @@ impl Ledger {
     /// Returns the state of the law for the staff of a domain. The caller adds the nodes.
     #[must_use]
     pub fn report_status(&self, domain: &DomainId, now: UnixMillis) -> v1::LawStatus {
-        let (staff, today) = (self.staff.get(domain), now.utc_date().unwrap_or_default());
+        let staff = self.staff.get(domain);
+        let today = now.utc_date().unwrap_or_default();
         let mut drafts: Vec<_> = self.drafts.values().filter(|d| d.domain == *domain).collect();
         drafts.sort_by_key(|draft| Reverse(draft.author.position));
         let summarize =
@@ -127,7 +128,8 @@ impl Ledger {
     }
 
     fn pack_state(&self, stored: &StoredPack, today: Date) -> &'static str {
-        let (file, first_day) = (&stored.file, today.max(stored.file.effective_from()));
+        let file = &stored.file;
+        let first_day = today.max(stored.file.effective_from());
         let counting = self.packs.find_in_force(file.pack(), first_day).map(PackFile::version);
         match stored.phase {
             PackPhase::Arriving => "spreading",
@@ -180,7 +182,8 @@ impl Ledger {
         }
         match &draft.change {
             LawChange::Pack(file) => {
-                (report.kind, report.source) = ("pack".into(), Some(file.text().to_owned()));
+                report.kind = "pack".into();
+                report.source = Some(file.text().to_owned());
                 let stored = self.packs.get(file.pack(), file.version());
                 if let Some(stored) = stored
                     && draft.phase == DraftPhase::Settled

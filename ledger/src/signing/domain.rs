@@ -148,7 +148,8 @@ impl Ledger {
 }
 
 fn proof_message(group: &GroupId, proof: &CommandProof, command: &[u8]) -> Vec<u8> {
-    let (group, CommandProof { domain, allowed_by, .. }) = (group.to_string(), proof);
+    let group = group.to_string();
+    let CommandProof { domain, allowed_by, .. } = proof;
     let hash = hash_parts(&[group.as_bytes(), domain.as_bytes(), allowed_by.as_bytes(), command]);
     [b"bailiwick-command-proof-1\n".as_slice(), &hash].concat()
 }
@@ -188,7 +189,8 @@ mod tests {
     #[test]
     fn a_proof_covers_one_command_of_one_group() {
         let signer = DomainSigner::new("eu".parse().unwrap(), SigningKey::from_seed(&[1; 32]));
-        let (group, command) = (GroupId::Catalog(0), vec![0x08, 1]);
+        let group = GroupId::Catalog(0);
+        let command = vec![0x08, 1];
         let verify = |group, bytes: &[u8]| Ok(ProvenBytes::verify(group, bytes)?.command.to_vec());
         assert_eq!(verify(&group, &command), Err(LedgerRefusal::Unsigned));
         let mut proven = signer.add_proof(&group, command.clone(), "a test");

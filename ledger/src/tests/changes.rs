@@ -288,7 +288,8 @@ fn a_change_of_a_domain_alone_keeps_its_time_when_control_takes_it_late() {
     let mut alone = TestCluster::new();
     let mut others =
         TestCluster { ledger: alone.ledger.clone(), now: alone.now.plus_ms(48 * HOUR_MS) };
-    let (cut, before) = (alone.ledger.position(), alone.now);
+    let cut = alone.ledger.position();
+    let before = alone.now;
     let id = alone.draft_pack(&germany(3, "contextual")).unwrap();
     alone.take_steps(&id, "ada submit, ben approve, ada activate").unwrap();
     let activation = alone.ledger.list_statements(cut).last().unwrap().signature.clone();

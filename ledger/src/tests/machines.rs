@@ -16,7 +16,8 @@ fn machine(change: Change) -> Content {
 }
 
 fn admit(invitation: u8, key: u8) -> Content {
-    let (key, invitation) = (vec![key; 32], vec![invitation; 32]);
+    let key = vec![key; 32];
+    let invitation = vec![invitation; 32];
     machine(Change::Admit(NamedKey { name: "a".into(), key, invitation }))
 }
 
@@ -59,7 +60,8 @@ fn a_replaced_key_states_nothing_more_and_mints_no_token() {
     let shop =
         v1::ServerKey { name: "shop".into(), hash: vec![1; 32], quota: 1, ..Default::default() };
     story.state("eu", machine(Change::AddServerKey(shop))).unwrap();
-    let (audience, signer) = (story.ledger.audience(&eu()), signer_of("eu").with_key_number(|| 2));
+    let audience = story.ledger.audience(&eu());
+    let signer = signer_of("eu").with_key_number(|| 2);
     let head_signature = signer.sign_for_audit(&[b"a head"]);
     let replace = |number, name| {
         let key = key_of(name).public_key().0.into();

@@ -181,7 +181,8 @@ impl TestCluster {
             consent: Consent::Granted,
             ..RequestFacts::anonymous(Service::General)
         };
-        let (home, location) = (place.parse().unwrap(), place.parse().unwrap());
+        let home = place.parse().unwrap();
+        let location = place.parse().unwrap();
         let input = DecisionInput { date: self.now.utc_date().unwrap(), home, location, facts };
         let decision = decide(&self.ledger.law_in_force(), &input);
         format!(

@@ -7,7 +7,8 @@ use super::*;
 
 fn node_one(domain: &str, raft_id: u64) -> Content {
     let [peer_address, edge_address] = ["10.0.0.1:1", "10.0.0.1:2"].map(String::from);
-    let (name, region) = ("node-1".into(), "west".into());
+    let name = "node-1".into();
+    let region = "west".into();
     Content::Node(RegisterNode {
         name,
         domain: domain.into(),

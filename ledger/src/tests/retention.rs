@@ -19,7 +19,8 @@ fn with_days(pack: &str, version: u32, days: u32) -> String {
 impl TestCluster {
     /// Returns the days of Germany's events, and the longest of the domain.
     fn count_days(&self, law: &RetentionLaw) -> (u32, u32) {
-        let (kind, today) = (LimitKind::EventsDays, self.now.utc_date().unwrap());
+        let kind = LimitKind::EventsDays;
+        let today = self.now.utc_date().unwrap();
         let german = law.find_days(&"DE".parse().unwrap(), kind, today).unwrap();
         (german, law.find_longest_days(&eu(), kind, today))
     }

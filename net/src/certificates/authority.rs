@@ -110,7 +110,8 @@ impl CertificateAuthority {
     /// Makes a root. Returns its certificate and key.
     pub(crate) fn create_root(name: &str, lifetime: Duration) -> Result<Credentials, PkiError> {
         // Below a root stands at most one issuing key.
-        let (key, mut params) = (NewKey::generate()?, authority_params(name, 1));
+        let key = NewKey::generate()?;
+        let mut params = authority_params(name, 1);
         set_validity(&mut params, UnixMillis(0), end_after(lifetime));
         let certificate = params.self_signed(&key.0).map_err(creation_error("a CA"))?;
         Ok(Credentials { chain: vec![certificate.der().to_vec()], key: key.private_key() })
@@ -132,7 +133,8 @@ impl CertificateAuthority {
     /// # Errors
     /// [`PkiError`] if the two can't be read, or don't belong together.
     pub fn from_issuer(issuer: &Credentials) -> Result<Self, PkiError> {
-        let (key, own) = (NewKey::from_der(&issuer.key)?, issuer.chain.first());
+        let key = NewKey::from_der(&issuer.key)?;
+        let own = issuer.chain.first();
         let details = own.and_then(|own| CertificateDetails::from_der(own));
         let Some((own, details)) =
             own.zip(details.filter(|own| own.public_key == key.public_key()))
@@ -180,7 +182,8 @@ impl CertificateAuthority {
         names: &[String],
         lifetime: Duration,
     ) -> Result<Credentials, PkiError> {
-        let (key, params) = (NewKey::generate()?, process_params(identity, names)?);
+        let key = NewKey::generate()?;
+        let params = process_params(identity, names)?;
         let chain = self.sign(params, &key.public_key(), UnixMillis(0), lifetime)?;
         Ok(Credentials { chain, key: key.private_key() })
     }

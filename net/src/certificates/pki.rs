@@ -126,7 +126,8 @@ pub fn init_domain(
     domain: &DomainId,
     lifetimes: CertificateLifetimes,
 ) -> Result<DomainFiles, PkiError> {
-    let (home, trust) = (dir.join(domain.as_str()), dir.join(TRUST_DIR));
+    let home = dir.join(domain.as_str());
+    let trust = dir.join(TRUST_DIR);
     check_bundle(&trust, cluster, domain)?;
     create_folder(&home)?;
     let files = DomainFiles {

@@ -32,7 +32,8 @@ fn certify(signer: &CertificateAuthority, process: &str) -> Credentials {
 impl Domain {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let (cluster, domain) = ("demo".parse().unwrap(), "eu".parse().unwrap());
+        let cluster = "demo".parse().unwrap();
+        let domain = "eu".parse().unwrap();
         let files =
             pki::init_domain(dir.path(), &cluster, &domain, CertificateLifetimes::default())
                 .unwrap();
@@ -67,9 +68,11 @@ fn an_issuing_key_makes_nodes_but_no_operators_and_no_invitations() {
 #[test]
 fn a_revocation_ends_the_old_certificates_of_one_name_in_one_domain() {
     let eu = Domain::new();
-    let (a, b) = (certify(&eu.issuer, "node/a"), certify(&eu.issuer, "node/b"));
+    let a = certify(&eu.issuer, "node/a");
+    let b = certify(&eu.issuer, "node/b");
     let is_cut = Arc::new(AtomicBool::new(false));
-    let (flag, chain) = (Arc::clone(&is_cut), a.chain.iter().cloned().map(Into::into).collect());
+    let flag = Arc::clone(&is_cut);
+    let chain = a.chain.iter().cloned().map(Into::into).collect();
     let _open = eu.verifier.guard_connection(chain, move || flag.store(true, Ordering::Relaxed));
     let at = system_clock().plus_ms(-5000);
     let revoke = |domain: &str, name: &str, key: Vec<u8>| {
@@ -144,7 +147,8 @@ fn a_certificate_is_due_after_a_third_of_its_life_or_with_a_new_issuing_key() {
 
 #[test]
 fn only_the_holder_of_a_key_can_join_with_it() {
-    let (joined, thief) = (NewKey::generate().unwrap(), NewKey::generate().unwrap());
+    let joined = NewKey::generate().unwrap();
+    let thief = NewKey::generate().unwrap();
     let is_proven = |by: &NewKey, invitation: &[u8]| {
         let proof = by.prove_possession(invitation).unwrap();
         is_possession_proven(&joined.public_key(), b"this one", &proof)

@@ -115,7 +115,8 @@ impl TrustBundle {
     /// # Errors
     /// A [`FileError`] if an entry is malformed, contradicts the bundle, or shares a key with another domain.
     pub fn with_entries(&self, entries: &[TrustedDomain]) -> Result<Self, FileError> {
-        let (mut bundle, path) = (self.clone(), Path::new(TRUST_FILE));
+        let mut bundle = self.clone();
+        let path = Path::new(TRUST_FILE);
         let refused =
             |what: String| FileError::content(path, what, "compare it with the operator's");
         for entry in entries {
@@ -336,7 +337,8 @@ mod tests {
     /// Makes the CAs of `eu` and `us`, and returns the folder of their trust bundle.
     fn new_trust(dir: &Path) -> PathBuf {
         for domain in ["eu", "us"] {
-            let (cluster, domain) = ("demo".parse().unwrap(), domain.parse().unwrap());
+            let cluster = "demo".parse().unwrap();
+            let domain = domain.parse().unwrap();
             pki::init_domain(dir, &cluster, &domain, CertificateLifetimes::default()).unwrap();
         }
         dir.join(pki::TRUST_DIR)

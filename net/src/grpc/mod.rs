@@ -129,7 +129,9 @@ pub fn accept_connections(
                 .unwrap_or_else(|| Arc::new(Semaphore::new(limits.handshakes_per_peer_max)));
             peers.insert(remote.ip(), Arc::downgrade(&handshakes));
             let Ok(peer_permit) = handshakes.try_acquire_owned() else { continue };
-            let (acceptor, out, verifier) = (acceptor.clone(), out.clone(), verifier.clone());
+            let acceptor = acceptor.clone();
+            let out = out.clone();
+            let verifier = verifier.clone();
             children.spawn_cancellable("grpc handshake", async move {
                 let handshake = accept_tls(&acceptor, tcp, &verifier);
                 let admitted = tokio::time::timeout(limits.handshake_timeout, handshake).await;
@@ -240,12 +242,15 @@ impl ChannelFactory {
         let config =
             self.peer_verifier.client_config(&self.credentials, expected_peer, ALPN_GRPC)?;
         let connector = TlsConnector::from(Arc::new(config));
-        let (addr, verifier, timeout) =
-            (addr.into(), self.peer_verifier.clone(), self.connect_timeout);
+        let addr = addr.into();
+        let verifier = self.peer_verifier.clone();
+        let timeout = self.connect_timeout;
         // The timeout is in here, and not in the endpoint. So a late connection fails with a `ConnectError`, which
         // proves that no request was sent.
         let connect = tower::service_fn(move |_: http::Uri| {
-            let (connector, addr, verifier) = (connector.clone(), addr.clone(), verifier.clone());
+            let connector = connector.clone();
+            let addr = addr.clone();
+            let verifier = verifier.clone();
             async move {
                 let dialed = dial_any(&addr, |ip| connect_tls(connector.clone(), ip));
                 let stream = tokio::time::timeout(timeout, dialed).await??;
@@ -300,7 +305,8 @@ mod tests {
     use crate::certificates::trust::TrustBundle;
 
     fn open_factory(dir: &std::path::Path, connect_timeout: Duration) -> ChannelFactory {
-        let (lifetimes, own) = (CertificateLifetimes::default(), dir.join("own"));
+        let lifetimes = CertificateLifetimes::default();
+        let own = dir.join("own");
         pki::init_domain(dir, &"demo".parse().unwrap(), &"eu".parse().unwrap(), lifetimes).unwrap();
         let identity = "spiffe://demo/domain/eu/region/eu-west/router/edge".parse().unwrap();
         pki::issue_certificate(dir, &identity, &[], &own, lifetimes).unwrap();
@@ -325,7 +331,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_silent_address_does_not_take_all_places_for_handshakes() {
-        let (dir, tasks) = (tempfile::tempdir().unwrap(), TaskSupervisor::new());
+        let dir = tempfile::tempdir().unwrap();
+        let tasks = TaskSupervisor::new();
         let ChannelFactory { peer_verifier, credentials, .. } =
             open_factory(dir.path(), Duration::from_secs(5));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

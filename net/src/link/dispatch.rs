@@ -48,7 +48,8 @@ impl StreamDispatcher {
         context: PeerContext,
     ) {
         while let Ok(stream) = connection.accept_stream().await {
-            let (this, context) = (self.clone(), context.clone());
+            let this = self.clone();
+            let context = context.clone();
             self.tasks.spawn_cancellable("stream", async move {
                 this.serve_stream(stream, context).await
             });

@@ -319,7 +319,8 @@ impl LinkCore {
         timeout: Duration,
     ) -> Result<Bytes, CallError> {
         self.check_group_placement(&target)?;
-        let (len, max) = (body.len(), self.context.frame_bytes_max);
+        let len = body.len();
+        let max = self.context.frame_bytes_max;
         if len > max {
             return Err(CallError::TooLarge { len, max });
         }

@@ -58,7 +58,8 @@ struct FrameWriter {
 
 impl FrameWriter {
     async fn write_frame(&mut self, kind: FrameKind, body: Bytes) -> Result<(), StreamError> {
-        let (len, max) = (body.len(), self.context.frame_bytes_max);
+        let len = body.len();
+        let max = self.context.frame_bytes_max;
         if len > max {
             return Err(StreamError::TooLarge { len, max });
         }

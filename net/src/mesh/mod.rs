@@ -279,7 +279,9 @@ impl Mesh {
         }
         let (result_sender, dial_result) = watch::channel(None);
         slot.state = LinkState::Dialing(dial_result.clone());
-        let (inner, activity, peer) = (self.0.clone(), slot.activity.clone(), peer.clone());
+        let inner = self.0.clone();
+        let activity = slot.activity.clone();
+        let peer = peer.clone();
         self.0.tasks.spawn_cancellable("dial", async move {
             let outcome = inner.dial_peer(&peer, &entry, activity).await;
             inner.record_dial_result(&peer, &entry, &outcome);
@@ -426,7 +428,8 @@ impl MeshInner {
                 incoming.refuse();
                 continue;
             };
-            let (this, dispatcher) = (self.clone(), dispatcher.clone());
+            let this = self.clone();
+            let dispatcher = dispatcher.clone();
             self.tasks.spawn_cancellable("connection", async move {
                 let accepted = this.complete_handshake(incoming).await;
                 drop(permit);

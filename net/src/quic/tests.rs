@@ -18,7 +18,8 @@ fn bind(dir: &Path, name: &str, config: &QuicConfig) -> QuicTransport {
 #[tokio::test]
 async fn handshakes_under_way_make_the_next_peer_prove_its_address() {
     let dir = tempfile::tempdir().unwrap();
-    let (cluster, domain) = ("demo".parse().unwrap(), "eu".parse().unwrap());
+    let cluster = "demo".parse().unwrap();
+    let domain = "eu".parse().unwrap();
     pki::init_domain(dir.path(), &cluster, &domain, CertificateLifetimes::default()).unwrap();
     let server = bind(dir.path(), "a", &QuicConfig { handshakes_max: 4, ..QuicConfig::default() });
     let client = bind(dir.path(), "b", &QuicConfig::default());
@@ -26,7 +27,9 @@ async fn handshakes_under_way_make_the_next_peer_prove_its_address() {
     let dial = || client.dial(address, ExpectedPeer::AnyMember);
 
     // Each handshake stays where it is, because the server does not go on with it.
-    let (mut dials, mut waiting, mut proven) = (Vec::new(), Vec::new(), Vec::new());
+    let mut dials = Vec::new();
+    let mut waiting = Vec::new();
+    let mut proven = Vec::new();
     for _ in 0..3 {
         dials.push(dial());
         let next = server.accept_with_place().await.unwrap();

@@ -36,7 +36,8 @@ pub fn failure() -> Failure {
 
 impl Echo {
     pub fn new(own: &ProcessIdentity) -> Self {
-        let (gate, arrived) = (Semaphore::new(0), Semaphore::new(0));
+        let gate = Semaphore::new(0);
+        let arrived = Semaphore::new(0);
         Self { domain: own.domain.clone(), seen: AtomicUsize::new(0), gate, arrived }
     }
 

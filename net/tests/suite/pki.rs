@@ -186,7 +186,8 @@ async fn who_am_i(
 
 #[tokio::test]
 async fn a_grpc_server_knows_who_calls() {
-    let (dir, tasks) = (pki(), TaskSupervisor::new());
+    let dir = pki();
+    let tasks = TaskSupervisor::new();
     let addr = serve(dir.path(), &node(), ExpectedPeer::Role(ProcessRole::Router), &tasks).await;
     let own = issue(dir.path(), &router(), CertificateLifetimes::default());
     let expected_peer = ExpectedPeer::RoleInDomain(ProcessRole::Node, "eu".parse().unwrap());
@@ -197,7 +198,8 @@ async fn a_grpc_server_knows_who_calls() {
 
 #[tokio::test]
 async fn a_grpc_client_speaks_only_to_whom_it_expects() {
-    let (dir, tasks) = (pki(), TaskSupervisor::new());
+    let dir = pki();
+    let tasks = TaskSupervisor::new();
     let addr = serve(dir.path(), &node(), ExpectedPeer::Role(ProcessRole::Router), &tasks).await;
     let expected_peer = ExpectedPeer::RoleInDomain(ProcessRole::Node, "us".parse().unwrap());
     let own = issue(dir.path(), &router(), CertificateLifetimes::default());
@@ -207,7 +209,8 @@ async fn a_grpc_client_speaks_only_to_whom_it_expects() {
 
 #[tokio::test]
 async fn a_grpc_server_answers_only_whom_it_expects() {
-    let (dir, tasks) = (pki(), TaskSupervisor::new());
+    let dir = pki();
+    let tasks = TaskSupervisor::new();
     let addr = serve(dir.path(), &node(), ExpectedPeer::Role(ProcessRole::Router), &tasks).await;
     let other = identity("domain/eu/region/eu-west/node/eu-west-2");
     let own = issue(dir.path(), &other, CertificateLifetimes::default());
@@ -216,7 +219,8 @@ async fn a_grpc_server_answers_only_whom_it_expects() {
 
 #[tokio::test]
 async fn a_certificate_that_has_run_out_is_refused() {
-    let (dir, tasks) = (pki(), TaskSupervisor::new());
+    let dir = pki();
+    let tasks = TaskSupervisor::new();
     let addr = serve(dir.path(), &node(), ExpectedPeer::AnyMember, &tasks).await;
     let expired =
         CertificateLifetimes { process: Duration::ZERO, ..CertificateLifetimes::default() };
@@ -239,7 +243,8 @@ async fn a_certificate_that_has_run_out_is_refused() {
 /// A peer that connects and stays silent does not delay other peers.
 #[tokio::test]
 async fn a_silent_peer_does_not_hold_up_the_next() {
-    let (dir, tasks) = (pki(), TaskSupervisor::new());
+    let dir = pki();
+    let tasks = TaskSupervisor::new();
     let addr = serve(dir.path(), &node(), ExpectedPeer::AnyMember, &tasks).await;
     let mut silent = Vec::new();
     for _ in 0..8 {

@@ -112,7 +112,8 @@ impl OverQuic {
     async fn relay(&self, to: SocketAddr) -> SocketAddr {
         let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
         let addr = front.local_addr().unwrap();
-        let (open, tasks) = (self.open.clone(), self.relays.clone());
+        let open = self.open.clone();
+        let tasks = self.relays.clone();
         self.relays.spawn_cancellable("relay", async move {
             let mut ways: BTreeMap<SocketAddr, Arc<UdpSocket>> = BTreeMap::new();
             let mut packet = vec![0; 65536];

@@ -36,7 +36,8 @@ async fn echo(link: &AnyLink, text: &'static str) -> Result<Bytes, CallError> {
 }
 
 pub async fn a_call_is_answered_and_counted(world: impl World) {
-    let (eu, us) = (join(&world, "eu", "eu-1").await, join(&world, "us", "us-1").await);
+    let eu = join(&world, "eu", "eu-1").await;
+    let us = join(&world, "us", "us-1").await;
     let link = eu.link(&us).await;
     assert_eq!(link.peer().identity(), us.mesh.local_identity());
     assert_eq!(echo(&link, "hello").await.unwrap(), "hello");
@@ -51,7 +52,8 @@ pub async fn a_call_is_answered_and_counted(world: impl World) {
 }
 
 pub async fn a_failure_arrives_as_it_was_sent(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let answered = link.call(control(FAIL), &frame("x"), LONG).await.unwrap_err();
     assert_eq!(answered, CallError::PeerFailure { peer: name("eu-2"), failure: failure() });
@@ -61,7 +63,8 @@ pub async fn a_failure_arrives_as_it_was_sent(world: impl World) {
 }
 
 pub async fn a_call_without_a_reply_is_uncertain(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let silent = link.call(control(GATED), &frame("x"), Duration::from_millis(300)).await;
     let error = silent.unwrap_err();
@@ -71,7 +74,8 @@ pub async fn a_call_without_a_reply_is_uncertain(world: impl World) {
 }
 
 pub async fn frames_keep_their_order_both_ways(world: impl World) {
-    let (eu, us) = (join(&world, "eu", "eu-1").await, join(&world, "us", "us-1").await);
+    let eu = join(&world, "eu", "eu-1").await;
+    let us = join(&world, "us", "us-1").await;
     let link = eu.link(&us).await;
     let (mut tx, mut rx) = foreign(&link).open_stream(control(ECHO)).await.unwrap();
     let writer = eu.tasks.spawn("writer", async move {
@@ -89,7 +93,8 @@ pub async fn frames_keep_their_order_both_ways(world: impl World) {
 }
 
 pub async fn a_big_frame_passes_and_a_bigger_one_is_not_sent(world: impl World) {
-    let (eu, us) = (join(&world, "eu", "eu-1").await, join(&world, "us", "us-1").await);
+    let eu = join(&world, "eu", "eu-1").await;
+    let us = join(&world, "us", "us-1").await;
     let link = eu.link(&us).await;
     let big = vec![7_u8; FRAME_BYTES_MAX];
     assert_eq!(link.call(control(ECHO), &frame(big.clone()), LONG).await.unwrap(), big);
@@ -107,7 +112,8 @@ pub async fn a_big_frame_passes_and_a_bigger_one_is_not_sent(world: impl World) 
 /// After the reader wakes, no frame may be missing.
 pub async fn a_slow_reader_holds_up_its_writer(world: impl World) {
     const FRAMES: usize = 256;
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let (mut tx, mut rx) = domestic(&link).open_stream(control(GATED)).await.unwrap();
     let body = frame(vec![1_u8; 256 << 10]);
@@ -134,7 +140,8 @@ pub async fn a_slow_reader_holds_up_its_writer(world: impl World) {
 }
 
 pub async fn a_stream_that_is_cut_never_ends_in_order(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let (mut tx, mut rx) = domestic(&link).open_stream(control(ECHO)).await.unwrap();
     tx.send(&frame("half")).await.unwrap();
@@ -149,7 +156,8 @@ pub async fn a_stream_that_is_cut_never_ends_in_order(world: impl World) {
 }
 
 pub async fn bulk_takes_a_connection_of_its_own(world: impl World) {
-    let (eu, us) = (join(&world, "eu", "eu-1").await, join(&world, "us", "us-1").await);
+    let eu = join(&world, "eu", "eu-1").await;
+    let us = join(&world, "us", "us-1").await;
     let link = eu.link(&us).await;
     let send = |target: RpcTarget| async {
         let (mut tx, mut rx) = foreign(&link).open_bulk_stream(target).await.unwrap();
@@ -164,8 +172,11 @@ pub async fn bulk_takes_a_connection_of_its_own(world: impl World) {
 }
 
 pub async fn a_peer_that_comes_back_is_reached_again(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
-    let (link, addr, own) = (a.link(&b).await, b.addr, b.mesh.local_identity().clone());
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
+    let link = a.link(&b).await;
+    let addr = b.addr;
+    let own = b.mesh.local_identity().clone();
     b.leave().await;
     timeout(LONG, link.wait_closed()).await.expect("the peer closed the connection");
     let lost = echo(&link, "x").await.unwrap_err();
@@ -178,7 +189,8 @@ pub async fn a_peer_that_comes_back_is_reached_again(world: impl World) {
 }
 
 pub async fn a_waiting_caller_reaches_a_peer_that_returns_and_dials(world: impl World) {
-    let (a, own) = (join(&world, "eu", "eu-1").await, identity("eu", "eu-2"));
+    let a = join(&world, "eu", "eu-1").await;
+    let own = identity("eu", "eu-2");
     let (transport, addr) = world.transport(&own, "eu", None).await;
     transport.close(Duration::ZERO).await;
     drop(transport);
@@ -198,7 +210,8 @@ pub async fn a_waiting_caller_reaches_a_peer_that_returns_and_dials(world: impl 
 }
 
 pub async fn a_partition_breaks_links_and_healing_mends_them(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let (mut tx, mut rx) = domestic(&link).open_stream(control(ECHO)).await.unwrap();
     world.cut();
@@ -242,7 +255,8 @@ pub async fn a_node_never_routes_to_itself(world: impl World) {
 }
 
 pub async fn another_node_at_the_address_is_not_spoken_to(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let expected_peers = [
         ExpectedPeer::Node(name("eu-3").name),
         ExpectedPeer::Exactly(identity("us", "eu-2")),
@@ -284,7 +298,8 @@ pub async fn a_router_is_not_a_peer(world: impl World) {
 }
 
 pub async fn a_pinned_group_is_not_sent_abroad(world: impl World) {
-    let (us, eu) = (join(&world, "us", "us-1").await, join(&world, "eu", "eu-1").await);
+    let us = join(&world, "us", "us-1").await;
+    let eu = join(&world, "eu", "eu-1").await;
     let link = us.link(&eu).await;
     // users-eu-0 is pinned to eu. The eu node must not send anything for the group to the us node.
     let back = eu.link(&us).await;
@@ -303,7 +318,8 @@ pub async fn a_pinned_group_is_not_sent_abroad(world: impl World) {
 
 /// The us node has a genuine certificate but no right to the group. It writes the stream header by hand.
 pub async fn a_foreigner_that_sends_for_a_pinned_group_is_refused_unread(world: impl World) {
-    let (us, eu) = (join(&world, "us", "us-1").await, join(&world, "eu", "eu-1").await);
+    let us = join(&world, "us", "us-1").await;
+    let eu = join(&world, "eu", "eu-1").await;
     let connection = us.transport.dial(eu.addr, ExpectedPeer::AnyMember).await.unwrap();
     for purpose in [2_u8, 3, 4] {
         let mut stream = connection.open_stream().await.unwrap();
@@ -320,7 +336,8 @@ pub async fn a_foreigner_that_sends_for_a_pinned_group_is_refused_unread(world: 
 
 pub async fn a_pinned_answer_stays_at_home(world: impl World) {
     let eu = join(&world, "eu", "eu-1").await;
-    let (neighbour, us) = (join(&world, "eu", "eu-2").await, join(&world, "us", "us-1").await);
+    let neighbour = join(&world, "eu", "eu-2").await;
+    let us = join(&world, "us", "us-1").await;
     let home = neighbour.link(&eu).await;
     assert_eq!(home.call(control(PINNED), &frame("x"), LONG).await.unwrap(), "x");
     let (tx, rx) = domestic(&home).open_stream(control(PINNED)).await.unwrap();
@@ -382,7 +399,8 @@ async fn one<S>(
 
 /// Any code can create a `PeerDomain`, so clearance alone is not enough. The peer's certificate decides.
 pub async fn a_pinned_value_goes_only_where_it_was_cleared_for(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let link = domestic(&link);
     let value = Pinned::new("eu".parse().unwrap(), b"profile".to_vec());
@@ -424,7 +442,8 @@ fn gated(
 }
 
 pub async fn a_shutdown_lets_a_call_end_and_takes_no_new_one(world: impl World) {
-    let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
+    let a = join(&world, "eu", "eu-1").await;
+    let b = join(&world, "eu", "eu-2").await;
     let link = a.link(&b).await;
     let begun = gated(&a, &link);
     b.echo.arrived.acquire().await.unwrap().forget();

@@ -48,7 +48,8 @@ fn data(n: usize) -> Frame {
 /// Runs one connection. Returns the arrival time of each frame in milliseconds, and the reason if it broke.
 async fn story(seed: u64) -> (Vec<u128>, Option<Disconnect>) {
     let net = SimNetwork::new(seed, STORMY);
-    let (a, b) = (process(&net, "a", 1), process(&net, "b", 2));
+    let a = process(&net, "a", 1);
+    let b = process(&net, "b", 2);
     let start = Instant::now();
     let Ok((near, far)) = connect(&a, &b).await else { return (Vec::new(), None) };
     let mut sent = near.open_stream().await.unwrap();
@@ -85,7 +86,8 @@ async fn one_seed_tells_one_story() {
 #[tokio::test(start_paused = true)]
 async fn a_short_cut_only_delays() {
     let net = SimNetwork::new(1, LinkFaults::default());
-    let (a, b) = (process(&net, "a", 1), process(&net, "b", 2));
+    let a = process(&net, "a", 1);
+    let b = process(&net, "b", 2);
     let (near, far) = connect(&a, &b).await.unwrap();
     let mut sent = near.open_stream().await.unwrap();
     let mut got = far.accept_stream().await.unwrap();
@@ -103,7 +105,8 @@ async fn a_short_cut_only_delays() {
 #[tokio::test(start_paused = true)]
 async fn a_one_way_cut_ends_the_connection_for_both() {
     let net = SimNetwork::new(1, LinkFaults::default());
-    let (a, b) = (process(&net, "a", 1), process(&net, "b", 2));
+    let a = process(&net, "a", 1);
+    let b = process(&net, "b", 2);
     let (near, far) = connect(&a, &b).await.unwrap();
     let start = Instant::now();
     net.cut_one_way(&identity("a").name, &identity("b").name);
@@ -119,7 +122,8 @@ async fn a_one_way_cut_ends_the_connection_for_both() {
 #[tokio::test(start_paused = true)]
 async fn a_crash_is_found_out_by_silence() {
     let net = SimNetwork::new(1, LinkFaults::default());
-    let (a, b) = (process(&net, "a", 1), process(&net, "b", 2));
+    let a = process(&net, "a", 1);
+    let b = process(&net, "b", 2);
     let (near, far) = connect(&a, &b).await.unwrap();
     let start = Instant::now();
     net.crash(addr(2));

@@ -81,7 +81,8 @@ pub fn on(
     own: ProcessIdentity,
     config: MeshConfig,
 ) -> Member {
-    let (tasks, echo) = (TaskSupervisor::new(), Arc::new(Echo::new(&own)));
+    let tasks = TaskSupervisor::new();
+    let echo = Arc::new(Echo::new(&own));
     let mesh = Mesh::new(own, transport.clone(), &tasks, config);
     mesh.serve(echo.clone());
     Member { mesh, transport, addr, echo, tasks }
@@ -126,8 +127,8 @@ impl Member {
     }
 
     pub fn metric(&self, metric: &str) -> u64 {
-        let (mut registry, mut text) =
-            (prometheus_client::registry::Registry::default(), String::new());
+        let mut registry = prometheus_client::registry::Registry::default();
+        let mut text = String::new();
         self.mesh.metrics().register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         let samples = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(metric));

@@ -79,7 +79,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_former_leader_does_not_replace_a_newer_manifest() {
-        let (bucket, path) = (InMemory::new(), ObjectPath::from("control/manifest"));
+        let bucket = InMemory::new();
+        let path = ObjectPath::from("control/manifest");
         let [former, next] = [(); 2].map(|()| BucketState::default());
         former.replace_manifest(&bucket, &path, "first".into()).await.unwrap();
         next.replace_manifest(&bucket, &path, "newer".into()).await.unwrap();
@@ -90,7 +91,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_place_without_conditions_still_takes_each_manifest() {
-        let (folder, state) = (tempfile::tempdir().unwrap(), BucketState::default());
+        let folder = tempfile::tempdir().unwrap();
+        let state = BucketState::default();
         let place = LocalFileSystem::new_with_prefix(folder.path()).unwrap();
         let path = ObjectPath::from("manifest");
         for text in ["first", "second", "third"] {

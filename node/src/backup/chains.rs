@@ -100,11 +100,13 @@ impl BackupWriter {
         {
             follows = self.copy_entries(group, before, covered).await.is_ok();
         }
-        let (file, mut chain) =
-            (&snapshot.snapshot, BackupChain { began_ms: now.0, follows, ..Default::default() });
-        (chain.snapshot_index, chain.snapshot_bytes, chain.snapshot_sha256) =
-            (covered.index, file.length, file.sha256.into());
-        (chain.last_index, chain.last_term) = (covered.index, covered.leader_id.term);
+        let file = &snapshot.snapshot;
+        let mut chain = BackupChain { began_ms: now.0, follows, ..Default::default() };
+        chain.snapshot_index = covered.index;
+        chain.snapshot_bytes = file.length;
+        chain.snapshot_sha256 = file.sha256.into();
+        chain.last_index = covered.index;
+        chain.last_term = covered.leader_id.term;
         self.store
             .put_file(
                 &format!("{}/snapshot", chain_folder(group.id(), &chain)),
@@ -132,8 +134,9 @@ impl BackupWriter {
         upto: LogId,
     ) -> Result<(), BackupError> {
         while chain.last_index < upto.index {
-            let (log, name, first) =
-                (self.log.clone(), group.id().to_string(), chain.last_index + 1);
+            let log = self.log.clone();
+            let name = group.id().to_string();
+            let first = chain.last_index + 1;
             let range = first..(first + ENTRIES_PER_OBJECT_MAX).min(upto.index + 1);
             let entries = run_blocking(move || log.read(&name, range, PART_BYTES as usize)).await?;
             let last = entries
@@ -155,7 +158,8 @@ impl BackupWriter {
                     object.encode_to_vec(),
                 )
                 .await?;
-            (chain.last_index, chain.last_term) = (last.index, last.term);
+            chain.last_index = last.index;
+            chain.last_term = last.term;
         }
         Ok(())
     }
@@ -173,8 +177,8 @@ impl BackupWriter {
                 group.id()
             )));
         }
-        (manifest.at_ms, manifest.epoch) =
-            (at.0, self.parts.machine.key_ring.current_epoch().max(manifest.epoch));
+        manifest.at_ms = at.0;
+        manifest.epoch = self.parts.machine.key_ring.current_epoch().max(manifest.epoch);
         manifest.members = list_members(&group.reader().applied_state()).collect();
         self.store.put_both_manifests(&group.id().to_string(), manifest).await
     }

@@ -165,7 +165,8 @@ mod tests {
 
     #[test]
     fn a_few_new_decisions_do_not_send_a_long_part_in_each_round() {
-        let (copied, now) = (PART_BYTES + (1 << 20), UnixMillis(30_000));
+        let copied = PART_BYTES + (1 << 20);
+        let now = UnixMillis(30_000);
         assert!(can_wait(copied, copied + 159, 0, now));
         assert!(!can_wait(copied, copied + 159, 0, now.plus_ms(RESEND_INTERVAL_MS)));
         assert!(!can_wait(copied, copied + (1 << 19), 0, now));

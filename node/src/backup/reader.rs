@@ -113,10 +113,8 @@ impl BackupReader {
                 } else {
                     ""
                 };
-                let (time, entries) = (
-                    format_time(UnixMillis(chain.began_ms)),
-                    chain.last_index - chain.snapshot_index,
-                );
+                let time = format_time(UnixMillis(chain.began_ms));
+                let entries = chain.last_index - chain.snapshot_index;
                 format!(
                     "  {time}  a snapshot of {} KiB, and {entries} entries{gap}",
                     chain.snapshot_bytes.div_ceil(1024)
@@ -132,7 +130,9 @@ impl BackupReader {
     /// [`BackupError`] that names the objects that are missing, cut or changed.
     pub async fn verify(&self) -> Result<String, BackupError> {
         self.check_groups().await?;
-        let (mut faults, mut chains, mut oldest_ms) = (Vec::new(), 0, i64::MAX);
+        let mut faults = Vec::new();
+        let mut chains = 0;
+        let mut oldest_ms = i64::MAX;
         let mut note = |checked| match checked {
             Err(error @ BackupError::Damaged { .. }) => {
                 faults.push(error.to_string());
@@ -149,7 +149,8 @@ impl BackupReader {
                 continue;
             };
             self.check_epoch(&manifest)?;
-            (oldest_ms, chains) = (oldest_ms.min(manifest.at_ms), chains + manifest.chains.len());
+            oldest_ms = oldest_ms.min(manifest.at_ms);
+            chains = chains + manifest.chains.len();
             for chain in &manifest.chains {
                 note(self.verify_chain(group, chain).await)?;
             }
@@ -221,7 +222,8 @@ impl BackupReader {
         );
         ranges.sort_unstable();
         // After a change of the leader, objects may overlap.
-        let (mut reached, mut objects) = (chain.snapshot_index, Vec::new());
+        let mut reached = chain.snapshot_index;
+        let mut objects = Vec::new();
         for (first, last) in ranges {
             if first <= reached + 1 && last > reached {
                 objects.push(format!("{folder}/{first}-{last}"));

@@ -107,7 +107,8 @@ pub async fn restore_node(
     config: &NodeConfig,
     options: RestoreOrder,
 ) -> Result<Vec<String>, BackupError> {
-    let (data_dir, unfinished) = (&config.data_dir, config.data_dir.join(UNFINISHED_DIR));
+    let data_dir = &config.data_dir;
+    let unfinished = config.data_dir.join(UNFINISHED_DIR);
     // The entries that an interrupted restore has moved up are its own.
     if unfinished.join("meta").exists() && !data_dir.join("meta").exists() {
         RESTORED_ENTRIES
@@ -154,10 +155,8 @@ async fn restore_into(
         dir.id(),
         LogOptions::default(),
     );
-    let (log, store) = (
-        log.map_err(BackupError::other)?,
-        StateStore::open(&dir, StoreOptions::default()).map_err(BackupError::other)?,
-    );
+    let log = log.map_err(BackupError::other)?;
+    let store = StateStore::open(&dir, StoreOptions::default()).map_err(BackupError::other)?;
     let mut restore = NodeRestore {
         backup,
         options,
@@ -214,13 +213,14 @@ impl NodeRestore {
     }
 
     async fn restore_users_groups(&mut self, point: &mut RecoveryPoint) -> Result<(), BackupError> {
-        let (mut first_lineage, first_index) = (None, self.find_first_index().await?);
+        let mut first_lineage = None;
+        let first_index = self.find_first_index().await?;
         for group in &self.layout.list_stored() {
             let (opened, reached) = self.replay_group(group).await?;
             point.note_group(group, reached);
             let lineage = read_lineage(&opened.machine.reader().into());
-            let (lineage, mut log_id) =
-                (lineage.map_err(BackupError::other)?, jump_ahead(&opened.machine));
+            let lineage = lineage.map_err(BackupError::other)?;
+            let mut log_id = jump_ahead(&opened.machine);
             let first = first_lineage.get_or_insert_with(|| lineage.clone());
             self.layout.check_lineage(first.as_ref(), lineage.as_ref())?;
             if self.layout.is_shard_split() {
@@ -273,7 +273,8 @@ impl NodeRestore {
             Err(_) => GlobalViews { control: Arc::clone(&self.control), ..GlobalViews::default() }
                 .build_machine(group),
         };
-        let (version, executor) = (LogVersion::NEWEST, BlockingExecutor::Pool);
+        let version = LogVersion::NEWEST;
+        let executor = BlockingExecutor::Pool;
         open_group(&self.log, &self.store, group.clone(), rules, version, executor)
             .map_err(BackupError::other)
     }
@@ -390,8 +391,8 @@ impl NodeRestore {
             let (objects, gap) = self.backup.list_log(group, chain).await?;
             for names in objects.chunks(FETCHED_OBJECTS_MAX) {
                 for entries in self.backup.read_objects(names).await {
-                    let (mut entries, applied) =
-                        (entries?, machine.reader().applied_state().applied_index());
+                    let mut entries = entries?;
+                    let applied = machine.reader().applied_state().applied_index();
                     entries.retain(|entry| entry.log_id.index > applied);
                     *reached = entries.iter().rev().find_map(read_command_time).unwrap_or(*reached);
                     for entry in &mut entries {
@@ -415,8 +416,8 @@ impl NodeRestore {
         OpenedGroup { mut log, mut machine, .. }: OpenedGroup,
         log_id: LogId,
     ) -> std::io::Result<()> {
-        let (mut version, raft_id) =
-            (machine.reader().log_version(), self.store.data_dir().raft_id());
+        let mut version = machine.reader().log_version();
+        let raft_id = self.store.data_dir().raft_id();
         if self.layout.is_shard_split() {
             version = version.max(LogVersion::DIVIDED_GROUPS);
         }

@@ -101,7 +101,8 @@ impl BackupStore {
     }
 
     pub(super) async fn put(&self, name: &str, plain: Vec<u8>) -> Result<(), BackupError> {
-        let (key, context) = (self.key.clone(), seal_context(name));
+        let key = self.key.clone();
+        let context = seal_context(name);
         let sealed =
             run_blocking(move || key.seal_body(&SystemRandom::new(), &context, &plain)).await?;
         let object = [&self.key_check[..], &sealed.nonce, &sealed.sealed].concat();
@@ -141,7 +142,8 @@ impl BackupStore {
         let damaged = || BackupError::damaged(name, "is cut or changed");
         let (check, rest) = object.split_first_chunk().ok_or_else(damaged)?;
         let (nonce, sealed) = rest.split_at_checked(ring::aead::NONCE_LEN).ok_or_else(damaged)?;
-        let (key, context) = (self.key.clone(), seal_context(name));
+        let key = self.key.clone();
+        let context = seal_context(name);
         let sealed = Sealed { nonce: nonce.into(), sealed: sealed.into() };
         match (
             run_blocking(move || key.open_body(&context, &sealed)).await,
@@ -193,7 +195,8 @@ impl BackupStore {
         for (part, offset, bytes) in
             list_parts(name, length).into_iter().skip((from / PART_BYTES) as usize)
         {
-            let (file, mut plain) = (Arc::clone(file), vec![0; bytes]);
+            let file = Arc::clone(file);
+            let mut plain = vec![0; bytes];
             self.put(
                 &part,
                 run_blocking(move || file.read_exact_at(&mut plain, offset).map(|()| plain))

@@ -252,7 +252,8 @@ impl BackupWriter {
         group: &RaftGroup,
         round: BackupRound,
     ) -> Result<BackupManifest, BackupError> {
-        let (name, place) = (group.id().to_string(), self.settings.place.to_string());
+        let name = group.id().to_string();
+        let place = self.settings.place.to_string();
         let seen = self.parts.machine.config.data_dir.join(SEEN_DIR).join(&name);
         let was_seen = fs::read_to_string(&seen).is_ok_and(|seen| seen == place);
         match self.store.find_either_manifest(&name).await {
@@ -328,8 +329,8 @@ impl BackupWriter {
 
     /// Purges what a snapshot covers and the backup has. Raft itself would not wait for the backup.
     async fn purge_log(&self, group: &RaftGroup) {
-        let (machine, covered) =
-            (&self.parts.machine, group.raft().metrics().borrow_watched().snapshot);
+        let machine = &self.parts.machine;
+        let covered = group.raft().metrics().borrow_watched().snapshot;
         let behind = |entries: u64| covered.map_or(0, |id| id.index.saturating_sub(entries));
         let copied =
             machine.upkeep.backups.lock().get(group.id()).map_or(0, |state| state.last_index);

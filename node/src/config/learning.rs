@@ -44,7 +44,8 @@ pub(super) fn parse_learning(errors: &mut ErrorCollector, raw: &RawLearning) -> 
             errors.0.push(format!("  learning.{name}: {share} is not 0.01 to 1"));
         }
     }
-    let (defaults, minute) = (LearningSettings::default(), Duration::from_secs(60));
+    let defaults = LearningSettings::default();
+    let minute = Duration::from_secs(60);
     let interval = raw.every_hours.map(|hours| minute * 60 * hours).or(defaults.schedule.interval);
     let interval = interval.filter(|every| !every.is_zero());
     LearningSettings {

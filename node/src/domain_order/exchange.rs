@@ -100,7 +100,8 @@ impl DomainOrder {
             return self.read_order().await.ok().map(drop);
         }
         let node = source.cloned().or_else(|| self.choose_node(domain))?;
-        let (began, asked_at) = (Instant::now(), self.leases.now());
+        let began = Instant::now();
+        let asked_at = self.leases.now();
         let request = DomainLawRequest { position: self.control.view().shared_ledger.position() };
         let call = self.mesh.call::<rpc::DomainLaw>(&node, &request, ORDER_TIMEOUT);
         let DomainLaw { statements, position_min, cluster_secrets } =
@@ -134,7 +135,8 @@ impl DomainOrder {
         request: &DomainLawRequest,
     ) -> Result<DomainLaw, Failure> {
         self.read_order().await?;
-        let (view, own) = (self.control.view(), &self.node.domain);
+        let view = self.control.view();
+        let own = &self.node.domain;
         let cluster_secrets = self.machine.keys.cluster.export_secrets();
         let mut law = DomainLaw { cluster_secrets, ..DomainLaw::default() };
         for (position, statement) in (request.position.saturating_add(1)..=u64::MAX)

@@ -98,7 +98,8 @@ impl DomainOrder {
 
     /// Reads all that the domain has ordered so far, and renews the lease on its law. Returns the number of rows.
     pub(crate) async fn read_order(&self) -> Result<u64, Failure> {
-        let (wanted_at, shard) = (Instant::now(), self.shards.first());
+        let wanted_at = Instant::now();
+        let shard = self.shards.first();
         let read = async {
             let mut cursor = self.cursor.lock().await;
             // Callers that wait at the same time share one read.
@@ -120,7 +121,8 @@ impl DomainOrder {
         cursor: &mut OrderCursor,
         shard: &UserShard,
     ) -> Result<(), Failure> {
-        let (began, asked_at) = (Instant::now(), self.leases.now());
+        let began = Instant::now();
+        let asked_at = self.leases.now();
         shard.group.read_barrier(ORDER_TIMEOUT).await?;
         let learning = shard.group.read(read_home_learning).await?;
         let first = cursor.last.as_ref().map_or(0, |last| last.number);

@@ -200,7 +200,9 @@ impl IndexSync {
         let content = content.ok_or(GenerationError::WrongContent("a hash has 32 bytes"))?;
         let event = self.ensure_file(content, &published.node).await?;
         let path = self.blob_store.blob_path(&content.sha256);
-        let (this, index, published) = (Arc::clone(self), Arc::clone(index), Arc::clone(published));
+        let this = Arc::clone(self);
+        let index = Arc::clone(index);
+        let published = Arc::clone(published);
         let imported = tasks.spawn_blocking("adopt", move || {
             generation::import_generation_file(&this.catalog, &index, &published, &path)
         });
@@ -273,7 +275,8 @@ impl IndexSync {
             .catalog_group()
             .filter(|group| group.is_leader())
             .ok_or(GenerationError::LeadershipLost)?;
-        let (this, writing) = (Arc::clone(self), Arc::clone(index));
+        let this = Arc::clone(self);
+        let writing = Arc::clone(index);
         let written = tasks.spawn_blocking("generation", move || {
             generation::write_generation_file(
                 &this.catalog,

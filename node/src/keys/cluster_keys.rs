@@ -121,7 +121,8 @@ impl ClusterKeyRing {
 
     /// Returns the secrets that this domain has brought, for the nodes of the others.
     pub(crate) fn export_secrets(&self) -> BTreeMap<u32, Vec<u8>> {
-        let (view, later) = (self.control.view(), self.later.read());
+        let view = self.control.view();
+        let later = self.later.read();
         let secrets = view.ledger.list_key_changes(&self.home).filter_map(|change| {
             let keys = later.get(&self.home)?.get(&change.number)?;
             Some((change.number, keys.secret.expose_secret().into()))
@@ -131,7 +132,8 @@ impl ClusterKeyRing {
 
     /// Returns the later secrets that the ledger names, each with its time, the newest first.
     fn list_later(&self) -> Vec<(UnixMillis, Arc<ClusterKeys>)> {
-        let (view, later) = (self.control.view(), self.later.read());
+        let view = self.control.view();
+        let later = self.later.read();
         // Statements that wait for `control` have another order on each node.
         let mut changes = Vec::from_iter(view.ledger.key_changes());
         changes.sort_by_key(|change| (change.at, &change.domain));

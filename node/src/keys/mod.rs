@@ -69,7 +69,8 @@ impl ReplaceableKeys {
         control: &Arc<ControlState>,
         clock: Clock,
     ) -> Result<Self, SealError> {
-        let (own, followed) = (domain.clone(), Arc::clone(control));
+        let own = domain.clone();
+        let followed = Arc::clone(control);
         let signer = DomainSigner::new(
             own.clone(),
             SigningKey::from_seed(first.receipt_seed.expose_secret()),
@@ -115,7 +116,8 @@ impl ReplaceableKeys {
     }
 
     fn hold_key(&self, key: &LaterReceiptKey) -> Result<(), SealError> {
-        let (number, seed) = (key.number, SecretKey::from_slice(&key.seed)?);
+        let number = key.number;
+        let seed = SecretKey::from_slice(&key.seed)?;
         let receipts = ReceiptSigner::new(self.domain.clone(), &seed)?.with_key_number(number);
         self.later_receipt_signers.write().insert(number, Arc::new(receipts));
         self.cluster.add_secret(
@@ -133,7 +135,8 @@ impl ReplaceableKeys {
     }
 
     pub(crate) fn receipt_signer(&self) -> Arc<ReceiptSigner> {
-        let (number, later) = (self.signer.key_number(), self.later_receipt_signers.read());
+        let number = self.signer.key_number();
+        let later = self.later_receipt_signers.read();
         Arc::clone(later.get(&number).unwrap_or(&self.first_receipt_signer))
     }
 

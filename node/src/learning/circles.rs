@@ -75,7 +75,8 @@ impl CircleView {
 
     /// Returns whether the sums, checkpoints and models of a run may be in `domain` today.
     pub(crate) fn may_hold(&self, terms: Option<&StoredCircleTerms>, domain: &DomainId) -> bool {
-        let (law, encoded) = (self.law(), terms.map(Message::encode_to_vec).unwrap_or_default());
+        let law = self.law();
+        let encoded = terms.map(Message::encode_to_vec).unwrap_or_default();
         let mut verdicts = self.control.verdicts.lock_day(law.day);
         let verdict = verdicts.may_hold.entry((encoded, domain.clone()));
         *verdict.or_insert_with(|| law.may_hold(&terms_from_proto(terms), domain))
@@ -83,7 +84,8 @@ impl CircleView {
 
     /// Returns the strictest limits among the packs of a domain.
     pub(crate) fn domain_limits(&self, domain: &DomainId) -> LimitValues {
-        let (law, circle) = (self.law(), LearningCircle::from_iter([domain.clone()]));
+        let law = self.law();
+        let circle = LearningCircle::from_iter([domain.clone()]);
         let mut verdicts = self.control.verdicts.lock_day(law.day);
         verdicts.limits.entry(domain.clone()).or_insert_with(|| law.meet_limits(&circle)).to_owned()
     }
@@ -184,7 +186,8 @@ impl FederatedLearning {
 
     /// Checks that this domain may go on with a run, by the law and by this node's setting.
     pub(crate) fn check_run(&self, run: &LearningRun) -> Result<(), Failure> {
-        let (view, own) = (self.circle_view(), self.domain());
+        let view = self.circle_view();
+        let own = self.domain();
         let refuse = |words: String| Err(Failure::new(ErrorKind::Refused, words));
         let is_same = |latest: &LearningRun| {
             (&latest.run, &latest.terms, latest.options) == (&run.run, &run.terms, run.options)

@@ -222,7 +222,8 @@ impl FederatedLearning {
     }
 
     pub(crate) fn report_serving(&self) -> Serving {
-        let (sha256, lists) = (self.models.served_hash(), self.lists_stamp().unwrap_or_default());
+        let sha256 = self.models.served_hash();
+        let lists = self.lists_stamp().unwrap_or_default();
         Serving {
             sha256: sha256.unwrap_or_default(),
             lists_run: Some(lists.run),

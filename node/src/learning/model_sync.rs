@@ -37,7 +37,8 @@ async fn serve_active_models(learning: &Arc<FederatedLearning>) {
 }
 
 async fn sweep_models(learning: &Arc<FederatedLearning>) {
-    let (mut swept, mut swept_at) = (None, Instant::now());
+    let mut swept = None;
+    let mut swept_at = Instant::now();
     let mut ticks = steady_ticks(SYNC_INTERVAL);
     loop {
         ticks.tick().await;
@@ -46,7 +47,8 @@ async fn sweep_models(learning: &Arc<FederatedLearning>) {
         if !is_confirmed || swept == used && swept_at.elapsed() < SWEEP_INTERVAL {
             continue;
         }
-        (swept, swept_at) = (used, Instant::now());
+        swept = used;
+        swept_at = Instant::now();
         let removed = learning.run_blocking(|learning| {
             learning.models.remove_unused(|| learning.list_used_models()).map_err(Failure::broken)
         });
@@ -59,7 +61,8 @@ async fn sweep_models(learning: &Arc<FederatedLearning>) {
 impl FederatedLearning {
     /// Returns the models that this node keeps, and the id of the run whose model it may get.
     fn list_used_models(&self) -> (Vec<ModelManifest>, Option<Vec<u8>>) {
-        let (view, own) = (self.circle_view(), self.domain());
+        let view = self.circle_view();
+        let own = self.domain();
         let run = view
             .latest_run(own)
             .filter(|run| is_running(run) && view.may_hold(run.terms.as_ref(), own));
@@ -121,7 +124,8 @@ impl FederatedLearning {
         self: &Arc<Self>,
         manifest: &ModelManifest,
     ) -> Result<Option<Arc<ServedModel>>, Failure> {
-        let (learning, manifest) = (Arc::clone(self), manifest.clone());
+        let learning = Arc::clone(self);
+        let manifest = manifest.clone();
         let read = self.offload.call(move || {
             learning.check_model_file(&manifest)?;
             load_shared_model(&manifest.sha256, |shared| match shared {

@@ -22,7 +22,8 @@ const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 impl FederatedLearning {
     /// Sends a model file to a peer that asks for it, if the peer's domain may hold it.
     pub async fn send_model(self: &Arc<Self>, to: &VerifiedPeer, tx: AnySender, rx: FrameReceiver) {
-        let (learning, to) = (Arc::clone(self), to.domain().clone());
+        let learning = Arc::clone(self);
+        let to = to.domain().clone();
         let may_send = move |sha256: &[u8]| learning.may_send_model(sha256, &to);
         self.blob_transfer.serve_blob(self.models.blob_store(), may_send, tx, rx).await;
     }

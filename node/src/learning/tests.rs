@@ -128,7 +128,8 @@ fn no_part_of_the_shares_shows_the_rest() {
     };
     let mut all = agreed();
     let [eu, third, us] = all.values_mut().collect::<Vec<_>>().try_into().unwrap();
-    let (first, again) = (masked(eu, FIRST, 1), masked(eu, AGAIN, 1));
+    let first = masked(eu, FIRST, 1);
+    let again = masked(eu, AGAIN, 1);
     let mut difference = zeros();
     let pairs = difference.words_mut().into_iter().zip(first.words()).zip(again.words());
     for ((out, a), b) in pairs {
@@ -146,7 +147,8 @@ fn no_part_of_the_shares_shows_the_rest() {
 /// The Indian domain fails. The updates sent so far can't be read. The others repeat the round without it.
 #[test]
 fn a_domain_that_drops_out_costs_one_attempt() {
-    let (mut all, gone) = (agreed(), domain("in"));
+    let mut all = agreed();
+    let gone = domain("in");
     let mut aggregator =
         SecureAggregator::new(FIRST, domains(), (ITEMS, DIMENSIONS), fineness()).unwrap();
     all.remove(&gone).unwrap();

@@ -57,10 +57,12 @@ impl DiskHistory {
         secret: &DomainSecret,
         environment: &Environment,
     ) -> Result<Self, StartError> {
-        let (file, watermarks) = (data_dir.join(WATERMARKS_FILE), read_watermarks(data_dir)?);
+        let file = data_dir.join(WATERMARKS_FILE);
+        let watermarks = read_watermarks(data_dir)?;
         let mut drawn = [0; 8];
         environment.entropy.fill(&mut drawn)?;
-        let (run, at_ms) = (u64::from_be_bytes(drawn), (environment.clock)().0);
+        let run = u64::from_be_bytes(drawn);
+        let at_ms = (environment.clock)().0;
         Ok(Self::begin_run(
             file,
             secret.revision_key().derive_key("disk marks"),
@@ -160,7 +162,8 @@ impl DiskHistory {
 
     /// Returns whether the disk has taken the watermarks. A full one has a warning of its own.
     async fn write_watermarks(&self, watermarks: &DiskMarks, environment: &Environment) -> bool {
-        let (file, bytes) = (self.file.clone(), watermarks.encode_to_vec());
+        let file = self.file.clone();
+        let bytes = watermarks.encode_to_vec();
         matches!(environment.offload.call(move || write_checked(&file, &bytes)).await, Ok(Ok(())))
     }
 
@@ -171,7 +174,8 @@ impl DiskHistory {
         environment: Environment,
         tasks: TaskSupervisor,
     ) {
-        let (began, mut due_at) = (Instant::now(), Instant::now());
+        let began = Instant::now();
+        let mut due_at = Instant::now();
         loop {
             let doubting =
                 statuses.select_peers(|hello| self.is_doubted_by(Some(hello)).then_some(()));
@@ -221,7 +225,8 @@ mod tests {
 
     /// Advances a node's watermark, and tells the witness. Returns the node's disk.
     fn run_for_a_while(node: &DiskHistory, witness: &DiskHistory) -> DiskMarks {
-        let (name, disk) = ("eu/a".parse().unwrap(), node.advance_watermark(node.start.at_ms + 1));
+        let name = "eu/a".parse().unwrap();
+        let disk = node.advance_watermark(node.start.at_ms + 1);
         node.watermarks.lock().own.clone_from(&disk.own);
         witness.remember_watermark(&name, &node.add_watermarks(&name, Hello::default()));
         disk
@@ -235,8 +240,8 @@ mod tests {
 
     #[test]
     fn an_older_disk_is_found_however_often_it_starts_and_the_newer_one_may_return() {
-        let (witness, first) =
-            (start_node(2, DiskMarks::default(), 1), start_node(1, DiskMarks::default(), 1));
+        let witness = start_node(2, DiskMarks::default(), 1);
+        let first = start_node(1, DiskMarks::default(), 1);
         let [older, _, _, _, newer] = [(); 5].map(|()| run_for_a_while(&first, &witness));
         assert!(!is_doubted(&first, &witness));
         for run in 2..5 {

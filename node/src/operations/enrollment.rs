@@ -42,7 +42,8 @@ impl OperatorService {
         public_key: &[u8],
     ) -> Result<JoinAnswer, Failure> {
         self.statements.client.group.read_barrier(CONFIRMATION_TIMEOUT).await?;
-        let (view, machine) = (self.cluster.control.view(), &self.cluster.machine);
+        let view = self.cluster.control.view();
+        let machine = &self.cluster.machine;
         let Some(issuer) = self.current_issuer() else {
             let words = "the domain has no node with an issuing key; if that lasts, run `bailiwick cluster issuer`";
             let other = view
@@ -51,8 +52,8 @@ impl OperatorService {
             return Ok(JoinAnswer { ask_instead: other.address, ..JoinAnswer::default() });
         };
         // All that can fail comes first, so that a failure does not use up the invitation.
-        let (credentials, key) =
-            (self.certify(&issuer, new, public_key)?, hash_public_key(public_key));
+        let credentials = self.certify(&issuer, new, public_key)?;
+        let key = hash_public_key(public_key);
         let secrets = match new.role {
             ProcessRole::Node => {
                 Some(machine.config.key_folder().export_secrets().await.map_err(to_failure)?)
@@ -76,7 +77,8 @@ impl OperatorService {
             return Err(refused("a later invitation has replaced this one"));
         }
         tracing::info!(process = %new, "a machine has joined");
-        let (domains, nodes) = (machine.trust.current().to_entries(), self.list_nodes());
+        let domains = machine.trust.current().to_entries();
+        let nodes = self.list_nodes();
         Ok(JoinAnswer {
             ask_instead: String::new(),
             credentials: Some(credentials),
@@ -94,8 +96,8 @@ impl Enrollment for OperatorService {
         let role =
             invited.role.invited_as().ok_or_else(|| refused("joining needs an invitation"))?;
         let new = ProcessIdentity { role, ..invited };
-        let (invitation, JoinRequest { public_key, proof }) =
-            (invitation.key_hash(), request.get_ref());
+        let invitation = invitation.key_hash();
+        let JoinRequest { public_key, proof } = request.get_ref();
         if !is_possession_proven(public_key, &invitation, proof) {
             return Err(refused("the machine has not proven that it holds its key").into());
         }

@@ -19,7 +19,8 @@ use super::operator::to_failure;
 impl OperatorService {
     /// Stores a new issuing key, once peers would accept what it signs, and tells the domain.
     pub(super) async fn install_issuer(&self, new: &Credentials) -> Result<(), Failure> {
-        let (machine, key) = (&self.cluster.machine, NewKey::generate().map_err(to_failure)?);
+        let machine = &self.cluster.machine;
+        let key = NewKey::generate().map_err(to_failure)?;
         let issuer = CertificateAuthority::from_issuer(new).map_err(to_failure)?;
         let sample = self.certify(&issuer, &self.cluster.context.identity, &key.public_key())?;
         let sample = TlsCredentials::from_der(Credentials { key: key.private_key(), ..sample })
@@ -31,7 +32,8 @@ impl OperatorService {
 
     /// Returns the issuing key if this node has the domain's newest one.
     pub(super) fn current_issuer(&self) -> Option<CertificateAuthority> {
-        let (view, domain) = (self.cluster.control.view(), self.cluster.context.domain());
+        let view = self.cluster.control.view();
+        let domain = self.cluster.context.domain();
         let newest = view
             .issuer_of(domain)
             .filter(|newest| !view.ledger.is_key_revoked(domain, &newest.key))?;
@@ -65,8 +67,10 @@ impl OperatorService {
     /// Tells the ledger of an issuing key that it does not know, and deletes one that it has replaced.
     async fn settle_issuer(&self) -> Result<(), Failure> {
         let Some(issuer) = self.cluster.machine.load_issuer() else { return Ok(()) };
-        let (view, own) = (self.cluster.control.view(), &self.cluster.context.identity);
-        let (name, key) = (own.name.to_string(), issuer.details.key_hash());
+        let view = self.cluster.control.view();
+        let own = &self.cluster.context.identity;
+        let name = own.name.to_string();
+        let key = issuer.details.key_hash();
         let mut former = view.ledger.issuers_of(&own.domain).iter().rev().skip(1);
         if former.any(|former| former.key == key) {
             return std::fs::remove_dir_all(self.cluster.machine.issuer_dir()).map_err(to_failure);

@@ -30,7 +30,8 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
     let mut ticks = steady_ticks(FILE_CHECK_INTERVAL);
     loop {
         ticks.tick().await;
-        let (view, own) = (cluster.control.view(), cluster.context.identity.node_id());
+        let view = cluster.control.view();
+        let own = cluster.context.identity.node_id();
         // A registry that is behind might lack a node.
         if ring.current_epoch() == ring.newest_epoch()
             || !cluster.order.was_view_confirmed()
@@ -57,7 +58,8 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
 
 /// Takes the keys that appear in the keys directory. Runs until it is cancelled.
 pub(crate) async fn follow_key_files(machine: Arc<LocalMachine>) {
-    let (folder, mut read) = (machine.config.key_folder(), FileStamps::default());
+    let folder = machine.config.key_folder();
+    let mut read = FileStamps::default();
     let mut ticks = steady_ticks(FILE_CHECK_INTERVAL);
     loop {
         ticks.tick().await;

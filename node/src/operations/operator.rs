@@ -124,7 +124,8 @@ impl OperatorService {
     }
 
     pub(super) async fn state_change(&self, change: Change) -> Result<(), Failure> {
-        let (group, content) = (&self.statements.client.group, to_content(change));
+        let group = &self.statements.client.group;
+        let content = to_content(change);
         // An old view could call a change stated that a later one has undone.
         if !self.cluster.order.takes_content(&content) {
             group.read_barrier(self.cluster.context.time_limits.write_timeout).await?;
@@ -139,8 +140,8 @@ impl OperatorService {
     }
 
     async fn add_epoch(&self, new: &EpochKey) -> Result<(), Failure> {
-        let (machine, key) =
-            (&self.cluster.machine, SecretKey::from_slice(&new.key).map_err(to_failure)?);
+        let machine = &self.cluster.machine;
+        let key = SecretKey::from_slice(&new.key).map_err(to_failure)?;
         // The key is on disk before any peer hears that this node has it.
         machine.config.key_folder().add_epoch(new.epoch, &key).await.map_err(to_failure)?;
         machine.key_ring.add_epoch(new.epoch, &key).map_err(to_failure)
@@ -148,7 +149,8 @@ impl OperatorService {
 
     fn trust_domain(&self, domain: TrustedDomain) -> Result<(), Failure> {
         let machine = &self.cluster.machine;
-        let (known, certificates) = (machine.trust.current(), self.require_certificates()?);
+        let known = machine.trust.current();
+        let certificates = self.require_certificates()?;
         let wider = known.with_entries(&[domain]).map_err(to_failure)?;
         if wider != *known {
             wider.save(&machine.config.trust_dir).map_err(to_failure)?;
@@ -182,7 +184,8 @@ impl OperatorService {
     /// Returns the state of the whole cluster, as far as its nodes answer.
     pub async fn report(&self) -> ClusterReport {
         let status = Some(self.cluster.cluster_status(STATUS_TIMEOUT).await);
-        let (view, domain) = (self.cluster.control.view(), self.cluster.context.domain());
+        let view = self.cluster.control.view();
+        let domain = self.cluster.context.domain();
         let former =
             view.ledger.issuers_of(domain).iter().rev().skip(1).map(|issuer| issuer.key.clone());
         let former_issuer_keys =

@@ -40,8 +40,8 @@ impl OperatorService {
             let words = "new keys work after `bailiwick cluster finalize-upgrade` in every domain";
             return Err(Failure::new(ErrorKind::Stale, words));
         }
-        let (bundle, domain) =
-            (self.cluster.machine.trust.current(), self.cluster.context.domain());
+        let bundle = self.cluster.machine.trust.current();
+        let domain = self.cluster.context.domain();
         if !is_domain_key(&bundle, domain.as_str(), &DomainKey::Later(key.clone()).to_bytes()) {
             let number = key.number;
             return Err(to_failure(format!(

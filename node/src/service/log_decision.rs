@@ -34,10 +34,12 @@ impl UserAccess {
         label: &ListLabel,
     ) -> Result<(LogId, String), Failure> {
         let keys = self.context.keys.cluster.current_keys();
-        let (key, label) = (&keys.log_ids, label.encode_to_vec());
+        let key = &keys.log_ids;
+        let label = label.encode_to_vec();
         let id = key.derive_id(nonce, &label);
         let text = key.format_id(&id, &label);
-        let (home, location) = (caller.home(), &caller.location);
+        let home = caller.home();
+        let location = &caller.location;
         let subject = DecisionSubject { operation: "recommend", user, home, location };
         Ok((self.write_decision(subject, facts, decision, id, label)?, text))
     }

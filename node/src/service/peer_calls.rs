@@ -72,7 +72,8 @@ impl PeerCallHandler {
                 Ok(answer.await?.encode_to_vec())
             }
             RecordEventsRequest::METHOD => {
-                let (events, request) = (&self.users.events, decode_call(request)?);
+                let events = &self.users.events;
+                let request = decode_call(request)?;
                 Ok(events.record_for(&caller, request, EventsWay::Group).await?.encode_to_vec())
             }
             _ => Err(Failure::invalid("this method is not forwarded")),

@@ -93,8 +93,8 @@ impl Tokens for UserService {
         let view = self.control.view();
         let home_edge =
             view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone());
-        let (token, has_page) =
-            (self.context.mint_token(&user), user.has_scope(TokenScope::Person));
+        let token = self.context.mint_token(&user);
+        let has_page = user.has_scope(TokenScope::Person);
         let to_page = |edge: &String| format!("{}/me#{token}", edge.trim_end_matches('/'));
         Ok(Response::new(v1::UserToken {
             data_page: if has_page { home_edge.as_ref().map(to_page) } else { None },

@@ -90,7 +90,8 @@ impl StageMeter {
         work: impl Future<Output = T>,
     ) -> T {
         let sums = self.sums_of(stage);
-        let (is_sampled, mut work) = (sums.is_next_sampled(), pin!(work));
+        let is_sampled = sums.is_next_sampled();
+        let mut work = pin!(work);
         poll_fn(|context| sums.time_work(is_sampled, || work.as_mut().poll(context))).await
     }
 
@@ -115,7 +116,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_stage_counts_its_own_work_and_not_that_of_other_tasks() {
-        let (meter, step) = (StageMeter::default(), Duration::from_millis(1));
+        let meter = StageMeter::default();
+        let step = Duration::from_millis(1);
         let stage = meter.await_stage(RequestStage::User, async {
             compute_for(step);
             tokio::task::yield_now().await;

@@ -147,7 +147,8 @@ impl UserService {
             self.users.require_stored_user(caller).await?
         };
         let reader = user.shard.group.reader();
-        let (builder, before) = (&user.shard.builder, self.users.read_known(&user).ok());
+        let builder = &user.shard.builder;
+        let before = self.users.read_known(&user).ok();
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
         let (committed, applied) = self.users.propose_with_retry(&user.shard, &build).await?;
         let consent = applied.consent.unwrap_or_default();

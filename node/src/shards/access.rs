@@ -188,7 +188,8 @@ impl GroupAccess {
         if let Some(group) = self.holders.groups.get_served(self.id()) {
             return group.propose(command, within).await;
         }
-        let (began, mut leader) = (Instant::now(), self.find_leader().await);
+        let began = Instant::now();
+        let mut leader = self.find_leader().await;
         loop {
             let left = within.saturating_sub(began.elapsed());
             let proposed = match &leader {
@@ -238,7 +239,9 @@ impl GroupAccess {
         is_scan: bool,
         read: impl Fn(RowReader) -> F,
     ) -> Result<T, Failure> {
-        let (mut pages, mut has_mixed_fetches, mut has_begun_again) = (1, false, false);
+        let mut pages = 1;
+        let mut has_mixed_fetches = false;
+        let mut has_begun_again = false;
         loop {
             self.open().await?;
             let mut missed = {
@@ -308,7 +311,8 @@ impl GroupAccess {
         within: Duration,
     ) -> BoxFuture<'_, Result<(), GroupError>> {
         Box::pin(async move {
-            let (fresh, began) = (RowReader::without_rows(), Instant::now());
+            let fresh = RowReader::without_rows();
+            let began = Instant::now();
             let list_missing = || {
                 touch_rows(&fresh, self.user.as_ref());
                 fresh.take_missed()

@@ -65,7 +65,8 @@ impl HolderClient {
         let peers = self.statuses.select_peers(|hello| {
             hello.stays.contains_key(name).then(|| hello.served_groups.contains(name))
         });
-        let (own, view) = (self.mesh.local_identity(), self.control.view());
+        let own = self.mesh.local_identity();
+        let view = self.control.view();
         let mut failed_at = self.failed_at.lock();
         failed_at.retain(|_, at| at.elapsed() < DOUBT_TIME);
         let judge = |(serves, peer): (bool, NodeId)| {
@@ -95,7 +96,8 @@ impl HolderClient {
         let answer = found.ok_or_else(|| GroupError::NoLeader { group: self.group.clone() })?;
         // After `cluster recover`, the log may be shorter than it was.
         if answer.applied < request.seen_index {
-            let (seen, order) = (request.seen_index, Ordering::Relaxed);
+            let seen = request.seen_index;
+            let order = Ordering::Relaxed;
             let _ = self.seen_index.compare_exchange(seen, answer.applied, order, order);
         }
         self.note_index(answer.applied);
@@ -104,8 +106,8 @@ impl HolderClient {
 
     async fn ask_holders(&self, request: &RowsRequest, limit: Duration) -> Option<RowsAnswer> {
         let listed = self.list_holders(&request.group);
-        let (mut holders, mut calls) =
-            (listed.clone().into_iter().enumerate(), FuturesUnordered::new());
+        let mut holders = listed.clone().into_iter().enumerate();
+        let mut calls = FuturesUnordered::new();
         let ask = |(turn, holder): (usize, GroupHolder)| async move {
             let answer =
                 self.mesh.call::<rpc::GroupRows>(&holder.node, request, limit).await.ok()?;
@@ -172,12 +174,13 @@ pub(crate) async fn answer_rows(
 }
 
 fn describe_replica(group: &RaftGroup) -> RowsAnswer {
-    let (metrics, reader) = (group.raft().metrics(), group.reader());
-    let (applied, log_version) =
-        (*reader.watch_applied_index().borrow(), reader.log_version().number());
+    let metrics = group.raft().metrics();
+    let reader = group.reader();
+    let applied = *reader.watch_applied_index().borrow();
+    let log_version = reader.log_version().number();
     let now = metrics.borrow_watched();
-    let (newest, committed) =
-        (now.membership_config.membership(), now.committed_membership_config.membership());
+    let newest = now.membership_config.membership();
+    let committed = now.committed_membership_config.membership();
     let leader = now.current_leader.and_then(|id| newest.get_node(&id));
     RowsAnswer {
         applied,

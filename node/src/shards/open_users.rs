@@ -196,7 +196,8 @@ impl OpenUsers {
 
     /// Counts the bytes that a ranking has added to a user.
     pub(crate) fn recount_bytes(&self, user: &Arc<OpenUser>) {
-        let (bytes, mut state) = (user.count_bytes(), self.state.lock());
+        let bytes = user.count_bytes();
+        let mut state = self.state.lock();
         let kept = state.users.peek(&user.key);
         if kept.is_some_and(|(kept, counted)| Arc::ptr_eq(kept, user) && *counted != bytes) {
             state.put_user(user, bytes, self.bytes_max);
@@ -239,7 +240,8 @@ mod tests {
         fetched: Option<&'static str>,
         meanwhile: impl FnOnce(),
     ) -> bool {
-        let (local, mut has_read) = (LocalDomain::from_certificate("eu".parse().unwrap()), false);
+        let local = LocalDomain::from_certificate("eu".parse().unwrap());
+        let mut has_read = false;
         let read = || {
             meanwhile();
             has_read = true;

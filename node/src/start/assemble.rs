@@ -51,7 +51,8 @@ impl NodeComponents {
     ) -> NodeServices {
         let offload = running.offload;
         let context = || Arc::clone(&self.context);
-        let (users, revisions) = (|| Arc::clone(&self.users), || Arc::clone(&self.revisions));
+        let users = || Arc::clone(&self.users);
+        let revisions = || Arc::clone(&self.revisions);
         let items = Arc::new(CatalogService {
             context: context(),
             revisions: revisions(),
@@ -73,10 +74,8 @@ impl NodeComponents {
             #[cfg(any(feature = "mutants", debug_assertions))]
             catalog: Arc::clone(&items),
         });
-        let (cluster, law) = (
-            Arc::new(self.build_cluster_service()),
-            Arc::new(self.build_law_service(config, &upkeep, offload)),
-        );
+        let cluster = Arc::new(self.build_cluster_service());
+        let law = Arc::new(self.build_law_service(config, &upkeep, offload));
         let user_service = Arc::new(UserService {
             context: context(),
             users: users(),
@@ -158,8 +157,8 @@ impl NodeComponents {
         running: &RunningGroups,
         backup: Option<BackupStore>,
     ) -> Upkeep {
-        let (backup, log) =
-            (backup.zip(self.machine.config.storage.backup.clone()), || running.host.log.clone());
+        let backup = backup.zip(self.machine.config.storage.backup.clone());
+        let log = || running.host.log.clone();
         Upkeep {
             parts: Arc::clone(self),
             erasures: Arc::clone(erasures),

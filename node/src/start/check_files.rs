@@ -16,8 +16,8 @@ pub async fn check_files(
     config: &NodeConfig,
     identity: &ProcessIdentity,
 ) -> Result<(), StartError> {
-    let (epochs, entropy) =
-        (config.key_folder().read_epochs().await?, Box::new(SystemRandom::new()));
+    let epochs = config.key_folder().read_epochs().await?;
+    let entropy = Box::new(SystemRandom::new());
     keys::open_with_epochs(&config.keys_dir, &config.data_dir, &epochs, entropy)?;
     config.key_folder().read_receipt_keys()?;
     keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;

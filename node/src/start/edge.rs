@@ -28,7 +28,8 @@ const ROUTER_PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Returns whether `caller` may call `path` at the node `own`.
 fn may_call(caller: &ProcessIdentity, own: &ProcessIdentity, path: &str) -> bool {
-    let (role, is_domestic) = (caller.role, caller.domain == own.domain);
+    let role = caller.role;
+    let is_domestic = caller.domain == own.domain;
     match path.strip_prefix("/bailiwick.edge.v1.").and_then(|rest| rest.split_once('/')) {
         Some(("Operations", _)) => is_domestic && role == ProcessRole::Operator,
         Some(("Enrollment", "Renew")) => {
@@ -78,8 +79,8 @@ pub(super) fn serve_edge(
         .add_service(OperationsServer::from_arc(Arc::clone(&services.operator)))
         .add_service(EnrollmentServer::from_arc(Arc::clone(&services.operator)));
     let check = from_fn(move |request, next| check_role(Arc::clone(&own), request, next));
-    let (routes, stop) =
-        (Routes::from(routes.into_axum_router().layer(check)), tasks.cancellation_token());
+    let routes = Routes::from(routes.into_axum_router().layer(check));
+    let stop = tasks.cancellation_token();
     tasks.spawn("edge", async move {
         let server = configure_server().add_routes(routes);
         let stopped = stop.cancelled_owned();
@@ -104,7 +105,8 @@ mod tests {
         let server = configure_server().add_routes(Routes::default());
         // The preface of HTTP/2 and empty settings are the router's last words.
         router.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
-        let (began, mut frames) = (tokio::time::Instant::now(), Vec::new());
+        let began = tokio::time::Instant::now();
+        let mut frames = Vec::new();
         let closed = tokio::time::timeout(Duration::from_secs(60), router.read_to_end(&mut frames));
         tokio::select! {
             closed = closed => assert!(closed.is_ok(), "the connection is still open"),

@@ -44,8 +44,10 @@ impl StartContext<'_> {
         control: Arc<ControlState>,
         statuses: Arc<PeerStatuses>,
     ) -> HelloBuilder {
-        let (addresses, clock) = (self.addresses.clone(), Arc::clone(&self.environment.clock));
-        let (machine, domain) = (Arc::clone(&self.machine), self.identity.domain.clone());
+        let addresses = self.addresses.clone();
+        let clock = Arc::clone(&self.environment.clock);
+        let machine = Arc::clone(&self.machine);
+        let domain = self.identity.domain.clone();
         let log_version = self.environment.log_version;
         Arc::new(move |peer| {
             let view = control.view();
@@ -102,9 +104,12 @@ impl StartContext<'_> {
         statuses: &Arc<PeerStatuses>,
         hello_builder: HelloBuilder,
     ) -> Arc<PeerRpcHandler> {
-        let (recorded, mesh) = (Arc::clone(statuses), Arc::clone(&self.mesh));
-        let (clock, control) = (Arc::clone(&self.environment.clock), Arc::clone(&derived.control));
-        let (disk, registry) = (Arc::clone(&self.machine.disk_history), Arc::clone(&control));
+        let recorded = Arc::clone(statuses);
+        let mesh = Arc::clone(&self.mesh);
+        let clock = Arc::clone(&self.environment.clock);
+        let control = Arc::clone(&derived.control);
+        let disk = Arc::clone(&self.machine.disk_history);
+        let registry = Arc::clone(&control);
         Arc::new(PeerRpcHandler {
             doubts_disk: Box::new(move |peer, hello| {
                 // No hello comes from a node that was removed, and it may still have a vote to hand over.

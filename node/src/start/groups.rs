@@ -119,7 +119,8 @@ impl StartContext<'_> {
             }
         }
         self.machine.upkeep.load_clean_watermark();
-        let (groups, raft_id) = (host.groups.clone(), host.store.data_dir().raft_id());
+        let groups = host.groups.clone();
+        let raft_id = host.store.data_dir().raft_id();
         let hello = self.build_hello(
             raft_id,
             groups.clone(),
@@ -166,7 +167,8 @@ impl StartContext<'_> {
             let cipher = RowCipher::new(id, Arc::clone(ring)).ok()?;
             Some((Arc::new(cipher), Arc::new(ItemPopularity::default())))
         });
-        let (control, refusals) = (Arc::clone(&self.control), Arc::default());
+        let control = Arc::clone(&self.control);
+        let refusals = Arc::default();
         let clock = Arc::clone(&self.environment.clock);
         let gate = MessageGate::new(
             self.machine.trust.clone(),
@@ -209,16 +211,19 @@ impl StartContext<'_> {
         derived: &DerivedViews,
         statuses: &Arc<PeerStatuses>,
     ) -> Result<(Arc<ReplicaHost>, Vec<OpenedGroup>), StartError> {
-        let (path, cluster) = (self.config.data_dir.clone(), self.identity.cluster.clone());
-        let (name, cache) = (self.identity.name.clone(), self.config.state_cache_bytes);
+        let path = self.config.data_dir.clone();
+        let cluster = self.identity.cluster.clone();
+        let name = self.identity.name.clone();
+        let cache = self.config.state_cache_bytes;
         let log_options = LogOptions {
             segment_bytes: self.config.log_segment_bytes,
             writer: self.environment.log_driver.writer_mode(),
             ..LogOptions::default()
         };
-        let (device, offload) = (Arc::clone(&self.environment.disk), self.environment.offload);
-        let (log_reserve, machine) =
-            (self.environment.log_reserve.clone(), Arc::clone(&self.machine));
+        let device = Arc::clone(&self.environment.disk);
+        let offload = self.environment.offload;
+        let log_reserve = self.environment.log_reserve.clone();
+        let machine = Arc::clone(&self.machine);
         let opened = offload.call(move || {
             durable::create_dir(&path).map_err(StoreError::io("create", &path))?;
             let dir = DataDir::open(&path, &cluster, &name)?;

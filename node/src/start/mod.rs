@@ -131,7 +131,8 @@ impl NodeCore {
         let cluster_key = keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
         let registration =
             NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
-        let (control, clock) = (Arc::default(), Arc::clone(&environment.clock));
+        let control = Arc::default();
+        let clock = Arc::clone(&environment.clock);
         let keys = ReplaceableKeys::new(
             &identity.domain,
             config.key_folder(),
@@ -268,9 +269,10 @@ impl Node {
         }
         let tasks = tasks.child(identity.name.as_str());
         let services = tasks.child("services");
-        let (edge, admin) =
-            (bind_listener(config.listen_edge).await?, bind_listener(config.listen_admin).await?);
-        let (edge_address, admin_address) = (edge.local_addr()?, admin.local_addr()?);
+        let edge = bind_listener(config.listen_edge).await?;
+        let admin = bind_listener(config.listen_admin).await?;
+        let edge_address = edge.local_addr()?;
+        let admin_address = admin.local_addr()?;
         let transport = QuicTransport::bind(
             config.listen_peers,
             certificates.verifier.clone(),

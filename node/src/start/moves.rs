@@ -59,7 +59,9 @@ struct ArrivalQueue {
 impl GroupMover {
     /// Starts the tasks of a replica. They end with its Raft.
     pub(super) fn start_tasks(&self, group: &Arc<RaftGroup>) {
-        let (tasks, id, group) = (&self.tasks, group.id(), || Arc::clone(group));
+        let tasks = &self.tasks;
+        let id = group.id();
+        let group = || Arc::clone(group);
         let started_at = self.parts.machine.started_at;
         let mut running = vec![
             tasks.spawn_cancellable(
@@ -109,17 +111,19 @@ impl GroupMover {
     }
 
     async fn take_step(&self, queue: &mut ArrivalQueue) -> Result<(), StartError> {
-        let (view, own) = (self.parts.control.view(), self.parts.context.identity.node_id());
+        let view = self.parts.control.view();
+        let own = self.parts.context.identity.node_id();
         // A removed node keeps its files for its operator.
         if !view.nodes.contains_key(&own) || self.cluster.has_lost_its_name() {
             return Ok(());
         }
-        let (plan, offered) =
-            (self.keeper.planner.plan_holders(&view), queue.groups.front().cloned());
+        let plan = self.keeper.planner.plan_holders(&view);
+        let offered = queue.groups.front().cloned();
         let mut leaving = Vec::new();
         for shard in &self.parts.users.shards().parts {
             let id = shard.cipher.group();
-            let (replica, is_wanted) = (self.parts.groups.get(id), plan.is_holder(id, &own));
+            let replica = self.parts.groups.get(id);
+            let is_wanted = plan.is_holder(id, &own);
             let has_arrived =
                 |group: &Arc<RaftGroup>| group.is_served() || group.staleness().is_some();
             if !is_wanted || replica.as_ref().is_some_and(has_arrived) {

@@ -93,7 +93,8 @@ impl NodeRegistration {
         core: &NodeCore,
         addresses: &AdvertisedAddresses,
     ) -> impl Future<Output = ()> + use<> {
-        let (parts, identity) = (Arc::clone(&core.components), &core.components.context.identity);
+        let parts = Arc::clone(&core.components);
+        let identity = &core.components.context.identity;
         // No replica counts as served this early.
         let mut replicas = parts.groups.iter().filter(|group| group.id().pinned_to().is_some());
         self.settings.is_divided = replicas.any(|it| matches!(find_lineage(&it), Ok(Some(_))));
@@ -105,7 +106,8 @@ impl NodeRegistration {
             peer_address: addresses.peers.to_string(),
             edge_address: addresses.edge.to_string(),
         };
-        let (cluster, tasks) = (Arc::clone(&core.services.cluster), core.tasks.clone());
+        let cluster = Arc::clone(&core.services.cluster);
+        let tasks = core.tasks.clone();
         let registrar = NodeRegistrar { plan: self, node, parts, cluster };
         async move {
             if let Err(failure) = registrar.register().await {
@@ -253,7 +255,8 @@ impl NodeRegistrar {
     async fn state_packs(&self) {
         let mut files = self.read_packs();
         loop {
-            let (tried, mut refused) = (files.len(), Vec::new());
+            let tried = files.len();
+            let mut refused = Vec::new();
             for file in files {
                 let stated = self
                     .state_if_new(Content::PackFile(PutPack { source: file.text().into() }))
@@ -269,8 +272,8 @@ impl NodeRegistrar {
 
     /// States the first policy keys. Files no longer count after them, so a node without files leaves this to others.
     async fn state_first_keys(&self) {
-        let (ledger, domain) =
-            (Arc::clone(&self.parts.control.view().ledger), self.parts.context.domain());
+        let ledger = Arc::clone(&self.parts.control.view().ledger);
+        let domain = self.parts.context.domain();
         if ledger.has_staff(domain) {
             return;
         }

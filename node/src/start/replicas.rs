@@ -117,7 +117,8 @@ impl ReplicaHost {
         let raft_id = incarnation_to_raft_id(self.store.data_dir().raft_id(), incarnation);
         let raft = factory.start_raft(raft_id, config, log, machine.clone()).await;
         let raft = raft.map_err(|error| raft_error(&id, &error))?;
-        let (mesh, clock) = (Arc::clone(&self.mesh), Arc::clone(&self.environment.clock));
+        let mesh = Arc::clone(&self.mesh);
+        let clock = Arc::clone(&self.environment.clock);
         let check = self.build_proposal_check(&id, machine.reader());
         let group = Arc::new(RaftGroup::new(id, raft, machine, mesh, check, clock));
         self.groups.insert(Arc::clone(&group));
@@ -134,7 +135,8 @@ impl ReplicaHost {
                 Ok(users::check_command(&cipher, command)?)
             });
         }
-        let (gate, id) = (Arc::clone(&self.derived.gate), id.clone());
+        let gate = Arc::clone(&self.derived.gate);
+        let id = id.clone();
         Arc::new(move |command| {
             if id == GroupId::Control {
                 let has_begun = state.applied_state().last_applied.is_some();
@@ -161,7 +163,8 @@ impl ReplicaHost {
         self: &Arc<Self>,
         group: &RaftGroup,
     ) -> Result<(), StartError> {
-        let (_turn, id) = (self.machine.incarnations.change_lock.lock().await, group.id());
+        let _turn = self.machine.incarnations.change_lock.lock().await;
+        let id = group.id();
         // INVARIANT: the end is durable before anything is deleted. No start then opens the rest under the old id.
         let incarnation =
             GroupStay { has_ended: true, ..self.machine.incarnations.last_incarnation(id) };

@@ -50,7 +50,8 @@ impl NodeCore {
             peer_address: addresses.peers.clone(),
         };
         let seeds = Arc::new(SeedList::new(&config.seeds, &own, Arc::clone(&parts.peer_statuses)));
-        let (hello, clock) = (Arc::clone(&running.hello_builder), Arc::clone(&parts.context.clock));
+        let hello = Arc::clone(&running.hello_builder);
+        let clock = Arc::clone(&parts.context.clock);
         tasks.spawn_cancellable(
             "seeds",
             Arc::clone(&seeds).greet_all(Arc::clone(&parts.mesh), hello, clock),
@@ -63,8 +64,8 @@ impl NodeCore {
             Arc::clone(&parts.context.clock),
         );
         tasks.spawn_cancellable("hello", greeting);
-        let (statuses, environment) =
-            (Arc::clone(&parts.peer_statuses), running.host.environment.clone());
+        let statuses = Arc::clone(&parts.peer_statuses);
+        let environment = running.host.environment.clone();
         let disk = Arc::clone(&parts.machine.disk_history);
         tasks.spawn_cancellable(
             "marks",
@@ -100,8 +101,8 @@ impl NodeCore {
     fn start_group_tasks(&self, config: &NodeConfig, seeds: Arc<SeedList>) {
         let Self { components: parts, services, running, tasks } = self;
         let own = GroupMember::new(parts.context.identity.to_node_location(), running.log_version);
-        let (permit, statuses) =
-            (config.cluster.founding_permit.clone(), || Arc::clone(&parts.peer_statuses));
+        let permit = config.cluster.founding_permit.clone();
+        let statuses = || Arc::clone(&parts.peer_statuses);
         let is_first_incarnation = |group: &Arc<RaftGroup>| {
             parts.machine.incarnations.last_incarnation(group.id()).number == 0
         };
@@ -182,7 +183,8 @@ async fn retry_remote_erasures(erasures: Arc<ErasureService>) {
 /// peers said themselves is newer than what the registry had at the start.
 async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
     let mut known: BTreeMap<NodeId, NodeRecord> = BTreeMap::new();
-    let (mut ticks, mut is_start) = (interval(PEER_DIRECTORY_INTERVAL), true);
+    let mut ticks = interval(PEER_DIRECTORY_INTERVAL);
+    let mut is_start = true;
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
@@ -200,7 +202,8 @@ async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
                 let _ = parts.mesh.get_or_dial(name).now_or_never();
             }
         }
-        (known, is_start) = (view.nodes.clone(), false);
+        known = view.nodes.clone();
+        is_start = false;
         if known.is_empty() {
             borrow_peer_addresses(&parts);
         }
@@ -228,7 +231,8 @@ async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
 
 /// Fills the address book of a node without a registry from its peers' hellos. Only a leader can let it in.
 fn borrow_peer_addresses(parts: &NodeComponents) {
-    let (directory, own) = (parts.mesh.peer_directory(), parts.context.identity.node_id());
+    let directory = parts.mesh.peer_directory();
+    let own = parts.context.identity.node_id();
     for (_, hello, _) in parts.peer_statuses.latest_hellos().into_values() {
         for (node, address) in &hello.peer_addresses {
             if let (Ok(node), Ok(address)) =

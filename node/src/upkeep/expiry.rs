@@ -105,7 +105,9 @@ impl Upkeep {
         order: ScanOrder,
     ) -> Result<u64, Failure> {
         self.repair_links(shard, order).await?;
-        let (mut after, mut expired, mut unreadable) = (None, 0, 0);
+        let mut after = None;
+        let mut expired = 0;
+        let mut unreadable = 0;
         // A group's first scan only converts.
         let last = read_last_scan(shard.group.reader())?;
         let is_held =
@@ -136,8 +138,8 @@ impl Upkeep {
                 let done = self
                     .propose(shard, Expire { users: users.to_vec(), ..Expire::default() })
                     .await?;
-                (expired, unreadable) =
-                    (expired + u64::from(done.accepted), unreadable + u64::from(done.damaged));
+                expired = expired + u64::from(done.accepted);
+                unreadable = unreadable + u64::from(done.damaged);
             }
             for renewals in step.renewals.chunks(USERS_PER_COMMAND) {
                 self.propose(shard, Expire { renewals: renewals.to_vec(), ..Expire::default() })
@@ -146,7 +148,8 @@ impl Upkeep {
             if is_held && last.is_none() && !step.due.is_empty() {
                 holds_until_ms = self.now().0 + CONVERTED_HOLD_MS;
             }
-            (after, unreadable) = (step.after, unreadable + step.unreadable);
+            after = step.after;
+            unreadable = unreadable + step.unreadable;
             if after.is_none() {
                 break;
             }
@@ -162,7 +165,8 @@ impl Upkeep {
             ..Expire::default()
         };
         context.require_policy_lease()?;
-        let (reader, asked) = (shard.group.reader().clone(), limits.clone());
+        let reader = shard.group.reader().clone();
+        let asked = limits.clone();
         for rows in self
             .run_blocking(move |_| Ok(list_expired_rows(&reader, &asked)?))
             .await?
@@ -189,7 +193,8 @@ impl Upkeep {
     ) -> Result<ScanStep, Failure> {
         // Without a lease, a place may have longer times by now. So it is checked on both sides.
         self.parts.context.require_policy_lease()?;
-        let (mut rules, mut due) = (RetentionRules::new(self, mode.reference_time()), Vec::new());
+        let mut rules = RetentionRules::new(self, mode.reference_time());
+        let mut due = Vec::new();
         let mut scan = UserScan::new(shard.group.reader(), &shard.cipher, after);
         let can_renew = shard.group.reader().log_version() >= LogVersion::NEW_KEYS;
         let mut renewals = Vec::new();
@@ -218,15 +223,15 @@ impl Upkeep {
     /// Repeats a command until its work is done. Returns the sums of its outcomes.
     async fn propose(&self, shard: &UserShard, change: Expire) -> Result<CommandOutcome, Failure> {
         let command = shard.builder.expire(change, self.now());
-        let (command, mut sum) =
-            (self.parts.context.open_local(&command)?, CommandOutcome::default());
+        let command = self.parts.context.open_local(&command)?;
+        let mut sum = CommandOutcome::default();
         loop {
             let group =
                 shard.group.replica().ok_or_else(|| Failure::unavailable("the group has moved"))?;
             let committed = group.propose_locally(command.clone(), COMMAND_TIMEOUT).await?;
             let outcome = CommandOutcome::decode(&committed.outcome)?;
-            (sum.accepted, sum.damaged) =
-                (sum.accepted + outcome.accepted, sum.damaged + outcome.damaged);
+            sum.accepted = sum.accepted + outcome.accepted;
+            sum.damaged = sum.damaged + outcome.damaged;
             if !outcome.is_unfinished {
                 return Ok(sum);
             }
@@ -238,7 +243,8 @@ impl Upkeep {
     async fn repair_links(&self, shard: &UserShard, order: ScanOrder) -> Result<(), Failure> {
         let mut after = None;
         loop {
-            let (began, users) = (Instant::now(), list_merged_users(shard.group.reader(), after)?);
+            let began = Instant::now();
+            let users = list_merged_users(shard.group.reader(), after)?;
             for user in &users {
                 if let Err(failure) = self.parts.users.repair_link(*user).await {
                     tracing::debug!(%failure, "the link of a guest waits for the next scan");

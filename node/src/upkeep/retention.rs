@@ -58,8 +58,8 @@ impl<'a> RetentionRules<'a> {
     }
 
     fn with_law(upkeep: &'a Upkeep, law: Arc<RetentionLaw>, day: Date, now: UnixMillis) -> Self {
-        let (domain, afterlife_ms) =
-            (upkeep.parts.context.domain(), upkeep.status().afterlife_ms());
+        let domain = upkeep.parts.context.domain();
+        let afterlife_ms = upkeep.status().afterlife_ms();
         let fallback =
             to_limits(now, afterlife_ms, |kind| law.find_longest_days(domain, kind, day));
         Self { law, day, domain, now, afterlife_ms, fallback, by_places: HashMap::new() }
@@ -68,7 +68,9 @@ impl<'a> RetentionRules<'a> {
     /// A trip does not shorten the time at home. A visitor's slice obeys both places.
     pub(super) fn find_limits(&mut self, facts: Option<&StoredRequestFacts>) -> RetentionLimits {
         let Some(StoredRequestFacts { home, location, .. }) = facts else { return self.fallback };
-        let (law, day, domain) = (&self.law, self.day, self.domain);
+        let law = &self.law;
+        let day = self.day;
+        let domain = self.domain;
         *self.by_places.entry((home.clone(), location.clone())).or_insert_with(|| {
             let visited = (!law.is_stored_in(home, domain, day)).then_some(location);
             to_limits(self.now, self.afterlife_ms, |kind| {
@@ -101,7 +103,8 @@ impl Upkeep {
         let mut total = v1::ExpiringData::default();
         for UserShard { group, cipher, .. } in self.parts.users.shards().list() {
             let sample = |reader| {
-                let (cipher, draft) = (Arc::clone(&cipher), draft.clone());
+                let cipher = Arc::clone(&cipher);
+                let draft = draft.clone();
                 self.run_blocking(move |upkeep| upkeep.sample_due(&reader, &cipher, draft))
             };
             let users = group.scan(sample).await?;
@@ -126,7 +129,8 @@ impl Upkeep {
         draft: Option<DraftRetention>,
     ) -> Result<Vec<(UserKey, DueData)>, Failure> {
         self.parts.context.require_policy_lease()?;
-        let (now, mut scan) = (self.now(), UserScan::new(reader, cipher, None));
+        let now = self.now();
+        let mut scan = UserScan::new(reader, cipher, None);
         let mut rules = RetentionRules::new(self, now);
         let mut drafted = draft.map(|(law, day)| RetentionRules::with_law(self, law, day, now));
         let mut count = |user: ScannedUser<'_>| {

@@ -49,10 +49,8 @@ fn snapshot_index(group: &RaftGroup) -> Option<u64> {
 /// Waits until the group has a snapshot of all that it has applied by now. Returns the index of that entry.
 pub(crate) async fn take_snapshot(group: &RaftGroup) -> Result<Option<u64>, Failure> {
     let machine = group.state_machine();
-    let (wanted, declined) = (
-        group.reader().applied_state().last_applied.map(|id| id.index),
-        machine.declined_snapshots(),
-    );
+    let wanted = group.reader().applied_state().last_applied.map(|id| id.index);
+    let declined = machine.declined_snapshots();
     while let before = snapshot_index(group)
         && before < wanted
     {
@@ -91,7 +89,8 @@ impl Upkeep {
     /// # Errors
     /// A [`Failure`] that says what to do. The old files then stay.
     pub async fn rewrite(self: &Arc<Self>, pace: RewritePace) -> Result<(), Failure> {
-        let (began, expiry) = (self.now(), self.find_log_expiry().await);
+        let began = self.now();
+        let expiry = self.find_log_expiry().await;
         let dir = self.dir.path().join(DECISIONS_DIR);
         self.run_blocking(move |_| {
             expiry.map_or(Ok(()), |expiry| remove_expired(&dir, expiry)).map_err(Failure::broken)
@@ -104,13 +103,11 @@ impl Upkeep {
         .await;
         let mut watermark = CleanMark { began_ms: began.0, ..CleanMark::default() };
         let groups = {
-            let (book, _turn) = (
-                &self.parts.machine.incarnations,
-                self.parts.machine.incarnations.change_lock.lock().await,
-            );
+            let book = &self.parts.machine.incarnations;
+            let _turn = self.parts.machine.incarnations.change_lock.lock().await;
             for (UserShard { group, .. }, barrier) in shards.into_iter().zip(barriers) {
-                let (name, incarnation) =
-                    (group.id().to_string(), book.last_incarnation(group.id()));
+                let name = group.id().to_string();
+                let incarnation = book.last_incarnation(group.id());
                 // A group without quorum on other nodes must not hold up the erasures of all others.
                 if barrier.is_err() && incarnation.has_ended {
                     continue;
@@ -237,7 +234,8 @@ impl Upkeep {
 
     /// Returns the time by which decisions expire. `None` until a scan has vouched for the clock.
     async fn find_log_expiry(&self) -> Option<LogExpiry> {
-        let (context, now) = (&self.parts.context, self.now());
+        let context = &self.parts.context;
+        let now = self.now();
         let is_scanned = |group: &RowReader| {
             let has_ended = read_last_scan(group)?.is_some_and(|last| last.holds_until_ms <= now.0);
             Ok::<_, Failure>(has_ended && find_clock_jump(group, now).is_none())

@@ -74,10 +74,8 @@ impl UpkeepStatus {
         let known = self.clean.lock().clone();
         for (group, index) in &known.indexes {
             let incarnation = known.stays.get(group).copied().unwrap_or_default();
-            let (new_incarnation, new_index) = (
-                watermark.stays.entry(group.clone()).or_default(),
-                watermark.indexes.entry(group.clone()).or_default(),
-            );
+            let new_incarnation = watermark.stays.entry(group.clone()).or_default();
+            let new_index = watermark.indexes.entry(group.clone()).or_default();
             (*new_incarnation, *new_index) =
                 (incarnation, *index).max((*new_incarnation, *new_index));
         }
@@ -88,7 +86,8 @@ impl UpkeepStatus {
 
     /// Returns the log index up to which no file of this node holds what the group has deleted.
     pub(crate) fn clean_index(&self, group: &GroupId, incarnation: u32) -> u64 {
-        let (watermark, group) = (self.clean.lock(), group.to_string());
+        let watermark = self.clean.lock();
+        let group = group.to_string();
         let is_same_incarnation =
             watermark.stays.get(&group).copied().unwrap_or_default() == incarnation;
         if is_same_incarnation {
@@ -134,7 +133,8 @@ impl UpkeepStatus {
         erased_at: UnixMillis,
         now: UnixMillis,
     ) -> Option<UnixMillis> {
-        let (days, backups) = (self.backup_days?, self.backups.lock());
+        let days = self.backup_days?;
+        let backups = self.backups.lock();
         // After `cluster recover`, an earlier snapshot can have a later index.
         let is_later =
             |(began, covered): &&(UnixMillis, u64)| *covered >= index && *began >= erased_at;
@@ -156,7 +156,8 @@ impl UpkeepStatus {
 
     /// Returns the time up to which the backup has all groups that this node serves.
     pub(crate) fn last_backup(&self, groups: &RaftGroups) -> Option<UnixMillis> {
-        let (groups, backups) = (groups.iter_served(), self.backups.lock());
+        let groups = groups.iter_served();
+        let backups = self.backups.lock();
         groups.map(|group| backups.get(group.id())?.written_at).min().flatten()
     }
 }

@@ -111,7 +111,8 @@ async fn another_age_changes_a_list_only_as_the_law_demands() {
             .await;
     }
     let minor = close_day(&world).await.counterfactuals.remove(0);
-    let (whole, beyond_law) = (minor.whole.unwrap(), minor.beyond_law.unwrap());
+    let whole = minor.whole.unwrap();
+    let beyond_law = minor.beyond_law.unwrap();
     assert!(minor.histories == 25 && whole.low > 0.0 && beyond_law.high == 0.0, "{minor:?}");
     world.stop().await;
 }
@@ -119,8 +120,8 @@ async fn another_age_changes_a_list_only_as_the_law_demands() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_finds_a_sealed_decision_that_the_law_did_not_allow() {
     let world = start_shop().await;
-    let (audit, all) =
-        (&world.services(NODE).audit, || as_auditor(&world, v1::LogAuditRequest::default()));
+    let audit = &world.services(NODE).audit;
+    let all = || as_auditor(&world, v1::LogAuditRequest::default());
     world.recommend("ann", AT_HOME).await;
     let right = audit.replay(all()).await.unwrap().into_inner();
     assert!(right.ok && right.replayed == 1 && right.unsealed_bytes == 0, "{right:?}");

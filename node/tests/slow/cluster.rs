@@ -41,7 +41,9 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
     let mut voters = Vec::from_iter(world.alive().filter(is_voter).map(replica_at));
     voters.iter().for_each(|group| group.raft().runtime_config().elect(false));
     voters.sort_by_key(|group| !group.is_leader());
-    let (leader, follower, before) = (&*voters[0], &*voters[1], metrics_of(&voters[0]));
+    let leader = &*voters[0];
+    let follower = &*voters[1];
+    let before = metrics_of(&voters[0]);
     let delay = Duration::from_millis(100);
     world.net.set_faults(LinkFaults {
         delay_min: delay,
@@ -121,7 +123,8 @@ async fn a_node_with_another_number_of_users_groups_ends() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_stops_is_handed_no_group_until_it_has_started_again() {
     let mut world = TestCluster::start().await;
-    let (stopping, group) = ("us-east-1", GroupId::Control);
+    let stopping = "us-east-1";
+    let group = GroupId::Control;
     let hand_to_it = async |world: &TestCluster| {
         let Some(leader) = world.leader("control") else { return };
         let leader = world.components(leader);

@@ -65,10 +65,8 @@ impl Life<'_> {
         let (key, shard, local) = self.find_rows(name, domain).await;
         let found = read::read_training_profile(shard.group.reader(), &shard.cipher, &key);
         found.unwrap().map(|user| user.into_local(&local).unwrap()).is_some_and(|user| {
-            let (policy, place) = (
-                &self.world.components(TestCluster::of_domain(domain)).context.policy,
-                &user.facts.home,
-            );
+            let policy = &self.world.components(TestCluster::of_domain(domain)).context.policy;
+            let place = &user.facts.home;
             let law = policy.resolve(place, place, self.world.clock()());
             !user.profile.behavior.is_empty() && may_train_on(&law, &user, &local, None)
         })
@@ -116,7 +114,8 @@ impl Life<'_> {
     }
 
     async fn check_training(&mut self) {
-        let (home, is_child) = (self.home.0, self.model.child_since.is_some());
+        let home = self.home.0;
+        let is_child = self.model.child_since.is_some();
         for (domain, _) in HOMES {
             if self.model.untold.contains(domain) || !self.is_trained_on(&self.name, domain).await {
                 continue;
@@ -153,7 +152,8 @@ impl Life<'_> {
         let after = self.read_record(&self.name, address.0).await.facts;
         self.forbid(before != after, "a mailing list changes a person");
         let is_profiled = mail.decision.unwrap().variant.starts_with("profile_");
-        let (is_home, has_left) = (address == self.home, self.model.told.contains(address.0));
+        let is_home = address == self.home;
+        let has_left = self.model.told.contains(address.0);
         let is_child = self.model.child_since.is_some() && address.0 == "eu";
         let is_barred = is_home && (!self.model.allows_profile(address.0) || is_child);
         self.forbid(
@@ -169,8 +169,8 @@ impl Life<'_> {
         let Call { act, home, age, at, is_by_key, .. } = *call;
         let way = if is_by_key { "key" } else { "token" };
         self.story.push(format!("{act:?} in {} by {way}, {age}, at {}", home.0, at.0 % 100_000));
-        let (item, mut former_homes) =
-            (format!("{}-{}", self.name, self.story.len()), BTreeSet::new());
+        let item = format!("{}-{}", self.name, self.story.len());
+        let mut former_homes = BTreeSet::new();
         for (domain, _) in HOMES.into_iter().filter(|own| act == Act::Move && *own != home) {
             let (key, shard, _) = self.find_rows(&self.name, domain).await;
             former_homes
@@ -214,7 +214,8 @@ impl Life<'_> {
     }
 
     async fn live(&mut self, steps: Range<u64>) {
-        let (rng, mut held) = (CounterRng::new(self.seed), Vec::new());
+        let rng = CounterRng::new(self.seed);
+        let mut held = Vec::new();
         for step in steps {
             let draw =
                 |purpose: u64, count: usize| rng.draw_u64(step * 16 + purpose) as usize % count;
@@ -224,7 +225,8 @@ impl Life<'_> {
             }
             if draw(1, 8) == 0 && HOMES[draw(2, 3)] != self.home {
                 self.model.change_home(self.home.0, HOMES[draw(2, 3)].0);
-                (self.home, self.old_token) = (HOMES[draw(2, 3)], None);
+                self.home = HOMES[draw(2, 3)];
+                self.old_token = None;
             }
             let act = Self::draw_act(draw, self.home);
             if act == Act::Erase && !self.model.is_erased() {
@@ -236,7 +238,9 @@ impl Life<'_> {
                 Act::Choose(_) | Act::Switch | Act::View | Act::BufferedView | Act::Erase
             );
             let is_by_key = (can_wait || act == Act::LogIn) && draw(7, 4) == 0;
-            let (home, age, at) = (self.home, self.age, self.world.clock()());
+            let home = self.home;
+            let age = self.age;
+            let at = self.world.clock()();
             let call = Call { act, home, age, at, is_edge_ahead: false, is_by_key };
             let mut calls = match draw(5, 8) {
                 0 if can_wait => vec![],
@@ -296,7 +300,8 @@ async fn nothing_is_linked_trained_on_or_advertised_against_the_last_word() {
         life.live(before.clone()).await;
     }
     pass_and_expire(&world).await;
-    let (mut broken, mut linked_count) = (BTreeMap::new(), 0);
+    let mut broken = BTreeMap::new();
+    let mut linked_count = 0;
     for mut life in lives {
         life.model.expire("eu", life.home);
         life.story.push("three days pass".into());
@@ -317,9 +322,10 @@ async fn nothing_is_linked_trained_on_or_advertised_against_the_last_word() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
-    let (world, lag) = (TestCluster::with_one_node().await, Duration::from_secs(20));
-    let (users, chosen_ms) =
-        (&world.services(TestCluster::of_domain("us")).users, world.clock()().0);
+    let world = TestCluster::with_one_node().await;
+    let lag = Duration::from_secs(20);
+    let users = &world.services(TestCluster::of_domain("us")).users;
+    let chosen_ms = world.clock()().0;
     let anna = |asked_ms| edge::Caller { asked_ms, ..world.caller("anna", "US-CA", "person") };
     let erase = |asked_ms| users.erase(request(anna(asked_ms), v1::EraseRequest {}));
     let choice = v1::PutConsentRequest { consent: Some("granted".into()), ..Default::default() };

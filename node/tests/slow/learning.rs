@@ -25,7 +25,8 @@ async fn what_is_learned_together_is_served_everywhere() {
     let tap = world.tap_borders();
     world.start_learning(40).await;
     let first = world.until_served("the first model", |status| status.active.is_some()).await;
-    let (run, model) = (first.run.unwrap(), first.active.unwrap());
+    let run = first.run.unwrap();
+    let model = first.active.unwrap();
     assert_eq!((run.phase.as_str(), run.done, run.items), ("done", 40, 40));
     assert_eq!(run.domains, ["eu", "in", "us"]);
     assert_eq!(model.people, 60, "each user counts once");
@@ -36,7 +37,8 @@ async fn what_is_learned_together_is_served_everywhere() {
     // An update has two blocks of 32-bit integers, each sent as its own part, and a few numbers. Of the 40 rounds,
     // six train the spectral part, whose basis has 44 columns, and one evaluates the model.
     let parts_of = |bytes: usize| tapped.iter().filter(move |part| part.len() == bytes);
-    let (contrastive, spectral) = (|| parts_of(40 * 16 * 4), || parts_of(40 * 22 * 4));
+    let contrastive = || parts_of(40 * 16 * 4);
+    let spectral = || parts_of(40 * 22 * 4);
     assert_eq!((contrastive().count(), spectral().count()), (2 * 2 * 33, 2 * 2 * 6));
     for part in contrastive().chain(spectral()) {
         // The limit is 8 standard deviations above the mean of uniform bytes. An unmasked part is above 10,000,
@@ -143,7 +145,9 @@ async fn a_run_outlives_its_coordinator() {
     let coordinator = world.coordinator().unwrap();
     world.kill(coordinator).await;
     // The model crosses a border only while the lease on the lost domain's law lasts.
-    let (any, killed_at, mut fewest) = (world.alive().next().unwrap(), Instant::now(), u32::MAX);
+    let any = world.alive().next().unwrap();
+    let killed_at = Instant::now();
+    let mut fewest = u32::MAX;
     until("the run ends, or the lease soon does", || {
         let run = world.run(any).unwrap();
         fewest = fewest.min(run.done);
@@ -189,7 +193,8 @@ async fn a_run_taken_over_is_the_same_to_the_bit() {
     let fewest = fewest_done(&world).await;
     assert!(fewest >= named, "it went back to {fewest}, though {named} were written down");
     let ended = world.until_served("the run in two pieces", is_done).await;
-    let (run, active) = (ended.run.unwrap(), ended.active.unwrap());
+    let run = ended.run.unwrap();
+    let active = ended.active.unwrap();
     assert!(run.attempts > 1, "no node took it over: {run:?}");
     assert_eq!((active.people, active.domains), (60, whole.domains));
     assert!(vectors() == in_one_piece, "the vectors differ");

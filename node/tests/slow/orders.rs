@@ -70,7 +70,9 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
     // The shop's page knows this customer under another id than its export does.
     let order = build_order(&world, 6, 0);
     for line in &order {
-        let (id, item, kind) = (line.item.clone(), line.item.clone(), line.kind.clone());
+        let id = line.item.clone();
+        let item = line.item.clone();
+        let kind = line.kind.clone();
         let event = v1::Event { id, item, kind, order: Some("#6-0".into()), ..Default::default() };
         assert_eq!(send(&world, "guest", event).await.accepted, 1);
     }

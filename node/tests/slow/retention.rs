@@ -51,7 +51,8 @@ fn items(day: u32, count: u32) -> Vec<String> {
 /// Counts and heads reach the group on timers, or when staff ask. Left to the timers, the sizes would follow the machine's speed.
 async fn hand_in_counts(world: &TestCluster) {
     let staff = |scope| world.caller("audrey", "US-CA", scope);
-    let (events, audit) = (&world.services(NODE).events, &world.services(NODE).audit);
+    let events = &world.services(NODE).events;
+    let audit = &world.services(NODE).audit;
     events.get(request(staff("reports:read"), Default::default())).await.unwrap();
     let log =
         audit.verify(request(staff("audit:read"), Default::default())).await.unwrap().into_inner();
@@ -62,7 +63,8 @@ async fn hand_in_counts(world: &TestCluster) {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_500_days_the_disk_has_leveled_off_and_a_refusal_still_holds() {
     let world = TestCluster::with_one_node().await;
-    let (services, mut sizes) = (world.services(NODE), Vec::new());
+    let services = world.services(NODE);
+    let mut sizes = Vec::new();
     world.put_person("refuser", AT_HOME, &items(0, 3)).await;
     let withdrawal =
         v1::PutConsentRequest { consent: Some("withdrawn".into()), ..Default::default() };
@@ -93,8 +95,8 @@ async fn after_500_days_the_disk_has_leveled_off_and_a_refusal_still_holds() {
     assert!(before[0] > 2 * early[0], "it has grown at first");
     assert!((0..3).all(|at| last[at] * 100 <= before[at] * 102));
     assert_eq!(export(&world, "visitor-90", AT_HOME).await.consent.unwrap().consent, "none");
-    let (visitor, refuser) =
-        (export(&world, "visitor-200", AT_HOME).await, export(&world, "refuser", AT_HOME).await);
+    let visitor = export(&world, "visitor-200", AT_HOME).await;
+    let refuser = export(&world, "refuser", AT_HOME).await;
     assert_eq!((visitor.events.len(), visitor.profile.len()), (0, 3));
     assert_eq!(
         (refuser.consent.unwrap().consent.as_str(), refuser.profile.len()),
@@ -136,7 +138,8 @@ async fn a_refusal_and_an_erasure_drop_what_the_last_list_has_kept() {
     let world = TestCluster::with_one_node().await;
     put_items(&world, 0..30).await;
     world.put_person("anna", AT_HOME, &[item(1), item(2)]).await;
-    let (users, caller) = (&world.services(NODE).users, world.caller("anna", "US-CA", "person"));
+    let users = &world.services(NODE).users;
+    let caller = world.caller("anna", "US-CA", "person");
     let count_open_bytes = || world.components(NODE).users.shards().count_open_bytes();
     let ask_variant = || async { world.recommend("anna", AT_HOME).await.decision.unwrap().variant };
     for _ in 0..2 {

@@ -136,7 +136,8 @@ impl KnownUser {
         date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis> + Copy,
     ) {
         let own = &mut self.choices;
-        let (own_at, other_at) = (&mut own.answered_at, other.answered_at);
+        let own_at = &mut own.answered_at;
+        let other_at = other.answered_at;
         take_refusal(
             &mut own.consent,
             &mut own_at.consent,
@@ -193,13 +194,16 @@ impl KnownUser {
         }
         own.asked_at = patch.asked_at;
         if let Some(consent) = patch.consent {
-            (own.consent, own.answered_at.consent) = (consent, patch.asked_at);
+            own.consent = consent;
+            own.answered_at.consent = patch.asked_at;
         }
         if let Some(sensitive) = patch.sensitive {
-            (own.sensitive, own.answered_at.sensitive) = (sensitive, patch.asked_at);
+            own.sensitive = sensitive;
+            own.answered_at.sensitive = patch.asked_at;
         }
         if let Some(toggle) = patch.toggle {
-            (own.toggle, own.answered_at.toggle) = (toggle, patch.asked_at);
+            own.toggle = toggle;
+            own.answered_at.toggle = patch.asked_at;
         }
         let left_at = if patch.has_permission() { None } else { left_at };
         (own.answered_at, own.left_at) = patch.merged.unwrap_or((own.answered_at, left_at));
@@ -236,7 +240,8 @@ impl KnownUser {
         let facts = self.facts.get_or_insert_with(|| stated.clone());
         facts.keep_younger_age(stated);
         if facts.age_band == AgeBand::Unknown && stated.age_band == AgeBand::Adult {
-            (facts.age_band, facts.age_assurance) = (stated.age_band, stated.age_assurance);
+            facts.age_band = stated.age_band;
+            facts.age_assurance = stated.age_assurance;
         }
         let is_new = self.choices == ConsentState::default();
         let own = &mut self.choices;
@@ -250,19 +255,22 @@ impl KnownUser {
             }
         };
         if is_taken {
-            (own.consent, *answered_at) = (consent, BEFORE_ANY_CHOICE.max(*answered_at));
+            own.consent = consent;
+            *answered_at = BEFORE_ANY_CHOICE.max(*answered_at);
             own.asked_at = own.asked_at.max(BEFORE_ANY_CHOICE);
         }
     }
 
     fn take_former_home(&mut self, former: &Self) {
         self.erased_at = self.erased_at.max(former.erased_at);
-        let (own, other) = (&mut self.choices, &former.choices);
+        let own = &mut self.choices;
+        let other = &former.choices;
         let order = AnswerOrder {
             erased_at: self.erased_at.unwrap_or(UnixMillis(0)),
             has_chosen_since: own.asked_at > other.asked_at,
         };
-        let (own_at, other_at) = (&mut own.answered_at, other.answered_at);
+        let own_at = &mut own.answered_at;
+        let other_at = other.answered_at;
         order.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
         order.merge(&mut own.sensitive, &mut own_at.sensitive, other.sensitive, other_at.sensitive);
         order.merge(&mut own.toggle, &mut own_at.toggle, other.toggle, other_at.toggle);
@@ -289,7 +297,8 @@ impl StoredRequestFacts {
 
     fn keep_younger_age(&mut self, other: &Self) {
         if is_younger(other.age_band, self.age_band) {
-            (self.age_band, self.age_assurance) = (other.age_band, other.age_assurance);
+            self.age_band = other.age_band;
+            self.age_assurance = other.age_assurance;
         }
     }
 }
@@ -315,7 +324,8 @@ fn take_refusal<T: UserAnswer>(
         && own.meaning() != AnswerMeaning::Refuses
         && let Some(at) = date_refusal(*own_at, other_at)
     {
-        (*own, *own_at) = (other, at);
+        *own = other;
+        *own_at = at;
     }
 }
 
@@ -349,10 +359,12 @@ impl AnswerOrder {
         };
         if is_taken {
             let is_open = former.meaning() == AnswerMeaning::Open;
-            (*own, *own_at) = (if is_open { T::OPEN } else { former }, former_at.max(*own_at));
+            *own = if is_open { T::OPEN } else { former };
+            *own_at = former_at.max(*own_at);
         }
         if *own_at < self.erased_at && own.meaning() != AnswerMeaning::Refuses {
-            (*own, *own_at) = (own.without_permission(), self.erased_at);
+            *own = own.without_permission();
+            *own_at = self.erased_at;
         }
     }
 }
@@ -430,7 +442,8 @@ mod tests {
     #[test]
     fn a_guest_obeys_its_account_and_an_account_only_the_later_word_of_its_guest() {
         let nobody = KnownUser::default();
-        let (refusing, granting) = (choose(&nobody, "refused", 5), choose(&nobody, "granted", 7));
+        let refusing = choose(&nobody, "refused", 5);
+        let granting = choose(&nobody, "granted", 7);
         let consent_after = |own: &KnownUser, claim| own.merge(claim).unwrap().choices.consent;
         assert_eq!(consent_after(&granting, UserClaim::Account(&refusing)), Consent::Refused);
         assert_eq!(consent_after(&granting, UserClaim::Guest(&refusing)), Consent::Granted);

@@ -136,8 +136,11 @@ struct PopularityRank(i64);
 
 impl ItemCounter {
     fn from_row(row: &CounterRow) -> Self {
-        let (linked, counted, joint) = (row.people, row.day_best, row.joint_people);
-        let (former, day) = (row.former_best, row.at_ms.div_euclid(DAY_MS));
+        let linked = row.people;
+        let counted = row.day_best;
+        let joint = row.joint_people;
+        let former = row.former_best;
+        let day = row.at_ms.div_euclid(DAY_MS);
         let user_count = linked.max(counted).max(former).max(joint);
         Self { user_count, linked, counted, former, joint, weight: row.weight, day }
     }

@@ -231,7 +231,8 @@ pub fn read_known_user(
         known.choices.left_at = find_departure(&row);
     }
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
-        (known.has_rows, known.role) = (true, rows.record.role);
+        known.has_rows = true;
+        known.role = rows.record.role;
         (known.choices, known.facts) = (rows.read_consent()?, rows.read_facts()?);
     }
     Ok(Pinned::new(cipher.home().clone(), known))

@@ -164,7 +164,8 @@ impl DomainHistories {
         if let Some(since) = departed.and_then(|departed| departed.model_learned_at) {
             found.gone = read::count_erased_since(reader, since)?;
         }
-        let (mut scan, mut interactions) = (UserScan::new(reader, cipher, None), 0);
+        let mut scan = UserScan::new(reader, cipher, None);
+        let mut interactions = 0;
         while interactions < INTERACTIONS_MAX / group_count
             && let Some((key, person)) =
                 scan.read_next(ScannedUser::into_training_profile).map_err(UserReadError::from)?
@@ -268,8 +269,8 @@ pub fn build_matrix(
     numbering: &ItemNumbering,
     users: impl IntoIterator<Item = (u64, Vec<u32>)>,
 ) -> Result<InteractionMatrix, TrainingDataError> {
-    let (mut matrix, most) =
-        (InteractionMatrix::new(numbering.len()), TrainingOptions::default().person_items_max);
+    let mut matrix = InteractionMatrix::new(numbering.len());
+    let most = TrainingOptions::default().person_items_max;
     users.into_iter().try_for_each(|(tag, items)| matrix.push_with_tag(tag, &items, most))?;
     Ok(matrix)
 }

@@ -25,7 +25,8 @@ pub(super) fn render_state(state: &str) -> Markup {
 }
 
 pub(super) fn render_variant(variant: AlgorithmVariant) -> Markup {
-    let (words, shade) = (describe_variant(variant).name, variant_to_shade(variant));
+    let words = describe_variant(variant).name;
+    let shade = variant_to_shade(variant);
     html! { span.variant data-shade=(shade) title=(variant) { (words) } }
 }
 

@@ -39,7 +39,8 @@ fn build_view() -> StaffView {
 
 #[test]
 fn the_text_of_staff_stays_text() {
-    let (view, query) = (build_view(), PageQuery::from([("home".into(), MARKUP.into())]));
+    let view = build_view();
+    let query = PageQuery::from([("home".into(), MARKUP.into())]);
     let file = view.law.find_current("MX");
     for page in [
         render_places(&view, &query),

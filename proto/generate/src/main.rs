@@ -94,7 +94,8 @@ fn share_unary_servers(file: &Path) -> Result<(), Box<dyn std::error::Error>> {
 fn copy_changed_files(from: &Path, to: &Path) -> std::io::Result<()> {
     for file in std::fs::read_dir(from)? {
         let file = file?;
-        let (content, target) = (std::fs::read(file.path())?, to.join(file.file_name()));
+        let content = std::fs::read(file.path())?;
+        let target = to.join(file.file_name());
         if std::fs::read(&target).ok().as_ref() != Some(&content) {
             std::fs::write(target, content)?;
         }

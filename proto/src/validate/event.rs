@@ -91,7 +91,8 @@ pub struct ImportRow {
 /// A [`Failure`] that names the first invalid field, if no event is valid.
 pub fn validate_events(request: v1::RecordEventsRequest) -> ValidationResult<EventBatch> {
     check_len("events", request.events.len(), limits::EVENTS_MAX)?;
-    let (mut events, mut errors) = (Vec::with_capacity(request.events.len()), Vec::new());
+    let mut events = Vec::with_capacity(request.events.len());
+    let mut errors = Vec::new();
     let mut currencies = OrderCurrencies::default();
     for (at, found) in request.events.into_iter().enumerate() {
         let prefix = format!("events[{at}].");
@@ -184,7 +185,8 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
 
 fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEvent> {
     let field = |name: &str| format!("{prefix}{name}");
-    let (id, item) = (parse_id(&field("id"), &found.id)?, parse_id(&field("item"), &found.item)?);
+    let id = parse_id(&field("id"), &found.id)?;
+    let item = parse_id(&field("item"), &found.item)?;
     let kind = parse_enum(&field("kind"), &found.kind)?;
     let sale = validate_sale(prefix, &found)?;
     Ok(CheckedEvent {
@@ -209,7 +211,8 @@ fn validate_sale(prefix: &str, found: &v1::Event) -> ValidationResult<Option<Sto
     let refuse = |field: &str, rule: &str| {
         Err(Failure::invalid_field(format!("{prefix}{field}"), format!("{prefix}{field} {rule}")))
     };
-    let (quantity, currency) = (found.quantity.unwrap_or(1), found.currency().to_ascii_uppercase());
+    let quantity = found.quantity.unwrap_or(1);
+    let currency = found.currency().to_ascii_uppercase();
     if !(1..=limits::QUANTITY_MAX).contains(&quantity) {
         return refuse("quantity", &format!("must be 1 to {}", limits::QUANTITY_MAX));
     }

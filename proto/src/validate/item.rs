@@ -134,7 +134,8 @@ fn parse_barred_jurisdictions(list: &[String]) -> ValidationResult<Vec<Jurisdict
 }
 
 fn validate_vector(components: Vec<f32>) -> ValidationResult<Vec<f32>> {
-    let (len, max) = (components.len(), limits::VECTOR_DIMENSIONS_MAX);
+    let len = components.len();
+    let max = limits::VECTOR_DIMENSIONS_MAX;
     if len > max {
         let words = format!("vector has {len} dimensions, at most {max} are allowed");
         return Err(Failure::invalid_field("vector", words));

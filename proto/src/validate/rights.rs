@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn a_home_may_be_a_country_and_a_bad_id_is_not_repeated() {
         let ask = |user: &str, home: &str| {
-            let (user, home) = (user.into(), home.into());
+            let user = user.into();
+            let home = home.into();
             validate_desk_request(&v1::DeskRequest { user, home, ..Default::default() })
         };
         assert_eq!(ask("=CMD()", "Germany").unwrap().home.as_str(), "DE");

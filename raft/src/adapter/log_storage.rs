@@ -88,7 +88,8 @@ impl GroupLog {
     /// log has failed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        let (log, name) = (&self.log, &self.name);
+        let log = &self.log;
+        let name = &self.name;
         let found = (log.vote(name), log.last_position(name), log.last_purged(name));
         matches!(found, (Ok(None), Ok(None), Ok(None)))
     }

@@ -113,7 +113,8 @@ impl GroupStateMachineInner {
         match self.build_snapshot(part) {
             Err(SnapshotBuildError::File(why)) => {
                 self.record_declined_snapshot(&why);
-                let (path, sha256) = (PathBuf::new(), [0; 32]);
+                let path = PathBuf::new();
+                let sha256 = [0; 32];
                 let snapshot = SnapshotFile { path, file, length: 0, sha256, part: None };
                 Ok(Snapshot { meta: SnapshotMeta::default(), snapshot })
             }
@@ -154,10 +155,12 @@ mod tests {
     #[test]
     fn the_copies_of_a_growing_state_add_up_to_a_few_times_its_size() {
         for size in [1_u64 << 30, 100 << 30] {
-            let (mut snapshot, mut copied) = (0, 0);
+            let mut snapshot = 0;
+            let mut copied = 0;
             for state in (0..size).step_by(4 << 20) {
                 if is_worth_copying(snapshot, state - snapshot) {
-                    (snapshot, copied) = (state, copied + state);
+                    snapshot = state;
+                    copied = copied + state;
                 }
             }
             assert!(copied < 6 * size && snapshot > size * 3 / 4, "{copied} of {size}");

@@ -389,7 +389,8 @@ impl RaftStateMachine<TypeConfig> for GroupStateMachine {
         (self.inner.parts.membership_check)(meta.last_membership.membership())
             .map_err(refusal_to_io_error)?;
         let one = self.inner.snapshot_lock.clone().lock_owned().await;
-        let (inner, meta) = (self.inner.clone(), meta.clone());
+        let inner = self.inner.clone();
+        let meta = meta.clone();
         let work = move || inner.install_snapshot(&meta, snapshot).inspect(|()| drop(one));
         self.inner.parts.blocking_executor.run(work).await
     }

@@ -19,7 +19,8 @@ use crate::wal::{LogOptions, RealDisk, SyncMode, WriteAheadLog};
 impl Default for GroupMember {
     fn default() -> Self {
         let name = "nobody".parse().unwrap();
-        let (domain, region) = ("nowhere".parse().unwrap(), "nowhere".parse().unwrap());
+        let domain = "nowhere".parse().unwrap();
+        let region = "nowhere".parse().unwrap();
         Self { name, domain, region, log_version: LogVersion::FIRST }
     }
 }

@@ -43,7 +43,9 @@ impl SnapshotDir {
             .take(3)
             .try_for_each(durable::sync_dir)
             .map_err(StoreError::io("sync", &path))?;
-        let (mut numbers, mut side_files, mut next) = (Vec::new(), Vec::new(), 1);
+        let mut numbers = Vec::new();
+        let mut side_files = Vec::new();
+        let mut next = 1;
         for entry in fs::read_dir(path).map_err(StoreError::io("list", path))? {
             let file = entry.map_err(StoreError::io("list", path))?.path();
             let Some(number) = parse_file_number(&file) else { continue };
@@ -57,7 +59,8 @@ impl SnapshotDir {
             }
         }
         numbers.sort_unstable();
-        let (next, current) = (AtomicU64::new(next), Mutex::new(None));
+        let next = AtomicU64::new(next);
+        let current = Mutex::new(None);
         let dir = Self { path: path.to_owned(), next, current, log_reserve };
         let current = dir.latest_valid(&numbers)?;
         side_files
@@ -138,7 +141,8 @@ impl SnapshotDir {
         &self,
         mut table: SnapshotTable,
     ) -> Result<Arc<SnapshotTable>, StoreError> {
-        let (mut current, file) = (self.current.lock(), &mut table.file);
+        let mut current = self.current.lock();
+        let file = &mut table.file;
         if let Some(same) = current.as_ref().filter(|it| it.file.path == file.path) {
             return Ok(Arc::clone(same));
         }
@@ -148,7 +152,8 @@ impl SnapshotDir {
             remove_tree(&path)?;
             return Err(error);
         }
-        (file.path, file.part) = (path, None);
+        file.path = path;
+        file.part = None;
         let table = Arc::new(table);
         let old = current.replace(Arc::clone(&table));
         drop(current);

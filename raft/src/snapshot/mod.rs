@@ -132,7 +132,8 @@ impl SnapshotFile {
             .ok_or_else(|| damaged_error(path, "it is too short"))?;
         let mut trailer = [0; 32];
         file.read_exact_at(&mut trailer, body).map_err(StoreError::io("read", path))?;
-        let (path, file) = (path.to_owned(), Arc::new(file));
+        let path = path.to_owned();
+        let file = Arc::new(file);
         Ok(Self { path, file, length, sha256: trailer, part: None })
     }
 

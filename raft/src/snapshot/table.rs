@@ -56,11 +56,14 @@ impl SnapshotTable {
     /// Reads all rows, and checks that they are those that the header announces.
     pub(crate) fn build(file: SnapshotFile) -> Result<Self, StoreError> {
         let (_, state, rows) = file.read_contents()?;
-        let (snapshot_sha256, mut found) = (file.sha256.into(), AppliedState::default());
+        let snapshot_sha256 = file.sha256.into();
+        let mut found = AppliedState::default();
         let mut index = BlockIndex { snapshot_sha256, state: state.encode(), ..Default::default() };
-        let (mut rows, mut end) = (rows.peekable(), 0);
+        let mut rows = rows.peekable();
+        let mut end = 0;
         while let Some(first) = rows.peek().cloned().transpose()? {
-            let (mut checksum, full_at) = (crc32fast::Hasher::new(), end + BLOCK_BYTES);
+            let mut checksum = crc32fast::Hasher::new();
+            let full_at = end + BLOCK_BYTES;
             while let Some(KeyValue { key, value }) = rows.next_if(|_| end < full_at).transpose()? {
                 found.replace_row(&key, None, Some(&value));
                 [&encode_length(&key)[..], &encode_length(&value), &key, &value]
@@ -118,7 +121,8 @@ impl SnapshotTable {
         }
         let mut rest = Bytes::from(block);
         Ok(std::iter::from_fn(move || {
-            let (key, value) = (rest.try_get_u32_le().ok()?, rest.try_get_u32_le().ok()?);
+            let key = rest.try_get_u32_le().ok()?;
+            let value = rest.try_get_u32_le().ok()?;
             let mut take = |length: u32| rest.split_to(rest.len().min(length as usize));
             Some(KeyValue { key: take(key), value: take(value) })
         }))

@@ -191,7 +191,8 @@ impl DataDir {
     /// Moves the database of releases 0.1 and 0.2 aside. Snapshots and log hold all that it has. Those releases can be
     /// put back, since they rebuild a state that has no checkpoint.
     pub(super) fn set_former_state_aside(&self) -> Result<(), StoreError> {
-        let (state, aside) = (self.path.join("state"), self.path.join(FORMER_STATE));
+        let state = self.path.join("state");
+        let aside = self.path.join(FORMER_STATE);
         remove_tree(&self.path.join("checkpoint"))?;
         if state.join("conf").exists() {
             remove_tree(&aside)?;
@@ -347,7 +348,8 @@ mod tests {
     fn a_directory_stays_whose_it_was() {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path(), "c1", "eu-1").unwrap();
-        let (raft_id, id) = (first.raft_id(), first.id());
+        let raft_id = first.raft_id();
+        let id = first.id();
         assert!(raft_id > 0 && raft_id < NODE_RAFT_ID_BOUND);
         assert!(matches!(open(dir.path(), "c1", "eu-1"), Err(DataDirError::InUse { .. })));
         drop(first);

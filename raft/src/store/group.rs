@@ -91,7 +91,8 @@ impl GroupStore {
         options: &StoreOptions,
     ) -> Result<Self, StoreError> {
         let snapshots = SnapshotDir::open(&dir.snapshots_path(&id), options.log_reserve.clone())?;
-        let (layers_dir, cache_bytes) = (dir.layers_path(&id), options.cache_bytes);
+        let layers_dir = dir.layers_path(&id);
+        let cache_bytes = options.cache_bytes;
         let (stack, state) = LayerStack::open(&layers_dir, snapshots.current(), cache_bytes)?;
         let inner = GroupStoreInner {
             id,
@@ -150,9 +151,11 @@ impl GroupStore {
     }
 
     fn write_changes(&self, changes: &RowChanges, update: AppliedUpdate) -> Result<(), StoreError> {
-        let (inner, mut writes) = (&self.inner, Vec::with_capacity(changes.len()));
+        let inner = &self.inner;
+        let mut writes = Vec::with_capacity(changes.len());
         let mut written_state = inner.state.lock();
-        let (mut state, stack) = (written_state.clone(), inner.stack());
+        let mut state = written_state.clone();
+        let stack = inner.stack();
         let live = match &stack.live {
             Some(live) => Arc::clone(live),
             None => {
@@ -210,8 +213,8 @@ impl GroupStore {
 
     /// Makes the current snapshot the whole state. No batch may be applied meanwhile.
     pub(crate) fn reset_to_snapshot(&self) -> Result<(), StoreError> {
-        let (mut state, fresh) =
-            (self.inner.state.lock(), LayerStack::from_snapshot(self.inner.snapshots.current()));
+        let mut state = self.inner.state.lock();
+        let fresh = LayerStack::from_snapshot(self.inner.snapshots.current());
         *state = fresh.state_below_live();
         self.inner.change_stack(|stack| *stack = fresh);
         drop(state);

@@ -53,7 +53,8 @@ impl ChangeLayer {
         below: &AppliedState,
         cache_bytes: u64,
     ) -> Result<Self, StoreError> {
-        let (path, mut first_hash) = (Self::path_over(group_dir, below), SetHash::default());
+        let path = Self::path_over(group_dir, below);
+        let mut first_hash = SetHash::default();
         first_hash.add(STATE_KEY, &below.encode());
         let database = catch_panic(|| StateDatabase::open(&path, cache_bytes))?;
         Ok(Self { database, path, first_hash })
@@ -68,8 +69,8 @@ impl ChangeLayer {
                 row.map(|row| found.add(&row.key, &row.value))?;
             }
             if found != self.read_hash()? {
-                let (what, why) =
-                    (self.path.display().to_string(), "its hash does not match".into());
+                let what = self.path.display().to_string();
+                let why = "its hash does not match".into();
                 return Err(StoreError::Damaged { what, why });
             }
             self.database.get(STATE_KEY)?.map(AppliedState::decode).transpose()
@@ -99,7 +100,8 @@ impl ChangeLayer {
         writes: &[LayerWrite<'_>],
         state: &AppliedState,
     ) -> Result<(), StoreError> {
-        let (mut hash, mut rows) = (self.read_hash()?, Vec::with_capacity(writes.len() + 2));
+        let mut hash = self.read_hash()?;
+        let mut rows = Vec::with_capacity(writes.len() + 2);
         for LayerWrite { key, before, after } in writes {
             let value = encode_value(after.as_ref());
             before.iter().for_each(|before| hash.remove(key, &encode_value(before.as_ref())));

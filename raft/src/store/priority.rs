@@ -65,8 +65,10 @@ mod tests {
 
     #[tokio::test]
     async fn background_work_lowers_no_thread_but_its_own() {
-        let (pool, before) = (BlockingExecutor::Pool, read_priority());
-        let (low, idle) = (BackgroundPriority::Low, BackgroundPriority::Idle);
+        let pool = BlockingExecutor::Pool;
+        let before = read_priority();
+        let low = BackgroundPriority::Low;
+        let idle = BackgroundPriority::Idle;
         for (priority, policy) in [(low, before[1]), (idle, libc::SCHED_IDLE)] {
             let lower = move || {
                 priority.lower_thread();

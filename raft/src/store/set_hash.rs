@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn moving_a_byte_from_key_to_value_changes_the_hash() {
-        let (mut a, mut b) = (SetHash::default(), SetHash::default());
+        let mut a = SetHash::default();
+        let mut b = SetHash::default();
         a.add(b"ab", b"c");
         b.add(b"a", b"bc");
         assert_ne!(a, b);

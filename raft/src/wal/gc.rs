@@ -63,7 +63,8 @@ fn next_step(shared: &SharedLog, writer: &SegmentWriter) -> CleanupStep {
     if state.removals > 0 {
         return CleanupStep::Later;
     }
-    let (mut live, mut stragglers) = (0, Vec::new());
+    let mut live = 0;
+    let mut stragglers = Vec::new();
     for (key, term, location) in state.index.written_entries() {
         live += u64::try_from(location.length).unwrap_or_default();
         if location.segment == oldest {

@@ -207,7 +207,9 @@ impl LogIndexMap {
     pub(crate) fn written_entries(&self) -> impl Iterator<Item = (EntryKey, u64, RecordLocation)> {
         self.groups.iter().flat_map(|(name, group)| {
             group.entries.iter().filter_map(|(index, entry)| {
-                let (group, index, serial) = (name.clone(), *index, entry.serial);
+                let group = name.clone();
+                let index = *index;
+                let serial = entry.serial;
                 Some((EntryKey { group, index, serial }, entry.term, entry.location?))
             })
         })

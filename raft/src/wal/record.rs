@@ -232,7 +232,9 @@ pub(crate) fn decode(bytes: Bytes, salt: u32) -> ParsedFrame {
         Ok(found) => found,
         Err(why) => return ParsedFrame::Damaged { why },
     };
-    let (version, kind, synced) = (counted.get_u8(), counted.get_u8(), counted.get_u32_le());
+    let version = counted.get_u8();
+    let kind = counted.get_u8();
+    let synced = counted.get_u32_le();
     if version > VERSION {
         return ParsedFrame::NewerVersion { version };
     }

@@ -108,7 +108,8 @@ impl LogReplay<'_> {
         bytes: Bytes,
         last: bool,
     ) -> Result<u64, LogError> {
-        let (mut at, mut synced_bytes) = (HEADER_BYTES, 0);
+        let mut at = HEADER_BYTES;
+        let mut synced_bytes = 0;
         self.result.stated_groups.clear();
         while at < bytes.len() {
             let offset = u64::try_from(at).unwrap_or(u64::MAX);
@@ -121,7 +122,8 @@ impl LogReplay<'_> {
                     synced_bytes = synced_bytes.max(usize::try_from(synced).unwrap_or_default());
                 }
                 ParsedFrame::NewerVersion { version } => {
-                    let (path, found) = (segment.path.clone(), version.into());
+                    let path = segment.path.clone();
+                    let found = version.into();
                     return Err(LogError::NewerVersion {
                         path,
                         found,
@@ -131,7 +133,8 @@ impl LogReplay<'_> {
                 ParsedFrame::Damaged { why }
                     if !last || record::has_later_sync(&rest, segment.salt, offset) =>
                 {
-                    let (path, why) = (segment.path.clone(), why.to_owned());
+                    let path = segment.path.clone();
+                    let why = why.to_owned();
                     return Err(LogError::Corrupt { path, offset, why });
                 }
                 ParsedFrame::Damaged { why } => {

@@ -278,7 +278,8 @@ impl WriteAheadLog {
         bytes_max: usize,
     ) -> Result<Vec<LogEntry>, LogError> {
         let hole = |index| LogError::MissingEntry { group: group.to_owned(), index };
-        let (mut entries, mut bytes) = (Vec::new(), 0_usize);
+        let mut entries = Vec::new();
+        let mut bytes = 0_usize;
         for (at, found) in self.shared.lock_healthy()?.locate_entries(group, range) {
             let body = match found {
                 EntryLocation::Cached(body) => body,
@@ -375,7 +376,8 @@ fn check_entries(
     index.check_consecutive(group, first.at.index)?;
     for (one, next) in entries.iter().zip(entries.iter().skip(1)) {
         if one.at.index.checked_add(1) != Some(next.at.index) {
-            let (last, found) = (one.at.index, next.at.index);
+            let last = one.at.index;
+            let found = next.at.index;
             return Err(LogError::NotConsecutive { group: group.to_string(), last, found });
         }
     }

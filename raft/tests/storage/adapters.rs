@@ -92,7 +92,8 @@ async fn start(node: &Node) -> Raft {
 /// Waits until the last task of a stopped group has released the data directory.
 async fn released(path: &Path) {
     use bailiwick_raft::store::DataDir;
-    let (cluster, node) = ("test".parse().unwrap(), "eu-1".parse().unwrap());
+    let cluster = "test".parse().unwrap();
+    let node = "eu-1".parse().unwrap();
     let free = async {
         while DataDir::open(path, &cluster, &node).is_err() {
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -197,7 +198,8 @@ async fn a_node_without_room_for_a_snapshot_goes_on_over_restarts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_are_ahead_of_the_log_are_not_believed() {
     let scratch = tempfile::tempdir().unwrap();
-    let (path, kept) = (scratch.path().join("node"), scratch.path().join("before"));
+    let path = scratch.path().join("node");
+    let kept = scratch.path().join("before");
     let first = live(&path, 0, 0).await;
     copy(&path, &kept);
     live(&path, 1, first.rows.len()).await;

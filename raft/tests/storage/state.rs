@@ -303,7 +303,8 @@ async fn a_flipped_byte_in_the_snapshot_is_never_served_and_the_next_start_sets_
     let mut node = Node::open(scratch.path());
     node.run(commands(0, 900)).await;
     let path = node.build_snapshot().await.snapshot.path().to_owned();
-    let (before, mut bytes) = (node.summary(), fs::read(&path).unwrap());
+    let before = node.summary();
+    let mut bytes = fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&path, bytes).unwrap();

@@ -96,7 +96,8 @@ fn append_until_the_end(log: &WriteAheadLog, group: &str) -> u64 {
 /// entry.
 fn churn_until_the_end(log: &WriteAheadLog, group: &str) -> u64 {
     let group = group.into();
-    let (mut last, mut term) = (0, 1);
+    let mut last = 0;
+    let mut term = 1;
     for round in 1..=80_u64 {
         let mut next = last + 1;
         if round % 5 == 0 && last > 4 {
@@ -106,7 +107,8 @@ fn churn_until_the_end(log: &WriteAheadLog, group: &str) -> u64 {
             }
         }
         if round % 7 == 0 {
-            (next, term) = (last, term + 1);
+            next = last;
+            term = term + 1;
             if log.truncate(&group, next, Box::new(drop)).is_err() {
                 return last;
             }
@@ -152,7 +154,8 @@ fn power_cuts_under_concurrent_writers_lose_nothing_acknowledged() {
 /// truncation was written, and half of the entries that it voids were gone.
 #[test]
 fn what_a_queued_truncation_voids_is_kept_until_it_is_written() {
-    let (slow, fast): (Arc<str>, Arc<str>) = (GROUPS[0].into(), GROUPS[1].into());
+    let slow: Arc<str> = GROUPS[0].into();
+    let fast: Arc<str> = GROUPS[1].into();
     for (cut, seed) in (1..40).flat_map(|cut| (0..4).map(move |seed| (cut, seed))) {
         let disk = SimDisk::default();
         let options = LogOptions { writer: WriterMode::Thread, segment_bytes: 900, ..options() };
@@ -169,7 +172,8 @@ fn what_a_queued_truncation_voids_is_kept_until_it_is_written() {
         disk.cut_power_at(cut);
         // The writer reports the purge before it cleans up. So the truncation is queued in between.
         let (sender, receiver) = std::sync::mpsc::channel();
-        let (again, group) = (log.clone(), slow.clone());
+        let again = log.clone();
+        let group = slow.clone();
         let truncate = move |purged: Result<(), LogError>| {
             let done = Box::new(move |truncated| drop(sender.send(truncated)));
             drop(purged.and_then(|()| again.truncate(&group, 2, done)));
@@ -317,7 +321,8 @@ fn files_of_others_and_missing_files_are_told_apart() {
 fn a_slow_group_does_not_keep_old_segments_alive() {
     let disk = SimDisk::default();
     let log = open(&disk).unwrap();
-    let (slow, fast) = (GROUPS[0].into(), GROUPS[1].into());
+    let slow = GROUPS[0].into();
+    let fast = GROUPS[1].into();
     heard(|done| log.append(&slow, vec![entry(1, 7, 50), entry(1, 8, 50)], done)).unwrap();
     heard(|done| log.save_vote(&slow, "a vote".into(), done)).unwrap();
     for index in 1..2000_u64 {
@@ -391,7 +396,8 @@ fn the_directory_of_a_new_log_survives_a_power_cut() {
 /// before it is removed.
 #[test]
 fn a_segment_that_was_begun_by_half_gets_the_states_of_all_groups() {
-    let (quiet, busy) = (GROUPS[0], GROUPS[1]);
+    let quiet = GROUPS[0];
+    let busy = GROUPS[1];
     for (cut, seed) in (1..9).flat_map(|cut| (0..4).map(move |seed| (cut, seed))) {
         let disk = SimDisk::default();
         let log = open(&disk).unwrap();

@@ -107,7 +107,8 @@ impl PlaceDatabase {
     }
 
     fn read_all(path: &Path) -> Result<Self, MaxMindDbError> {
-        let (reader, mut places) = (Reader::open_readfile(path)?, HashMap::new());
+        let reader = Reader::open_readfile(path)?;
+        let mut places = HashMap::new();
         let mut shared: BTreeSet<Arc<Jurisdiction>> = BTreeSet::new();
         for network in reader.networks(WithinOptions::default())? {
             let network = network?;
@@ -154,7 +155,8 @@ impl AddressPlaces {
         let mut known = self.first_stamps.clone();
         loop {
             tokio::time::sleep(FILE_CHECK_INTERVAL).await;
-            let (stamps, path) = (FileStamps::read(&[&self.path]), self.path.clone());
+            let stamps = FileStamps::read(&[&self.path]);
+            let path = self.path.clone();
             if std::mem::replace(&mut known, stamps) == known {
                 continue;
             }

@@ -31,7 +31,8 @@ impl RouterState {
         location: &Jurisdiction,
         now: UnixMillis,
     ) -> Result<VerifiedBearer, CodedFailure> {
-        let (rule, user) = (operation.access_rule(), read_named_user(headers)?);
+        let rule = operation.access_rule();
+        let user = read_named_user(headers)?;
         let Some(key) = bearer.filter(|bearer| is_server_key(bearer)) else {
             if user.is_some() {
                 let kind =

@@ -67,15 +67,18 @@ struct MajorityVote {
 impl ClientFairness {
     /// Counts a request, and returns the standing of its client.
     pub(crate) fn count_request(&self, client: Option<ClientAddress>) -> ClientStanding {
-        let (now, mut vote) = (Instant::now(), self.0.lock());
+        let now = Instant::now();
+        let mut vote = self.0.lock();
         if vote.lead == 0 {
-            (vote.leader, vote.rate_used_until) = (client, None);
+            vote.leader = client;
+            vote.rate_used_until = None;
         }
         let standing = if vote.leader == client {
             vote.lead = (vote.lead + 1).min(LEAD_MAX);
             ClientStanding::Dominant
         } else {
-            (vote.lead, vote.others_asked_at) = (vote.lead - 1, Some(now));
+            vote.lead = vote.lead - 1;
+            vote.others_asked_at = Some(now);
             ClientStanding::Outnumbered
         };
         let is_contended = vote.others_asked_at.is_some_and(|at| now < at + CONTENTION_TIME);
@@ -97,7 +100,8 @@ impl ClientFairness {
         {
             return Some(Duration::ZERO);
         }
-        let (now, mut vote) = (Instant::now(), self.0.lock());
+        let now = Instant::now();
+        let mut vote = self.0.lock();
         let next = vote.rate_used_until.map_or(now, |until| until.max(now)) + ANSWER_INTERVAL;
         let delay = Some(next.saturating_duration_since(now + BURST_TIME));
         delay.filter(|delay| *delay <= DELAY_MAX).inspect(|_| vote.rate_used_until = Some(next))
@@ -126,8 +130,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_the_refusals_of_the_dominant_client_wait() {
-        let (fairness, refusal, mut slate) =
-            (ClientFairness::default(), Response::new(()), Response::new(()));
+        let fairness = ClientFairness::default();
+        let refusal = Response::new(());
+        let mut slate = Response::new(());
         mark_node_answer(&mut slate, None);
         let refuse =
             |count| (0..count).fold(None, |_, _| fairness.schedule_answer(Dominant, &refusal));

@@ -54,7 +54,8 @@ impl KeyQuotas {
         count: u32,
         deadline: Instant,
     ) -> Result<Duration, Failure> {
-        let (now, mut used) = (Instant::now(), self.0.lock());
+        let now = Instant::now();
+        let mut used = self.0.lock();
         let until = used.entry(key.name.clone()).or_insert(now);
         let wait = until.saturating_duration_since(now + BURST_TIME);
         if !wait.is_zero() && now + wait > deadline {
@@ -75,7 +76,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_waits_and_is_then_refused_while_another_key_goes_on() {
-        let (quotas, began) = (KeyQuotas::default(), Instant::now());
+        let quotas = KeyQuotas::default();
+        let began = Instant::now();
         let [greedy, modest] = ["greedy", "modest"].map(|name| KeyUse {
             domain: "eu".parse().unwrap(),
             name: name.into(),

@@ -183,9 +183,11 @@ impl LatencyWindow {
         if self.latencies.len() < WINDOW_SAMPLES_MIN || self.began.elapsed() < WINDOW_DURATION_MIN {
             return None;
         }
-        let (now, peak) = (median_latency(&mut self.latencies), self.peak);
+        let now = median_latency(&mut self.latencies);
+        let peak = self.peak;
         self.latencies.clear();
-        (self.began, self.peak) = (Instant::now(), 0);
+        self.began = Instant::now();
+        self.peak = 0;
         Some(self.next_limit(now, peak, limit))
     }
 
@@ -214,7 +216,8 @@ impl LatencyWindow {
         if self.busy_windows < BUSY_WINDOWS_MAX {
             return next;
         }
-        (self.busy_windows, self.limit_after_probe) = (0, Some(next));
+        self.busy_windows = 0;
+        self.limit_after_probe = Some(next);
         limit / 2
     }
 
@@ -238,7 +241,8 @@ impl LatencyWindow {
 /// Returns true if the higher of two small limits added more to the latency than to the throughput. This finds a queue
 /// that the baseline hides: quiet nodes have cold caches, so they answer more slowly than busy ones.
 fn follows_limit(one: (usize, Duration), other: (usize, Duration)) -> bool {
-    let ((low, at_low), (high, at_high)) = (one.min(other), one.max(other));
+    let (low, at_low) = one.min(other);
+    let (high, at_high) = one.max(other);
     let ratio = at_high.div_duration_f64(at_low);
     // The throughput is the limit divided by the latency.
     low < high && high <= SMALL_LIMIT_MAX && ratio * ratio > high as f64 / low as f64
@@ -339,7 +343,8 @@ mod tests {
     async fn a_freed_place_is_kept_for_a_waiting_request_unless_the_limit_fell() {
         for (limit, is_kept) in [(2, true), (1, false)] {
             let limiter = AdaptiveLimiter::new(2);
-            let (first, _second) = (limiter.try_acquire(Equal), limiter.try_acquire(Equal));
+            let first = limiter.try_acquire(Equal);
+            let _second = limiter.try_acquire(Equal);
             limiter.limit.store(limit, Ordering::Release);
             let end_first = async {
                 drop(first);
@@ -384,7 +389,8 @@ mod tests {
     #[test]
     fn no_more_enter_than_may_and_who_leaves_makes_room() {
         let limiter = AdaptiveLimiter::new(2);
-        let (first, second) = (limiter.try_acquire(Equal), limiter.try_acquire(Equal));
+        let first = limiter.try_acquire(Equal);
+        let second = limiter.try_acquire(Equal);
         assert!(first.is_some() && second.is_some() && limiter.try_acquire(Equal).is_none());
         assert!(!limiter.has_room(Equal));
         drop(first);

@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn an_amount_beyond_the_limit_closes_it_until_it_is_free() {
         let limit = PeerLimit::new(100, 50, ClientAddresses::default());
-        let (peer, other) = ("192.0.2.1".parse().ok(), "192.0.2.2".parse().ok());
+        let peer = "192.0.2.1".parse().ok();
+        let other = "192.0.2.2".parse().ok();
         let permit = limit.acquire(peer, 80);
         assert!(limit.is_reached(peer) && !limit.is_reached(other));
         drop(permit);

@@ -129,8 +129,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_part_counts_until_it_is_freed() {
-        let (limit, peer) =
-            (PeerLimit::new(100, 100, ClientAddresses::default()), [192, 0, 2, 1].into());
+        let limit = PeerLimit::new(100, 100, ClientAddresses::default());
+        let peer = [192, 0, 2, 1].into();
         let answers = UnreadAnswers::new(Arc::clone(&limit), peer, TIMEOUT);
         let part = answers.track_part(vec![7; 100].into());
         let half = part.slice(50..);

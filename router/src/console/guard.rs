@@ -78,7 +78,8 @@ impl ConsoleConfig {
     /// `SameSite=Strict` would hold the cookies back on the way from the provider.
     pub(super) fn format_cookie(&self, purpose: &str, value: &str, lifetime: Duration) -> String {
         let secure = if self.origin.starts_with("https:") { "; Secure" } else { "" };
-        let (name, seconds) = (self.name_cookie(purpose), lifetime.as_secs());
+        let name = self.name_cookie(purpose);
+        let seconds = lifetime.as_secs();
         format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
     }
 

@@ -38,8 +38,8 @@ pub(super) async fn begin_login(
     State(console): SharedConsole,
     Query(query): Query<PageQuery>,
 ) -> Result<impl IntoResponse, ConsoleError> {
-    let (secret, target) =
-        (generate_secret(), limit_target(query.get("next").map_or("", String::as_str)));
+    let secret = generate_secret();
+    let target = limit_target(query.get("next").map_or("", String::as_str));
     let provider_page = console.require_provider()?.begin_login(&secret).await?;
     let cookie =
         console.config.format_cookie(LOGIN_COOKIE, &format!("{secret}:{target}"), LOGIN_TIME_MAX);

@@ -20,7 +20,8 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
 }
 
 async fn show_law(console: SharedConsole, query: Query<PageQuery>) -> PageResult {
-    let (law, view) = (console.read_law()?, console.router.cluster_view.current());
+    let law = console.read_law()?;
+    let view = console.router.cluster_view.current();
     console
         .public_renderer
         .render(move || render_public_law(&law, &view.public_drafts, &query))
@@ -32,7 +33,8 @@ async fn show_pack(
     Path(pack): Path<String>,
     query: Query<PageQuery>,
 ) -> PageResult {
-    let (law, version) = (console.read_law()?, read_number(&query, "version")?);
+    let law = console.read_law()?;
+    let version = read_number(&query, "version")?;
     let current = law.find_current(&pack.to_ascii_uppercase());
     let file =
         current.and_then(|file| law.packs.find_pack(file.pack(), version.or(Some(file.version()))));
@@ -41,7 +43,8 @@ async fn show_pack(
 }
 
 async fn show_draft(console: SharedConsole, Path(id): Path<String>) -> PageResult {
-    let (law, view) = (console.read_law()?, console.router.cluster_view.current());
+    let law = console.read_law()?;
+    let view = console.router.cluster_view.current();
     let draft = view.public_drafts.iter().find(|draft| draft.id == id).cloned();
     let draft = draft.ok_or(ConsoleError::NotFound("draft open for comment"))?;
     let comment_url = console.config.comment_url.clone();

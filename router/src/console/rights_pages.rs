@@ -46,8 +46,8 @@ async fn act_on_user(
     Path(action): Path<String>,
     Json(request): Json<v1::DeskRequest>,
 ) -> Result<Response, ConsoleError> {
-    let (builder, body) =
-        (|name| Request::post(format!("/v1/users/{name}")), || json!(request).to_string().into());
+    let builder = |name| Request::post(format!("/v1/users/{name}"));
+    let body = || json!(request).to_string().into();
     let render = match action.as_str() {
         "export" => {
             let export = caller.open_call(builder("export"), body()).await?;

@@ -50,7 +50,8 @@ impl SessionStore {
 
     /// Stores a session, and returns its new id.
     pub(super) fn insert(&self, session: Arc<StaffSession>) -> String {
-        let (mut entries, id) = (self.lock_living(), generate_secret());
+        let mut entries = self.lock_living();
+        let id = generate_secret();
         let own = entries
             .iter()
             .enumerate()

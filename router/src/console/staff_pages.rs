@@ -108,7 +108,8 @@ async fn show_editor(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
 }
 
 async fn show_draft(caller: LoggedIn, Path(id): Path<String>) -> PageResult {
-    let (draft, view) = (caller.fetch_draft(&id).await?, caller.fetch_view().await?);
+    let draft = caller.fetch_draft(&id).await?;
+    let view = caller.fetch_view().await?;
     let file = match (&draft.source, draft.version) {
         (Some(source), _) => Some(PackFile::parse(source).map_err(|_| ConsoleError::Broken)?),
         (_, Some(_)) => fetch_version(&caller, &view, draft.pack(), draft.version).await.ok(),
@@ -135,13 +136,15 @@ async fn show_log(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
 }
 
 async fn show_cluster(caller: LoggedIn) -> PageResult {
-    let (status, view) = (caller.fetch_cluster().await?, caller.fetch_view().await?);
+    let status = caller.fetch_cluster().await?;
+    let view = caller.fetch_view().await?;
     caller.render(move || pages::render_cluster(&view, &status)).await
 }
 
 async fn show_report(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
     let asked = select_query(&query, &["days", "row", "made_up"]);
-    let (mut report, view) = (caller.fetch_report(&asked).await?, caller.fetch_view().await?);
+    let mut report = caller.fetch_report(&asked).await?;
+    let view = caller.fetch_view().await?;
     // A development cluster has no traffic yet, so its page opens with the simulated shop.
     let is_empty = report.days.is_empty() && report.experiments.is_empty();
     if is_empty && asked.is_empty() && view.login.dev_site.is_some() {

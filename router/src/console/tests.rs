@@ -78,7 +78,8 @@ async fn sessions_are_bounded_by_person_number_and_time() {
         store.insert(Arc::new(StaffSession { login, tokens: tokens.into() }))
     };
     let count_living = |ids: &[String]| ids.iter().filter_map(|id| store.get(id)).count();
-    let (colleague, eager) = (log_in(0), [1; 20].map(log_in));
+    let colleague = log_in(0);
+    let eager = [1; 20].map(log_in);
     assert_eq!(count_living(&eager), ACCOUNT_SESSIONS_MAX);
     assert!(store.remove(&colleague).is_some() && store.remove(&colleague).is_none());
     let crowd: Vec<_> = (0..SESSIONS_MAX + 5).map(log_in).collect();

@@ -220,7 +220,8 @@ async fn upload_lines(
         }
     };
     let mut body = Limited::new(body, MAX);
-    let (mut lines, mut number) = (LineSplitter::default(), 0);
+    let mut lines = LineSplitter::default();
+    let mut number = 0;
     let mut upload = BatchedUpload::new(state, admitted)?;
     while let Some(frame) = next_frame(&mut body, state.config.limits.body_timeout).await? {
         lines.push(&frame);
@@ -256,7 +257,8 @@ async fn next_frame(body: &mut Limited<Body>, wait: Duration) -> Result<Option<B
 
 /// Builds the routes of the admin port.
 pub(crate) fn build_admin_routes(state: &Arc<RouterState>) -> Router {
-    let (ready, metered) = (Arc::clone(state), Arc::clone(state));
+    let ready = Arc::clone(state);
+    let metered = Arc::clone(state);
     Router::new()
         .route("/livez", axum::routing::get(|| async { "alive\n" }))
         .route(

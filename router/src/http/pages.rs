@@ -32,8 +32,8 @@ pub(crate) fn build_routes(shop: Option<Router>) -> Router {
 /// Serves the tag to the pages of other sites, packed if the browser takes that.
 async fn serve_row_script(request: HeaderMap) -> Response {
     static PACKED: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
-        let (mut encoder, mut packed) =
-            (GzEncoder::new(ROW_SCRIPT.text.as_bytes(), Compression::best()), Vec::new());
+        let mut encoder = GzEncoder::new(ROW_SCRIPT.text.as_bytes(), Compression::best());
+        let mut packed = Vec::new();
         encoder.read_to_end(&mut packed).ok().map(|_| packed)
     });
     let headers = [

@@ -133,7 +133,8 @@ fn each_vendor_s_file_gives_the_state() {
 
 #[test]
 fn a_damaged_file_is_named_when_it_is_loaded() {
-    let (folder, world) = (tempfile::tempdir().unwrap(), build_world());
+    let folder = tempfile::tempdir().unwrap();
+    let world = build_world();
     let mut wrong_pointer = world.clone();
     wrong_pointer[8] = 0xff;
     let networks = build_database([(); 3].map(|()| json!({"organization": "Example"})));

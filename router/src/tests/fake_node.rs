@@ -167,7 +167,8 @@ impl FakeNode {
     /// Accepts events. Those of the item `later` wait for a quorum.
     fn accept_events(&self, request: Bytes) -> (usize, Bytes) {
         let events = v1::RecordEventsRequest::decode(request).unwrap().events;
-        let (count, waits) = (events.len(), events.iter().any(|event| event.item == "later"));
+        let count = events.len();
+        let waits = events.iter().any(|event| event.item == "later");
         let place = if waits { "buffer" } else { "linked" };
         let answer = v1::RecordEventsResponse {
             accepted: u32::try_from(count).unwrap(),
@@ -215,7 +216,8 @@ fn encode(message: &impl Message) -> Bytes {
 
 fn put_items(messages: Vec<Bytes>) -> Bytes {
     let items = messages.into_iter().map(|item| v1::Item::decode(item).unwrap());
-    let (mut upserted, mut errors) = (0, Vec::new());
+    let mut upserted = 0;
+    let mut errors = Vec::new();
     for (line, item) in (1..).zip(items) {
         match validate_item(item) {
             Ok(record) if record.title == "refused by the node" => {
@@ -244,7 +246,8 @@ impl ClientStreamingService<Bytes> for AnyMethod {
     type Future = BoxFuture<'static, Result<Response<Bytes>, Status>>;
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Self::Future {
-        let (node, path) = (self.node.clone(), self.path.clone());
+        let node = self.node.clone();
+        let path = self.path.clone();
         Box::pin(async move { node.answer(&path, request).await.map(Response::new) })
     }
 }
@@ -354,7 +357,8 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
         lease_ms: 3000,
         ..edge::Topology::default()
     }));
-    let (mut nodes, gate) = (BTreeMap::new(), Arc::default());
+    let mut nodes = BTreeMap::new();
+    let gate = Arc::default();
     for (name, domain) in [("eu-1", "eu"), ("eu-2", "eu"), ("us-1", "us"), ("us-2", "us")] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let domain: DomainId = domain.parse().unwrap();
@@ -410,7 +414,8 @@ impl Rig {
 
     /// Waits until the router has noticed that a domain is down, or up again.
     pub(super) async fn until_up(&self, domain: &str, wanted: bool) {
-        let (domain, view) = (domain.parse().unwrap(), &self.router.state.cluster_view);
+        let domain = domain.parse().unwrap();
+        let view = &self.router.state.cluster_view;
         self.until(|_| view.current().reachable_domains().contains(&domain) == wanted).await;
     }
 
@@ -462,7 +467,8 @@ impl Rig {
             request = request.header(*name, *value);
         }
         let response = request.send().await.unwrap();
-        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        let status = response.status().as_u16();
+        let headers = response.headers().clone();
         let text = response.text().await.unwrap();
         (status, headers, serde_json::from_str(&text).unwrap_or(Value::String(text)))
     }

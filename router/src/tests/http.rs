@@ -228,7 +228,8 @@ async fn every_status_of_a_success_is_in_the_document() {
     let rig = rig("eu", "EU-DE").await;
     let (_, _, document) = rig.send("GET", "/openapi.json", &[], "").await;
     let check = async |operation: Operation, body: &str| {
-        let (method, path) = (operation.method(), operation.path());
+        let method = operation.method();
+        let path = operation.path();
         let call = (method.as_str(), real(path));
         let (status, _, found) = rig.send_as("EU-DE", ALL, (call.0, &call.1), body).await;
         assert!((200..300).contains(&status), "{operation:?}: {status} {found}");

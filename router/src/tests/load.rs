@@ -17,7 +17,8 @@ use crate::upstream::calls::pick_nodes;
 #[tokio::test]
 async fn a_request_gets_the_next_free_place_unless_its_client_dominates() {
     let rig = rig("eu", "EU-DE").await;
-    let (state, early) = (&rig.router.state, EarlyRefusal::new(rig.router.state.clone()));
+    let state = &rig.router.state;
+    let early = EarlyRefusal::new(rig.router.state.clone());
     let request = http::Request::post("/v1/recommendations").header("content-length", 2);
     let (parts, ()) = request.body(()).unwrap().into_parts();
     tokio::time::pause();

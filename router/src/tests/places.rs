@@ -38,7 +38,8 @@ async fn a_request_goes_where_it_may_be_answered() {
     // The home domain takes erasures, and reports their progress.
     check("EU-DE", ("DELETE", "/v1/me"), "", "-> http://eu.example:8080/v1/me").await;
     let id = "0123456789abcdef0123456789abcdef";
-    let (place, home) = (format!("/v1/erasures/{id}"), "-> http://eu.example:8080/v1/erasures/");
+    let place = format!("/v1/erasures/{id}");
+    let home = "-> http://eu.example:8080/v1/erasures/";
     check("EU-DE", ("GET", &place), "", &format!("{home}{id}")).await;
     assert!(rig.seen("record_events").iter().all(|(node, _)| node.starts_with("us")));
     rig.end().await;
@@ -69,7 +70,8 @@ async fn a_silent_home_costs_half_the_deadline_until_it_is_known_and_nothing_aft
 
     rig.until_up("eu", false).await;
     let count_calls_home = || rig.domain("eu").map(|node| node.seen().len()).sum::<usize>();
-    let (calls_home, mut times) = (count_calls_home(), Vec::new());
+    let calls_home = count_calls_home();
+    let mut times = Vec::new();
     for _ in 0..50 {
         let began = Instant::now();
         let (status, _, _) = rig.send("POST", RECOMMEND.1, &headers, "{}").await;

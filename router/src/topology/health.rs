@@ -96,7 +96,8 @@ impl NodeHealth {
         let newest = after.as_secs_f64();
         let smoothed =
             state.latency_s.map_or(newest, |old| old + LATENCY_SMOOTHING * (newest - old));
-        (state.latency_s, state.answered_at) = (Some(smoothed), Some(Instant::now()));
+        state.latency_s = Some(smoothed);
+        state.answered_at = Some(Instant::now());
         std::mem::take(&mut state.failures) >= FAILURES_MAX
     }
 

@@ -254,7 +254,8 @@ impl ClusterViewCell {
                 view.packs = PackSet::for_rollout(own, &packs);
             } else {
                 view.own_packs = Some(packs.clone());
-                (view.packs, view.loaded_packs) = (packs, loaded_packs.into());
+                view.packs = packs;
+                view.loaded_packs = loaded_packs.into();
                 view.public_drafts = topology.public_drafts.into();
                 view.suspensions = topology.suspensions.into();
                 view.server_keys = Arc::new((topology.version, topology.server_keys));

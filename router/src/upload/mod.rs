@@ -118,7 +118,8 @@ impl<'a> BatchedUpload<'a> {
         let lines = Vec::from_iter(self.line_numbers.drain(..count));
         let batch = Vec::from_iter(self.batch.drain(..count));
         let Some(&first) = lines.first() else { return Ok(()) };
-        (self.batch_bytes, self.group_start) = (self.batch.iter().map(Bytes::len).sum(), 0);
+        self.batch_bytes = self.batch.iter().map(Bytes::len).sum();
+        self.group_start = 0;
         let answer = self.state.call_nodes(self.request, batch, self.version_needed).await;
         let answer = answer.map_err(|CodedFailure { failure, .. }| {
             let progress = self.report.describe_progress();

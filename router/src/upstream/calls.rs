@@ -226,7 +226,8 @@ pub(crate) fn pick_nodes(
     picked.extend(awake.map(|at| Arc::clone(living.swap_remove(at))));
     while picked.len() < wanted && !living.is_empty() {
         let mut rng = rand::rng();
-        let (one, other) = (rng.random_range(0..living.len()), rng.random_range(0..living.len()));
+        let one = rng.random_range(0..living.len());
+        let other = rng.random_range(0..living.len());
         let cost =
             |at: usize| living.get(at).map_or(f64::INFINITY, |node| node.health.estimate_cost());
         let best = if cost(one) <= cost(other) { one } else { other };

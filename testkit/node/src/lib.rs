@@ -122,7 +122,8 @@ impl ClusterFiles {
         fs::write(root.join("cluster.key"), draw_key())?;
         fs::create_dir(root.join("policies"))?;
 
-        let (signing_key, jwks) = (root.join("signing.pem"), root.join("jwks.json"));
+        let signing_key = root.join("signing.pem");
+        let jwks = root.join("jwks.json");
         write_signing_key(&signing_key)?;
         let issuer: Issuer = cluster.parse()?;
         let minter = TokenMinter::open(&signing_key, issuer.clone(), "bailiwick")?;

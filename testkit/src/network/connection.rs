@@ -61,7 +61,8 @@ impl SharedConnection {
         listener: ProcessIdentity,
         dial_number: u64,
     ) -> Arc<Self> {
-        let (streams_opened, state) = (AtomicU64::new(0), watch::Sender::default());
+        let streams_opened = AtomicU64::new(0);
+        let state = watch::Sender::default();
         Arc::new(Self { network, dialer, listener, dial_number, streams_opened, state })
     }
 
@@ -78,7 +79,8 @@ impl SharedConnection {
         let (to_dialer, at_dialer) = mpsc::channel(BACKLOG_STREAMS);
         let dialer = Arc::new(EndGuard { connection: self.clone(), side: ConnectionSide::Dialer });
         let listener = Arc::new(EndGuard { connection: self, side: ConnectionSide::Listener });
-        let (near, far) = (Arc::downgrade(&dialer), Arc::downgrade(&listener));
+        let near = Arc::downgrade(&dialer);
+        let far = Arc::downgrade(&listener);
         let end = |guard, peer_guard, peer_backlog, backlog| {
             Arc::new(ConnectionEnd {
                 guard,
@@ -136,8 +138,8 @@ impl SharedConnection {
 
     /// Waits until the connection ends from the view of `side`.
     async fn wait_closed(&self, side: ConnectionSide) -> Disconnect {
-        let (mut state, mut partitions) =
-            (self.state.subscribe(), self.network.partitions.subscribe());
+        let mut state = self.state.subscribe();
+        let mut partitions = self.network.partitions.subscribe();
         loop {
             state.mark_unchanged();
             partitions.mark_unchanged();

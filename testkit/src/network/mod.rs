@@ -147,7 +147,8 @@ impl SimNetwork {
         accepted_peers: ExpectedPeer,
     ) -> io::Result<SimTransport> {
         let (sender, receiver) = mpsc::channel(ACCEPT_BACKLOG);
-        let (peers, closed) = (Arc::default(), CancellationToken::new());
+        let peers = Arc::default();
+        let closed = CancellationToken::new();
         let endpoint = SimEndpoint { sim_identity, incoming: sender, peers, closed };
         let mut endpoints = self.0.endpoints.lock();
         if endpoints.contains_key(&addr) {
@@ -267,7 +268,8 @@ impl SimState {
             // No process has the address, so no answer comes, not even an error.
             return std::future::pending().await;
         };
-        let (me, peer) = (&dialer.sim_identity.identity, &listener.sim_identity.identity);
+        let me = &dialer.sim_identity.identity;
+        let peer = &listener.sim_identity.identity;
         let number = self.next_dial_number(&me.name, &peer.name);
         let names = [fnv1a_hash(me.name.as_str()), fnv1a_hash(peer.name.as_str())];
         let mut rng = SplitMix64::from_words(self.seed, &[names[0], names[1], number]);

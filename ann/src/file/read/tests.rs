@@ -47,7 +47,8 @@ fn reseal(file: &mut [u8]) -> Option<()> {
     };
     let table = length.checked_sub(4 + SectionKind::ALL.len() * 20)?;
     for at in (0..SectionKind::ALL.len()).map(|part| table + part * 20) {
-        let (offset, bytes) = (number(content, at)?, number(content, at + 8)?);
+        let offset = number(content, at)?;
+        let bytes = number(content, at + 8)?;
         let crc = crc32fast::hash(content.get(offset..offset.checked_add(bytes)?)?);
         content.get_mut(at + 16..at + 20)?.copy_from_slice(&crc.to_le_bytes());
     }

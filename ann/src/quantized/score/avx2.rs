@@ -17,7 +17,8 @@ static KEPT_LANES: [u64; 1 << LANES] = list_kept_lanes();
 
 #[expect(clippy::indexing_slicing, reason = "the compiler runs it")]
 const fn list_kept_lanes() -> [u64; 1 << LANES] {
-    let (mut table, mut set) = ([0; 1 << LANES], 1_usize);
+    let mut table = [0; 1 << LANES];
+    let mut set = 1_usize;
     while set < table.len() {
         table[set] = table[set & (set - 1)] << 8 | set.trailing_zeros() as u64;
         set += 1;
@@ -37,7 +38,8 @@ impl CodeTable<'_> {
         let table = if IS_ONE_LINE { &CodeTable { lines: 1, ..*self } } else { self };
         // All prefetches at once would fill the processor's queue, and it would wait before it scores anything.
         let mut next = batch.next.chunks(LANES);
-        let (offset, above) = (table.sum_offsets(), _mm256_set1_epi32(above));
+        let offset = table.sum_offsets();
+        let above = _mm256_set1_epi32(above);
         let lanes = _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7);
         let last = _mm256_set1_epi32(i32::try_from(table.last).unwrap_or(i32::MAX));
         let mut len = 0;
@@ -121,7 +123,8 @@ impl CodeTable<'_> {
 fn sum_lanes([a, b, c, d, e, f, g, h]: [__m256i; LANES]) -> __m256i {
     let two = |x, y| _mm256_add_epi32(_mm256_unpacklo_epi32(x, y), _mm256_unpackhi_epi32(x, y));
     let four = |x, y| _mm256_add_epi32(_mm256_unpacklo_epi64(x, y), _mm256_unpackhi_epi64(x, y));
-    let (low, high) = (four(two(a, b), two(c, d)), four(two(e, f), two(g, h)));
+    let low = four(two(a, b), two(c, d));
+    let high = four(two(e, f), two(g, h));
     let crossed = _mm256_permute2x128_si256::<0x21>(low, high);
     _mm256_add_epi32(_mm256_blend_epi32::<0xF0>(low, high), crossed)
 }

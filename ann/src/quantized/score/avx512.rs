@@ -116,14 +116,16 @@ fn append_scored(
     scores: __m512i,
     ids: &[u32; IDS_PER_GROUP],
 ) {
-    let (len, room) = (found.len, found.scores.len().min(found.ids.len()));
+    let len = found.len;
+    let room = found.scores.len().min(found.ids.len());
     if len + IDS_PER_GROUP > room {
         return;
     }
     // SAFETY: both lists have room for a group behind `len`, as checked just above. `ids` is a whole group.
     unsafe {
         let ids = _mm512_loadu_si512(ids.as_ptr().cast());
-        let (s, i) = (found.scores.as_mut_ptr().add(len), found.ids.as_mut_ptr().add(len));
+        let s = found.scores.as_mut_ptr().add(len);
+        let i = found.ids.as_mut_ptr().add(len);
         _mm512_storeu_si512(s.cast(), _mm512_maskz_compress_epi32(keep, scores));
         _mm512_storeu_si512(i.cast(), _mm512_maskz_compress_epi32(keep, ids));
     }

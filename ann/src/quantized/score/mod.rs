@@ -43,7 +43,8 @@ impl ScoredIds {
     #[inline]
     fn push(&mut self, score: i32, id: u32) {
         if let (Some(s), Some(i)) = (self.scores.get_mut(self.len), self.ids.get_mut(self.len)) {
-            (*s, *i) = (score, id);
+            *s = score;
+            *i = id;
             self.len += 1;
         }
     }

@@ -48,7 +48,8 @@ struct GroupProgress {
 #[must_use]
 pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
     let mut groups: BTreeMap<String, GroupProgress> = BTreeMap::new();
-    let (mut missing, mut ledgers) = (Vec::new(), BTreeSet::new());
+    let mut missing = Vec::new();
+    let mut ledgers = BTreeSet::new();
     for node in cluster.nodes.values() {
         let Some(core) = node.core() else {
             missing.push(format!("{} is down", node.name()));

@@ -32,7 +32,8 @@ impl FaultInjector {
     }
 
     pub(super) async fn slow_disk(&mut self, cluster: &mut SimCluster) {
-        let (name, slow) = (self.pick_node(cluster), self.dice.random_range(20..800));
+        let name = self.pick_node(cluster);
+        let slow = self.dice.random_range(20..800);
         let set = |cluster: &SimCluster, slow| {
             cluster.nodes.get(&name).into_iter().for_each(|node| node.set_disk_delay(slow));
         };
@@ -63,7 +64,8 @@ impl FaultInjector {
         kind: FaultKind,
         cluster: &mut SimCluster,
     ) -> Result<(), SimError> {
-        let (name, nth) = (self.pick_node(cluster), self.dice.random_range(1..20));
+        let name = self.pick_node(cluster);
+        let nth = self.dice.random_range(1..20);
         let (call, error) = match kind {
             FaultKind::FullDisk => (DiskCall::Write, ErrorKind::StorageFull),
             _ => (DiskCall::Sync, ErrorKind::Other),
@@ -85,7 +87,8 @@ impl FaultInjector {
     /// Flips a bit of a node's log while the node is down. Either the bit does not matter, or the log reports the
     /// damage and does not open. Then the node gets an empty disk, as its operator would do.
     pub(super) async fn bit_rot(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
-        let (name, seed) = (self.pick_node(cluster), self.dice.random());
+        let name = self.pick_node(cluster);
+        let seed = self.dice.random();
         if !self.is_expendable(cluster, &name) {
             return self.restart_node(cluster).await;
         }

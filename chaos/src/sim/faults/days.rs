@@ -58,8 +58,8 @@ impl FaultInjector {
             self.check_sides(cluster, domain).await?;
             let events = json!({"events": [{"id": format!("day-{day}"), "kind": "like", "item": "shelf-1"}]});
             open_diary(cluster, domain, home)?.send(Method::POST, "/v1/events", &events).await;
-            let (name, hash) =
-                (format!("day-{day}"), vec![u8::try_from(day).unwrap_or_default(); 32]);
+            let name = format!("day-{day}");
+            let hash = vec![u8::try_from(day).unwrap_or_default(); 32];
             let key = v1::ServerKey {
                 name,
                 hash,

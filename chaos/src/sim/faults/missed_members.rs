@@ -57,7 +57,8 @@ impl FaultInjector {
         }
         let [follower, successor] = ["eu-west-3", "us-west-2"]
             .map(|name| name.parse::<NodeName>().map_err(SimError::from_error));
-        let (follower, successor) = (follower?, successor?);
+        let follower = follower?;
+        let successor = successor?;
         for other in cluster.nodes.keys() {
             cluster.links.cut(&follower, other);
             cluster.links.cut(other, &follower);

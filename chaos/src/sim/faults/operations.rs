@@ -217,8 +217,10 @@ impl FaultInjector {
     pub(super) async fn add_epoch(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
         let nodes = self.line_up(cluster).await?;
         let rings = nodes.each_ref().map(|(_, node)| &node.components().machine.key_ring);
-        let ([first, ..], [(name, _), ..]) = (rings, &nodes);
-        let (epoch, key) = (first.newest_epoch() + 1, SecretKey::new(self.dice.random()));
+        let [first, ..] = rings;
+        let [(name, _), ..] = &nodes;
+        let epoch = first.newest_epoch() + 1;
+        let key = SecretKey::new(self.dice.random());
         first.add_epoch(epoch, &key).map_err(SimError::from_error)?;
         sleep(Duration::from_secs(8)).await;
         self.demand(

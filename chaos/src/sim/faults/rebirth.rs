@@ -118,11 +118,13 @@ async fn wait_until_settled(
 fn find_unsettled(cluster: &SimCluster, purged_min: &BTreeMap<String, u64>) -> Vec<String> {
     let running = list_cores(cluster).flat_map(|(_, core)| core.groups().iter());
     let living = BTreeSet::from_iter(running.map(|group| raft_id_to_node(*group.raft().node_id())));
-    let (sites, mut found) = (list_sites(cluster), Vec::new());
+    let sites = list_sites(cluster);
+    let mut found = Vec::new();
     for (name, core) in list_cores(cluster) {
         let mut faults = core.services().cluster.unready_reasons();
         for group in core.groups().iter() {
-            let (id, metrics) = (group.id(), group.raft().metrics().borrow_watched().clone());
+            let id = group.id();
+            let metrics = group.raft().metrics().borrow_watched().clone();
             let members = metrics.committed_membership_config.membership();
             let has_dead = members.nodes().any(|(id, _)| !living.contains(&raft_id_to_node(*id)));
             let voters = BTreeSet::from_iter(

@@ -126,8 +126,8 @@ impl RogueAttack<'_> {
 
     /// Returns all that the attack is after.
     fn describe_victim(&self) -> Result<String, SimError> {
-        let (view, catalog) =
-            (self.victim.control.view(), self.cluster.find_group(VICTIM, &GroupId::Catalog(0))?);
+        let view = self.victim.control.view();
+        let catalog = self.cluster.find_group(VICTIM, &GroupId::Catalog(0))?;
         let item = read_item(catalog.reader(), &FORGED_ITEM.parse().map_err(SimError::from_error)?);
         let law = (view.ledger.pack_sources(u32::MAX), view.ledger.report_suspensions());
         Ok(format!(
@@ -170,8 +170,8 @@ impl RogueAttack<'_> {
         group: &GroupId,
         signer: Arc<DomainSigner>,
     ) -> Result<RaftClient, SimError> {
-        let (parts, bundle) =
-            (find_parts(self.cluster, sender)?, &self.cluster.find_node(sender)?.setup().bundle);
+        let parts = find_parts(self.cluster, sender)?;
+        let bundle = &self.cluster.find_node(sender)?.setup().bundle;
         let gate = MessageGate::new(
             bailiwick_net::SharedTrust::new((**bundle).clone()),
             Arc::default(),
@@ -206,8 +206,8 @@ impl RogueAttack<'_> {
             (ROGUE, self.raft_id(ROGUE)?, u64::MAX, RefusalKind::Term),
         ] {
             replica.read_barrier(CALL_TIMEOUT).await.map_err(SimError::from_error)?;
-            let (mut client, vote) =
-                (self.connect(sender, group).await?, Vote::new_committed(term, id));
+            let mut client = self.connect(sender, group).await?;
+            let vote = Vote::new_committed(term, id);
             let request = || VoteRequest::new(Vote::new(term, id), None);
             self.expect_refusal(kind, client.pre_vote(request(), call_option())).await?;
             self.expect_refusal(kind, client.vote(request(), call_option())).await?;

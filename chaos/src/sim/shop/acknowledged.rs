@@ -48,7 +48,8 @@ impl<H: ShopHost> Shop<H> {
 
     /// Returns the acknowledged writes that a healthy cluster does not have.
     pub async fn find_lost_writes(&self) -> Vec<PromiseViolation> {
-        let (writes, mut found) = (self.record.lock().writes.clone(), Vec::new());
+        let writes = self.record.lock().writes.clone();
+        let mut found = Vec::new();
         for (name, write) in writes {
             let lost = self.look_for_write(&name, &write).await.err();
             found.extend(lost.map(|words| ("acknowledged survives", format!("{name}: {words}"))));

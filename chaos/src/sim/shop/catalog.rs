@@ -23,7 +23,8 @@ fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
 
 /// Draws a change that an item or a SKU may get.
 fn draw_patch(dice: &mut ChaCha8Rng) -> Value {
-    let (item, other) = (pick_name(dice), pick_name(dice));
+    let item = pick_name(dice);
+    let other = pick_name(dice);
     match dice.random_range(0..4) {
         0 => json!({"item": item, "available": dice.random::<bool>()}),
         1 => json!({"item": item, "skus": [other], "create": true}),
@@ -51,7 +52,8 @@ impl<H: ShopHost> Shop<H> {
 
     /// Writes an item and a row that no later round touches. It also deletes a SKU and a row of its own.
     async fn stock_lasting_item(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
-        let (staff, item) = (self.staff(pick_home(dice)), format!("{}-{round}", pick_name(dice)));
+        let staff = self.staff(pick_home(dice));
+        let item = format!("{}-{round}", pick_name(dice));
         let [sku, spare] = ["sku", "spare"].map(|word| format!("{item}-{word}"));
         self.demand(
             &staff,

@@ -34,7 +34,9 @@ fn pick_from(words: &[&'static str], dice: &mut ChaCha8Rng) -> &'static str {
 }
 
 fn draw_event(dice: &mut ChaCha8Rng) -> Value {
-    let (id, item, kind) = (pick_name(dice), pick_name(dice), pick_from(&EVENT_KINDS, dice));
+    let id = pick_name(dice);
+    let item = pick_name(dice);
+    let kind = pick_from(&EVENT_KINDS, dice);
     match kind {
         "purchase" => json!({"id": id, "item": item, "kind": kind, "order": pick_name(dice)}),
         "like" | "view" if dice.random() => {
@@ -46,7 +48,8 @@ fn draw_event(dice: &mut ChaCha8Rng) -> Value {
 
 impl<H: ShopHost> Shop<H> {
     pub(super) async fn stir_crowd(&self, dice: &mut ChaCha8Rng) -> Option<()> {
-        let (mut steps, home) = (STEPS, pick_home(dice));
+        let mut steps = STEPS;
+        let home = pick_home(dice);
         steps.shuffle(dice);
         for route in steps {
             let name = pick_from(&USER_NAMES, dice);
@@ -76,8 +79,8 @@ impl<H: ShopHost> Shop<H> {
             Route::Recommend => return self.react_to_list(&user, dice).await,
             Route::Complain => return self.settle_complaint(&user, home).await,
             Route::EraseUser => {
-                let (staff, request) =
-                    (self.staff(home), json!({"user": name, "home": home.place}));
+                let staff = self.staff(home);
+                let request = json!({"user": name, "home": home.place});
                 self.offer(&staff, Route::FindUser, "", request.clone()).await;
                 self.offer(&staff, Route::ExportUser, "", request.clone()).await;
                 return self.offer(&staff, route, "", request).await;
@@ -94,7 +97,8 @@ impl<H: ShopHost> Shop<H> {
         let row =
             list_at(&rows, "/rows").choose(dice).map_or("for_you", |row| text_at(row, "/name"));
         let list = self.offer(user, Route::Recommend, "", json!({"row": row, "limit": 3})).await?;
-        let (item, log_id) = (text_at(&list, "/items/0/item"), text_at(&list, "/decision/log_id"));
+        let item = text_at(&list, "/items/0/item");
+        let log_id = text_at(&list, "/decision/log_id");
         let events = ["impression", "view", "purchase"]
             .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id, "price": 9.5, "currency": "EUR"}));
         self.offer(user, Route::RecordEvents, "", json!({"events": events})).await

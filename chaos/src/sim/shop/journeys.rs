@@ -43,9 +43,11 @@ impl<H: ShopHost> Shop<H> {
     }
 
     pub(super) async fn merge_guest(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
-        let (home, id) = (pick_linking_home(dice), pick_name(dice));
+        let home = pick_linking_home(dice);
+        let id = pick_name(dice);
         let [account_name, guest_name] = ["account", "guest"].map(|role| format!("{role}-{round}"));
-        let (account, guest) = (self.user(&account_name, home), self.user(&guest_name, home));
+        let account = self.user(&account_name, home);
+        let guest = self.user(&guest_name, home);
         self.grant_consent(&[&account, &guest]).await?;
         // Both events have one id.
         self.like_item(&account, id, &account_name).await?;
@@ -63,7 +65,8 @@ impl<H: ShopHost> Shop<H> {
     pub(super) async fn move_user(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
         let (from, to) = if dice.random_ratio(1, 4) { (GERMANY, TEXAS) } else { (TEXAS, GERMANY) };
         let name = format!("mover-{round}");
-        let (before, after) = (self.user(&name, from), self.user(&name, to));
+        let before = self.user(&name, from);
+        let after = self.user(&name, to);
         self.grant_consent(&[&before, &after]).await?;
         self.like_item(&before, pick_name(dice), &name).await?;
         self.note_event(&name, &[(&name, from), (&name, to)]);
@@ -75,8 +78,10 @@ impl<H: ShopHost> Shop<H> {
     }
 
     pub(super) async fn import_events(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
-        let (home, name) = (pick_linking_home(dice), format!("imported-{round}"));
-        let (user, undone) = (self.user(&name, home), format!("undone-{round}"));
+        let home = pick_linking_home(dice);
+        let name = format!("imported-{round}");
+        let user = self.user(&name, home);
+        let undone = format!("undone-{round}");
         let row = |person: &str, item: &str, consent: &str| {
             json!({
                 "person": person, "home": home.place, "age_band": "18+", "consent": consent,
@@ -101,8 +106,8 @@ impl<H: ShopHost> Shop<H> {
 
     /// Lets a backend with a new key name a user, mint a token and ask for a batch. Every second key is revoked.
     pub(super) async fn use_server_key(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
-        let (key_name, name) =
-            (format!("{}-key-{round}", pick_name(dice)), format!("customer-{round}"));
+        let key_name = format!("{}-key-{round}", pick_name(dice));
+        let name = format!("customer-{round}");
         let key = self.host.create_key(&key_name).await?;
         let backend = ShopCaller { edge: GERMANY.domain, bearer: key.clone(), named_user: None };
         let customer = ShopCaller { named_user: Some((name.clone(), GERMANY)), ..backend.clone() };

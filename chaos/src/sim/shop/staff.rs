@@ -60,7 +60,8 @@ fn draft_action(change: DraftChange) -> StaffAction {
 
 impl<H: ShopHost> Shop<H> {
     pub(super) async fn change_law(&self, round: u64) -> Option<()> {
-        let (caller, [author, approver, keeper]) = (self.staff(GERMANY), self.host.staff_keys());
+        let caller = self.staff(GERMANY);
+        let [author, approver, keeper] = self.host.staff_keys();
         let status = self.offer(&caller, Route::LawStatus, "", Value::Null).await?;
         let desk =
             StaffDesk { shop: self, caller, audience: text_at(&status, "/audience").to_owned() };
@@ -88,7 +89,8 @@ impl<H: ShopHost> Shop<H> {
             DraftChange::Withdraw { pack: place.clone(), version: round.try_into().ok()? };
         let draft = desk.sign(&author, Route::CreateDraft, draft_action(withdraw), None).await?;
         desk.sign(&author, Route::DiscardDraft, StaffAction::Discard { draft }, None).await?;
-        let (place, target) = (Some(place), "profiling".to_owned());
+        let place = Some(place);
+        let target = "profiling".to_owned();
         // After the first round, it holds already.
         desk.sign(
             &approver,

@@ -70,7 +70,8 @@ pub async fn run(
     mut say: impl FnMut(&str),
 ) -> Result<v1::LearningStatus, LearnError> {
     let earlier_run = start_or_join(client, request, &mut say).await?;
-    let (mut progress, mut last_answer) = (RunProgress::default(), Instant::now());
+    let mut progress = RunProgress::default();
+    let mut last_answer = Instant::now();
     let began = Instant::now();
     loop {
         match client.get::<v1::LearningStatus>(LEARNING_PATH).await {

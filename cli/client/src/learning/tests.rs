@@ -72,7 +72,8 @@ async fn a_run_under_way_is_joined() {
 /// The run before this one is done too, but its model is not the new one.
 #[tokio::test]
 async fn an_earlier_run_is_not_taken_for_the_new_one() {
-    let (old, new) = (status("a", "done", "a"), status("b", "done", "b"));
+    let old = status("a", "done", "a");
+    let new = status("b", "done", "b");
     for (code, body) in
         [(StatusCode::OK, old.clone()), (StatusCode::GATEWAY_TIMEOUT, failure("uncertain"))]
     {

@@ -67,12 +67,14 @@ pub(super) async fn measure_requests(
     args: &BenchArgs,
     mut say: impl FnMut(&str),
 ) -> Result<CpuReport, BenchError> {
-    let (client, layout) = (args.connect()?, args.cluster.layout());
+    let client = args.connect()?;
+    let layout = args.cluster.layout();
     let meter = ClusterMeter::open(&layout)?;
     let fixture = BenchFixture::prepare(args, &client, &mut say).await?;
     wait_for_model(&client.with_token(&fixture.admin_token)?, &mut say).await?;
     let source = RequestSource::with_histories(&client, &fixture).await?;
-    let (time, mut costs) = (args.duration() / ROUNDS, RequestMix::ALL.map(|_| Vec::new()));
+    let time = args.duration() / ROUNDS;
+    let mut costs = RequestMix::ALL.map(|_| Vec::new());
     say(&format!("{ROUNDS} rounds of {time:?} for each kind, after one to warm up"));
     let mut streams = 0..;
     for _ in 0..=ROUNDS {

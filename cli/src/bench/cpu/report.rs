@@ -82,7 +82,8 @@ impl fmt::Display for CpuReport {
         else {
             return Ok(());
         };
-        let (name, times_echo) = ("pgvector's search alone", cpu_ms / echo.cpu_ms);
+        let name = "pgvector's search alone";
+        let times_echo = cpu_ms / echo.cpu_ms;
         write!(
             f,
             "\n{name:28} {cpu_ms:7.3} {times_echo:6.2}   in {vectors} vectors of {dimensions} values"

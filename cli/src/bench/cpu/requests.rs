@@ -67,7 +67,9 @@ fn pick_from<T>(all: &[T], draws: CounterRng, number: u64) -> Option<&T> {
 
 /// Returns the items of the first pages of an anonymous list, and their categories.
 async fn collect_items(client: &ApiClient) -> Result<[Vec<String>; 2], ClientError> {
-    let (mut items, mut categories, mut page) = (Vec::new(), BTreeSet::new(), Value::Null);
+    let mut items = Vec::new();
+    let mut categories = BTreeSet::new();
+    let mut page = Value::Null;
     for _ in 0..PAGES {
         let request = json!({"limit": 100, "include": ["category"], "page": page});
         let mut list: Value = client.post("/v1/recommendations", &request).await?;

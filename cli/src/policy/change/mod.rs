@@ -57,7 +57,9 @@ impl ChangeCommand {
                     .await
             }
             Self::Suspend { target, place, reason, .. } => {
-                let (place, target, reason) = (place.clone(), target.clone(), reason.clone());
+                let place = place.clone();
+                let target = target.clone();
+                let reason = reason.clone();
                 steps::suspend(&client.await?, StaffAction::Suspend { place, target, reason }).await
             }
             Self::Effect { target, days } => {

@@ -38,7 +38,8 @@ pub(super) fn print_outcome(
         }
         Ok(report) => (report, 0),
         Err(error) => {
-            let (message, code) = (error.to_string(), error.exit_code());
+            let message = error.to_string();
+            let code = error.exit_code();
             let lines: Vec<_> =
                 format!("bailiwick: {message}").lines().map(str::to_owned).collect();
             let _ = write_lines(err, &lines);

@@ -19,7 +19,8 @@ pub(super) async fn approve_draft(
     prefix: &str,
     is_confirmed: bool,
 ) -> Result<CommandReport, ChangeError> {
-    let (id, draft) = (client.find_draft_id(prefix)?, client.fetch_draft(prefix).await?);
+    let id = client.find_draft_id(prefix)?;
+    let draft = client.fetch_draft(prefix).await?;
     let signed =
         verify_draft(&client.fetch_log(0).await?, &id, &draft).ok_or(ChangeError::ForgedDraft)?;
     let mut lines = wording::describe_draft(&draft);

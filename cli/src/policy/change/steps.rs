@@ -55,7 +55,8 @@ pub(super) async fn create_draft(
     source: Option<String>,
     grounds: &DraftGrounds,
 ) -> StepResult {
-    let (reason, citation) = (grounds.reason.clone(), grounds.citation.clone());
+    let reason = grounds.reason.clone();
+    let citation = grounds.citation.clone();
     let action = StaffAction::Draft { change, reason, citation };
     report_draft(client, client.sign_and_send(action, source).await?).await
 }

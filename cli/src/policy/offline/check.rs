@@ -24,12 +24,10 @@ pub(super) fn check_packs(args: &CheckArgs, report: &mut CommandReport) -> Optio
     let warning_count = report_warnings(&loaded, report);
     let mut packs = Vec::new();
     for pack in loaded.set.packs() {
-        let (id, version, from, hash) = (
-            pack.pack(),
-            pack.version(),
-            pack.effective_from().to_string(),
-            pack.hash().to_string(),
-        );
+        let id = pack.pack();
+        let version = pack.version();
+        let from = pack.effective_from().to_string();
+        let hash = pack.hash().to_string();
         let until = pack.effective_to().map_or(String::new(), |day| format!(" to {day}"));
         report.add_line(format_args!("{id} version {version}, from {from}{until}, {hash}"));
         packs.push(json!({"pack": id, "version": version, "schema": pack.schema(), "effective_from": from, "hash": hash}));
@@ -45,10 +43,11 @@ pub(super) fn check_packs(args: &CheckArgs, report: &mut CommandReport) -> Optio
 
 /// Reports all warnings with the same text as one line. Returns their number.
 fn report_warnings(loaded: &LoadedPacks, report: &mut CommandReport) -> usize {
-    let (mut places, mut details) = (BTreeMap::<String, Vec<String>>::new(), Vec::new());
+    let mut places = BTreeMap::<String, Vec<String>>::new();
+    let mut details = Vec::new();
     for warning in loaded.set.warnings_on(super::today_utc()) {
-        let (file, message) =
-            (loaded.name_file(warning.pack.as_str(), warning.version), warning.note.to_string());
+        let file = loaded.name_file(warning.pack.as_str(), warning.version);
+        let message = warning.note.to_string();
         let name = Path::new(&file).file_name().unwrap_or_default().display();
         let (line, place) = match &warning.note {
             WarningKind::StricterTranslation(note) => {

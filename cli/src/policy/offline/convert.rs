@@ -28,7 +28,8 @@ pub(super) fn convert_packs(args: &ConvertArgs, report: &mut CommandReport) -> O
         )?;
         report.check_file(out, fs::create_dir_all(out))?;
     }
-    let (mut files, mut neighbors) = (Vec::new(), None);
+    let mut files = Vec::new();
+    let mut neighbors = None;
     for path in list_pack_files(&args.path, report)? {
         let Some(file) = read_pack(&path, report) else { continue };
         let translated =

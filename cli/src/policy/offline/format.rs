@@ -25,7 +25,8 @@ pub struct FormatArgs {
 pub(super) fn format_packs(args: &FormatArgs, report: &mut CommandReport) -> Option<()> {
     let paths: Vec<_> =
         args.paths.iter().filter_map(|path| list_pack_files(path, report)).flatten().collect();
-    let (mut changed, mut skipped) = (Vec::new(), Vec::new());
+    let mut changed = Vec::new();
+    let mut skipped = Vec::new();
     for path in &paths {
         match read_pack(path, report) {
             Some(file) if file.schema() == 1 => skipped.push(path.display().to_string()),

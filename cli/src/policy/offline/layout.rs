@@ -28,7 +28,9 @@ pub(super) fn format_pack(text: &str) -> Option<String> {
     let mut layout = PackLayout::default();
     layout.add_table("", DeTable::parse(text).ok()?.get_ref());
     let first = layout.lines.iter().map(|line| line.origin.start).min()?;
-    let (mut output, mut tail, mut comment_end) = (String::new(), String::new(), 0);
+    let mut output = String::new();
+    let mut tail = String::new();
+    let mut comment_end = 0;
     for (at, _) in text.match_indices('#') {
         if at < comment_end || layout.values.iter().any(|value| value.contains(&at)) {
             continue;

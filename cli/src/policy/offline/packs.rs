@@ -46,7 +46,8 @@ pub(super) fn load_or_default(
 
 /// Reads every `.toml` file of `dir`. Reports each error with file, line and column.
 pub(super) fn load_packs(dir: &Path, report: &mut CommandReport) -> Option<LoadedPacks> {
-    let (mut sources, mut paths) = (Vec::new(), BTreeMap::new());
+    let mut sources = Vec::new();
+    let mut paths = BTreeMap::new();
     for path in list_pack_files(dir, report)? {
         match read_pack(&path, report) {
             Some(file) => {
@@ -66,8 +67,9 @@ pub(super) fn load_packs(dir: &Path, report: &mut CommandReport) -> Option<Loade
     let (set, errors) = PackSet::compile_lenient(sources);
     let loaded = LoadedPacks { set, paths };
     for error in errors {
-        let (file, line, column) =
-            (loaded.name_file(&error.pack, error.version), error.line, error.column);
+        let file = loaded.name_file(&error.pack, error.version);
+        let line = error.line;
+        let column = error.column;
         let details =
             json!({"file": file, "line": line, "column": column, "message": error.to_string()});
         report.add_error(format_args!("{file}:{line}:{column}: {error}"), details);

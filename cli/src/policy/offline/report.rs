@@ -43,7 +43,8 @@ impl CommandReport {
     }
 
     pub(super) fn add_file_error(&mut self, path: &Path, message: impl Display) {
-        let (file, message) = (path.display().to_string(), message.to_string());
+        let file = path.display().to_string();
+        let message = message.to_string();
         self.add_error(
             format_args!("{file}: {message}"),
             json!({"file": file, "message": message}),

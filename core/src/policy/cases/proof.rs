@@ -74,7 +74,9 @@ impl CasePattern {
             DayChoice::Single(day) => BTreeSet::from([day]),
             DayChoice::Since(day) => packs.list_turning_days(day),
         });
-        let (mut laws, mut seen_pairs, mut proven) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+        let mut laws = Vec::new();
+        let mut seen_pairs = BTreeSet::new();
+        let mut proven = BTreeMap::new();
         for date in days {
             let [homes, locations] = places.each_ref().map(|places| {
                 let numbered = places
@@ -137,7 +139,8 @@ fn number_law(laws: &mut Vec<JurisdictionRules>, law: JurisdictionRules) -> usiz
 }
 
 fn classify_law(law: &ApplicableLaw) -> LawClass {
-    let (home, location) = (&law.home, &law.location);
+    let home = &law.home;
+    let location = &law.location;
     let flags = [
         home.can_reach(home),
         home.can_reach(location),

@@ -96,7 +96,8 @@ fn read_content(reader: &mut PackReader<'_>, table: &DeTable<'_>) -> Option<Pack
 }
 
 fn check_head(reader: &mut PackReader<'_>, root: &PackSection<'_, '_>, content: &PackContent) {
-    let (is_root, has_domain) = (root.get("inherits").is_none(), root.get("domain").is_some());
+    let is_root = root.get("inherits").is_none();
+    let has_domain = root.get("domain").is_some();
     // A rule that could not be read may be the missing one.
     let lacks_terms = is_root && reader.is_clean() && !has_terms_for_everybody(&content.rules);
     let faults = [
@@ -298,7 +299,8 @@ fn parse_hours(found: &DeValue<'_>) -> Result<HourRange, String> {
     let Some([from, before]) = found.as_array().map(|list| list.iter().as_slice()) else {
         return Err(describe_type_mismatch("two hours, such as [22, 6]", found));
     };
-    let (from, before) = (parse_up_to(from.get_ref(), 23)?, parse_up_to(before.get_ref(), 24)?);
+    let from = parse_up_to(from.get_ref(), 23)?;
+    let before = parse_up_to(before.get_ref(), 24)?;
     if from == before {
         Err("end where they begin: remove the line to match the whole day".to_owned())
     } else {

@@ -13,7 +13,8 @@ impl PackFile {
         let consent_age = self.consent_age().map(|age| {
             let lowest =
                 age.lowest.map(|lowest| format!(", lowest = {lowest}")).unwrap_or_default();
-            let (cite, status) = (quote(&age.source.cite), quote(age.source.status));
+            let cite = quote(&age.source.cite);
+            let status = quote(age.source.status);
             format!("{{ years = {}{lowest}, cite = {cite}, status = {status} }}", age.years)
         });
         let own_domain = if self.parent().is_none() { self.domain() } else { None };

@@ -123,7 +123,8 @@ impl PackSet {
     /// Resolves the law of one place.
     #[must_use]
     pub fn resolve_place(&self, place: &Jurisdiction, day: Date) -> JurisdictionRules {
-        let (mut current, mut upcoming) = (Vec::new(), Vec::new());
+        let mut current = Vec::new();
+        let mut upcoming = Vec::new();
         for timeline in &self.timelines {
             let today = timeline.find_pack(place, day);
             // A law must be in force everywhere on earth when its day begins there.

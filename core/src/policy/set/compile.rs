@@ -54,7 +54,8 @@ impl PackSet {
     pub fn compile_lenient(
         sources: impl IntoIterator<Item = PackSource>,
     ) -> (Self, Vec<PackSetError>) {
-        let (mut files, mut names) = (Vec::new(), BTreeSet::new());
+        let mut files = Vec::new();
+        let mut names = BTreeSet::new();
         for source in sources {
             match source {
                 PackSource::Read(file) => files.push(file),

@@ -81,7 +81,8 @@ fn find_faults(timeline: &PackTimeline) -> Vec<SetFault> {
             faults.push(SetFault::new(Fault::MissingParent { parent: parent.to_string() }, [file]));
         }
     }
-    let (mut seen_chains, mut seen_pairs) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen_chains = BTreeSet::new();
+    let mut seen_pairs = BTreeSet::new();
     for day in timeline.files().map(|file| file.effective_from()).collect::<BTreeSet<_>>() {
         let mut with_shares = BTreeMap::new();
         for file in timeline.versions.keys().filter_map(|pack| timeline.find_version(pack, day)) {

@@ -5,7 +5,8 @@ use super::*;
 
 #[test]
 fn a_change_is_classified_over_all_places_and_days() {
-    let (old, from) = (default_packs(), "2026-12-25".parse().unwrap());
+    let old = default_packs();
+    let from = "2026-12-25".parse().unwrap();
     for (id, change, expected) in [
         ("EU", ("European Union", "Europe"), Same),
         ("EU", ("\"explicit_only\"", "\"following\""), Tightening),

@@ -137,7 +137,8 @@ fn the_meet_is_a_meet() {
 
 fn check_decision(packs: &PackSet, input: &DecisionInput) {
     let law = packs.resolve_law(&input.home, &input.location, input.date);
-    let (facts, full) = (input.facts, decide(packs, input));
+    let facts = input.facts;
+    let full = decide(packs, input);
     let is_about_basis = |code: &ReasonCode| {
         ["BASIS", "CONSENT", "PARENTAL"].iter().any(|start| code.as_str().starts_with(start))
     };

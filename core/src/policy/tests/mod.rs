@@ -61,7 +61,8 @@ fn inputs(text: &str) -> DecisionInput {
         home_status: if reachable == "1" { HomeStatus::Reachable } else { HomeStatus::Unreachable },
         ..RequestFacts::anonymous(service.parse().unwrap())
     };
-    let (home, location) = (home.parse().unwrap(), location.parse().unwrap());
+    let home = home.parse().unwrap();
+    let location = location.parse().unwrap();
     DecisionInput { date: date.parse().unwrap(), home, location, facts }
 }
 

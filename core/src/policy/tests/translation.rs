@@ -14,7 +14,8 @@ fn no_answer_is_laxer_than_in_the_first_release() {
         |store: &str| ["none", "aggregate"].iter().position(|word| *word == store).unwrap_or(2);
     for line in include_str!("../../../tests/first_release/answers.txt").lines() {
         let (case, old) = line.split_once(" => ").unwrap();
-        let (old, new): (Vec<_>, _) = (old.split(' ').collect(), decide(&packs, &inputs(case)));
+        let old: Vec<_> = old.split(' ').collect();
+        let new = decide(&packs, &inputs(case));
         assert!(
             new.variant >= old[0].parse().unwrap() && new.profile_read >= old[1].parse().unwrap(),
             "{line}"

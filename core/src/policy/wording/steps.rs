@@ -31,7 +31,9 @@ impl DecisionStep {
 /// Retells a decision that [`decide_with`](crate::policy::decide_with) made under this law.
 #[must_use]
 pub fn explain_decision(law: &ApplicableLaw, decision: &Decision) -> [DecisionStep; 8] {
-    let (facts, terms, variant) = (&decision.facts, &decision.trace.terms, decision.variant);
+    let facts = &decision.facts;
+    let terms = &decision.trace.terms;
+    let variant = decision.variant;
     let places = [&law.home, &law.location];
     let ages = places
         .iter()
@@ -137,7 +139,8 @@ fn explain_terms(decision: &Decision) -> DecisionStep {
 }
 
 fn explain_signals(decision: &Decision) -> DecisionStep {
-    let (trace, has) = (&decision.trace, |code| decision.reasons.contains(code));
+    let trace = &decision.trace;
+    let has = |code| decision.reasons.contains(code);
     let mut left = if trace.is_basis_met { trace.terms.at_most } else { trace.terms.without };
     let mut findings = vec![format!("granted: {}", trace.storable_signals)];
     let [third_party, sensitive] =

@@ -78,7 +78,8 @@ fn without_objectives(
     constraints: &SlateConstraints,
 ) -> Slate {
     let by = |trade: f32| {
-        let (mut left, mut chosen) = (ranked.to_vec(), Vec::new());
+        let mut left = ranked.to_vec();
+        let mut chosen = Vec::new();
         let mut sum = VectorSum::default();
         let mut quota = RemainingQuotas::new(&constraints.origin_quotas, limit);
         while chosen.len() < limit {
@@ -105,7 +106,8 @@ fn without_objectives(
     let mut best = by(0.0);
     if best.1 < constraints.diversity {
         best = by(1.0);
-        let (mut low, mut high) = (0.0, 1.0);
+        let mut low = 0.0;
+        let mut high = 1.0;
         for _ in 0..6 {
             let trade = (low + high) / 2.0;
             let tried = by(trade);
@@ -131,8 +133,8 @@ proptest! {
         diversity in 0.0_f32..0.9,
     ) {
         let catalog = Few::of(vectors).from(&origins).looking(&looks);
-        let (ranked, constraints) =
-            (falling(&catalog), SlateConstraints { diversity, origin_quotas: quotas });
+        let ranked = falling(&catalog);
+        let constraints = SlateConstraints { diversity, origin_quotas: quotas };
         let limit = limit.min(ranked.len());
         let expected = without_objectives(&catalog, &ranked, limit, &constraints);
         let objectives = aims(&catalog, &[0], SlateObjectives::default());
@@ -180,7 +182,8 @@ proptest! {
         freshness in 0.0_f64..1.0,
     ) {
         let catalog = Few::plain(40).looking(&looks);
-        let (ranked, constraints) = (falling(&catalog), SlateConstraints::default());
+        let ranked = falling(&catalog);
+        let constraints = SlateConstraints::default();
         let off = |calibration, freshness| {
             let objectives = aims(&catalog, &history, weighing(calibration, freshness));
             let slate = compose_slate(&catalog, &ranked, limit, &constraints, &objectives);
@@ -189,7 +192,8 @@ proptest! {
                 slate,
             )
         };
-        let (plain, calibrated) = (off(0.0, 0.0), off(1.0, 0.0));
+        let plain = off(0.0, 0.0);
+        let calibrated = off(1.0, 0.0);
         prop_assert!(calibrated.0 <= plain.0 + 1e-9, "{calibrated:?} {plain:?}");
         prop_assert_eq!(calibrated.1.items.len(), plain.1.items.len());
         // An item's score stays its relevance, whatever other objectives count.
@@ -211,8 +215,8 @@ proptest! {
         share in 0.0_f64..1.0,
     ) {
         let catalog = Few::of(vectors).from(&origins).looking(&looks);
-        let (ranked, constraints) =
-            (falling(&catalog), SlateConstraints { diversity, origin_quotas: quotas });
+        let ranked = falling(&catalog);
+        let constraints = SlateConstraints { diversity, origin_quotas: quotas };
         let there: Vec<RowId> =
             history.into_iter().filter(|row| (*row as usize) < catalog.items.len()).collect();
         let wish = weighing(calibration, freshness).with_creator_share_max(ratio(share));
@@ -221,7 +225,8 @@ proptest! {
                 &catalog, &ranked, limit, &constraints, &aims(&catalog, &there, objectives),
             )
         };
-        let (plain, slate) = (of(SlateObjectives::default()), of(wish));
+        let plain = of(SlateObjectives::default());
+        let slate = of(wish);
         let rows = shown(&slate);
         prop_assert_eq!(rows.len(), limit.min(ranked.len()));
         let distinct: std::collections::BTreeSet<_> = rows.iter().collect();
@@ -259,7 +264,8 @@ fn check_creator_share(
 ) -> [usize; 4] {
     let catalog = Few::plain(40).looking(looks);
     let wish = weighing(0.0, freshness).with_creator_share_max(ratio(millionths as f64 / 1e6));
-    let (ranked, context) = (falling(&catalog), aims(&catalog, &[], wish));
+    let ranked = falling(&catalog);
+    let context = aims(&catalog, &[], wish);
     let rows =
         shown(&compose_slate(&catalog, &ranked, limit, &SlateConstraints::default(), &context));
     let creator = |row: RowId| catalog.items[row as usize].0.creator.clone();

@@ -56,8 +56,8 @@ impl TableReader {
         if header.trim_start_matches('"').starts_with("sep=") {
             header = lines.read_text_line()?;
         }
-        let (separator, mut names) =
-            (Separator::Quoted(detect_separator(&header)), StringRecord::new());
+        let separator = Separator::Quoted(detect_separator(&header));
+        let mut names = StringRecord::new();
         separator.split_line(&header, &mut names);
         Ok(Self::without_header(lines, separator, &Vec::from_iter(&names)))
     }

@@ -81,7 +81,8 @@ async fn change_consent(
     visit: &ShopVisit<'_>,
     form: &FormFields,
 ) -> Result<ClickOutcome, ShopError> {
-    let (consent, toggle) = (form.get("consent"), form.get("toggle"));
+    let consent = form.get("consent");
+    let toggle = form.get("toggle");
     let mut client = visit.home_client.clone();
     if consent == Some("parental") {
         let child = &visit.person;

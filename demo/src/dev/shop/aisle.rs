@@ -50,7 +50,8 @@ impl Aisle {
             let text = query.get(name).filter(|text| !text.is_empty());
             text.map(|text| parse(text).ok_or(ShopError::BadPrices)).transpose()
         };
-        let (price_min, price_max) = (read_price("min")?, read_price("max")?);
+        let price_min = read_price("min")?;
+        let price_max = read_price("max")?;
         if price_min.zip(price_max).is_some_and(|(min, max)| min > max) {
             return Err(ShopError::BadPrices);
         }

@@ -47,7 +47,8 @@ impl<'a> ShopVisit<'a> {
                 .ok_or(ShopError::UnknownChoice("person"))?
                 .clone(),
         };
-        let (is_customer, aisle) = (customer.is_some(), Aisle::read(query, form)?);
+        let is_customer = customer.is_some();
+        let aisle = Aisle::read(query, form)?;
         let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
         let find_edge = |domain: &str| {
             shop.edges
@@ -62,11 +63,13 @@ impl<'a> ShopVisit<'a> {
         let sends_gpc = choice("gpc") == Some("on");
         let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
         let connect = |edge: &ShopEdge| {
-            let (name, value) = (HeaderName::from_static("sec-gpc"), HeaderValue::from(1));
+            let name = HeaderName::from_static("sec-gpc");
+            let value = HeaderValue::from(1);
             let client = edge.client.with_token(&token);
             client.map(|client| if sends_gpc { client.with_header(name, value) } else { client })
         };
-        let (local_client, home_client) = (connect(edge)?, connect(home_edge)?);
+        let local_client = connect(edge)?;
+        let home_client = connect(home_edge)?;
         let law = shop.packs.resolve_law(&person.home, &edge.location, today);
         Ok(Self {
             shop,
@@ -91,7 +94,8 @@ impl<'a> ShopVisit<'a> {
             return None;
         }
         let token = self.shop.tokens.mint_operator_token(&self.edge.location).ok()?;
-        let (client, mut files) = (self.edge.client.with_token(&token).ok()?, Vec::new());
+        let client = self.edge.client.with_token(&token).ok()?;
+        let mut files = Vec::new();
         for v1::PackRef { pack, version, .. } in &decision.packs {
             let policy: v1::Policy =
                 client.get(&format!("/v1/policies/{pack}?version={version}")).await.ok()?;

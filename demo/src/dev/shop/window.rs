@@ -29,7 +29,8 @@ pub(super) async fn build_view(
     let carried = if form.get("person").is_none() { form.get("receipt") } else { None };
     let receipt =
         stored.consent.as_ref().and_then(|consent| consent.receipt.as_deref()).or(carried);
-    let (mut rows, mut first) = (Vec::new(), None);
+    let mut rows = Vec::new();
+    let mut first = None;
     for (heading, mut request) in visit.aisle.list_requests() {
         let command = visit.format_command(&request);
         set_field(&mut request, "receipt", receipt);

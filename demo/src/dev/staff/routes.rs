@@ -31,7 +31,8 @@ pub(in crate::dev) async fn fetch_console_link(
     person: StaffMember,
     layout: &StateLayout,
 ) -> Result<String, DevError> {
-    let (router, minter) = (person.find_router(layout)?, DevTokenMinter::open(layout)?);
+    let router = person.find_router(layout)?;
+    let minter = DevTokenMinter::open(layout)?;
     let token = minter.mint_staff_token(person.handle, &router.location, STAFF_SCOPES)?;
     let admin = ApiClient::new(&router.admin_url())?;
     Ok(admin.post("/console/dev/links", &token).await?)

@@ -17,10 +17,12 @@ pub(super) fn check_sizes(
     archive: &mut ZipArchive<impl Read + Seek>,
     file_bytes: u64,
 ) -> Result<(), ReadError> {
-    let (mut bytes_left, mut excess) = (file_bytes, 0_u64);
+    let mut bytes_left = file_bytes;
+    let mut excess = 0_u64;
     for at in 0..archive.len() {
         let part = archive.by_index_raw(at).map_err(|_| UNREADABLE)?;
-        let (name, packed) = (String::from_utf8_lossy(part.name_raw()), part.compressed_size());
+        let name = String::from_utf8_lossy(part.name_raw());
+        let packed = part.compressed_size();
         bytes_left = bytes_left.checked_sub(packed).ok_or(UNREADABLE)?;
         excess = excess.saturating_add(part.size().saturating_sub(packed * UNPACKED_RATIO_MAX));
         let is_loaded = ["sharedstrings", "styles"].iter().any(|x| name.to_lowercase().contains(x));

@@ -53,6 +53,8 @@ pub(super) fn value_to_text(value: &Data) -> String {
 pub(super) fn seconds_to_clock(seconds: f64) -> String {
     let sign = if seconds < 0.0 { "-" } else { "" };
     let millis = (seconds.abs() * 1e3).round() as u64;
-    let (hour, minute, second) = (millis / 3_600_000, millis / 60_000 % 60, millis / 1000 % 60);
+    let hour = millis / 3_600_000;
+    let minute = millis / 60_000 % 60;
+    let second = millis / 1000 % 60;
     format!("{sign}{hour:02}:{minute:02}:{second:02}.{:03}", millis % 1000)
 }

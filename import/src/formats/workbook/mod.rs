@@ -68,7 +68,8 @@ pub(super) fn open_sheet(
     let (sheet, header) = workbook.choose_sheet(options.sheet.as_deref(), |head| {
         guess_header(&head, content, options).map(|header| (header.score.0, header))
     })?;
-    let (name, first_line) = (workbook.sheet_name(sheet), header.first_data_line);
+    let name = workbook.sheet_name(sheet);
+    let first_line = header.first_data_line;
     let mut format = format!("sheet `{name}` of a workbook, data from row {first_line}");
     let others = workbook.list_sheets().map(|(_, other)| other.name.as_str());
     let others = list_names(others.filter(|other| *other != name), 30);
@@ -172,7 +173,9 @@ impl Workbook {
 
     /// The heads of all sheets share one budget, since a file can have thousands.
     fn read_head(&mut self, sheet: usize) -> Result<SheetHead, ReadError> {
-        let (mut head, mut weight, mut long_line) = (Vec::new(), 0, None);
+        let mut head = Vec::new();
+        let mut weight = 0;
+        let mut long_line = None;
         self.assemble_rows(sheet, COLUMNS_MAX, &mut |line, row| {
             match row {
                 Ok(cells) => head.push((line, cells.clone())),

@@ -62,7 +62,8 @@ impl OdsParser {
     fn read_content(&mut self, content: impl BufRead) -> quick_xml::Result<bool> {
         let mut reader = Reader::from_reader(content);
         reader.config_mut().expand_empty_elements = true;
-        let (mut buffer, mut skipped) = (Vec::new(), Vec::new());
+        let mut buffer = Vec::new();
+        let mut skipped = Vec::new();
         loop {
             buffer.clear();
             match reader.read_event_into(&mut buffer)? {
@@ -108,7 +109,8 @@ impl OdsParser {
             "table:table-cell" | "table:covered-table-cell" => {
                 self.columns = follow(&self.columns, "table:number-columns-repeated");
                 let value = read_value(tag);
-                (self.is_text_cell, self.paragraph_count) = (value.is_none(), 0);
+                self.is_text_cell = value.is_none();
+                self.paragraph_count = 0;
                 self.text = value.unwrap_or_default();
             }
             "text:p" => {
@@ -127,7 +129,8 @@ impl OdsParser {
         match name {
             "text:p" => self.is_in_paragraph = false,
             "table:table-cell" | "table:covered-table-cell" if !self.text.is_empty() => {
-                let (rows, columns) = (self.rows.clone(), self.columns.clone());
+                let rows = self.rows.clone();
+                let columns = self.columns.clone();
                 let text = std::mem::take(&mut self.text).into();
                 if let Some(blocks) = self.blocks.last_mut() {
                     blocks.push(CellBlock { rows, columns, text });

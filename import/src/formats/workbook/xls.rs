@@ -56,8 +56,8 @@ pub(super) fn load_sheets(mut file: impl BufRead) -> Result<Option<LoadedSheets>
         let range = ranges.remove(&sheet.name).unwrap_or_default();
         let (top, left) = range.start().unwrap_or_default();
         let cells = range.used_cells().filter_map(|(row, column, value)| {
-            let (row, column) =
-                (rows.get(top as usize + row)?, columns.get(left as usize + column)?);
+            let row = rows.get(top as usize + row)?;
+            let column = columns.get(left as usize + column)?;
             Some(CellBlock::new(*row as u32, *column as u32, value_to_text(value).into()))
         });
         cells.collect()
@@ -69,8 +69,8 @@ pub(super) fn load_sheets(mut file: impl BufRead) -> Result<Option<LoadedSheets>
 fn compact_document(bytes: &mut Vec<u8>) -> Result<Vec<SheetAxes>, ReadError> {
     let mut document = CompoundFile::open(Cursor::new(bytes)).map_err(|_| UNREADABLE)?;
     let name = if document.is_stream("Workbook") { "Workbook" } else { "Book" };
-    let (mut stream, mut records) =
-        (document.open_stream(name).map_err(|_| UNREADABLE)?, Vec::new());
+    let mut stream = document.open_stream(name).map_err(|_| UNREADABLE)?;
+    let mut records = Vec::new();
     stream.read_to_end(&mut records).map_err(|_| UNREADABLE)?;
     let axes = compact_sheets(&mut records)?;
     let written = stream.rewind().and_then(|()| stream.write_all(&records));
@@ -82,7 +82,8 @@ fn compact_sheets(stream: &mut [u8]) -> Result<Vec<SheetAxes>, ReadError> {
     let original = stream.to_vec();
     let globals = list_records(&original, 0);
     let lengths = measure_shared_texts(&globals);
-    let (mut bytes_left, mut text_left) = (original.len(), (16 << 20) + 20 * original.len());
+    let mut bytes_left = original.len();
+    let mut text_left = (16 << 20) + 20 * original.len();
     let mut axes = Vec::new();
     for (number, sheet) in (1..).zip(globals.iter().filter(|record| record.kind == BOUND_SHEET)) {
         let mut cells = list_records(&original, read_number(sheet.data, 0, 4));
@@ -109,12 +110,14 @@ fn close_gaps(cells: &[BiffRecord<'_>], stream: &mut [u8]) -> SheetAxes {
         MUL_RK => cell.data.len().saturating_sub(6) / 6,
         _ => 1,
     };
-    let (mut rows, mut columns) = (BTreeSet::new(), BTreeSet::new());
+    let mut rows = BTreeSet::new();
+    let mut columns = BTreeSet::new();
     for cell in cells {
         rows.insert(read_number(cell.data, 0, 2));
         columns.extend((read_number(cell.data, 2, 2)..).take(width(cell)));
     }
-    let (rows, columns) = (Vec::from_iter(rows), Vec::from_iter(columns));
+    let rows = Vec::from_iter(rows);
+    let columns = Vec::from_iter(columns);
     for cell in cells.iter().filter(|cell| cell.data.len() >= 6) {
         let last = (cell.kind == MUL_RK).then_some((cell.data.len() - 2, &columns));
         for (at, axis) in [(0, &rows), (2, &columns)].into_iter().chain(last) {
@@ -130,7 +133,8 @@ fn close_gaps(cells: &[BiffRecord<'_>], stream: &mut [u8]) -> SheetAxes {
 
 /// Lists the records from `at` to the end of their sheet, with those of the charts in it.
 fn list_records(stream: &[u8], mut at: usize) -> Vec<BiffRecord<'_>> {
-    let (mut records, mut depth) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut depth = 0;
     while let Some(data) = stream.get(at + 4..at + 4 + read_number(stream, at + 2, 2)) {
         let kind = read_number(stream, at, 2);
         records.push(BiffRecord { kind, start: at + 4, data });
@@ -148,17 +152,21 @@ fn list_records(stream: &[u8], mut at: usize) -> Vec<BiffRecord<'_>> {
 /// Returns the characters of each shared text. A text that goes on in the next record repeats its flags there.
 fn measure_shared_texts(globals: &[BiffRecord<'_>]) -> Vec<usize> {
     let first = globals.iter().rposition(|record| record.kind == SST).unwrap_or(globals.len());
-    let (mut data, mut seams) = (Vec::new(), BTreeSet::new());
+    let mut data = Vec::new();
+    let mut seams = BTreeSet::new();
     for record in globals.iter().skip(first).take_while(|it| matches!(it.kind, SST | CONTINUE)) {
         data.extend_from_slice(record.data);
         seams.insert(data.len());
     }
-    let (mut lengths, mut at) = (Vec::new(), 8);
+    let mut lengths = Vec::new();
+    let mut at = 8;
     while at < data.len() {
-        let (mut left, mut flags) = (read_number(&data, at, 2), read_number(&data, at + 2, 1));
+        let mut left = read_number(&data, at, 2);
+        let mut flags = read_number(&data, at + 2, 1);
         lengths.push(left);
         // The flags announce formats of 4 bytes each, and phonetic data. Both follow the text.
-        let (formats, phonetic) = (flags >> 2 & 2, flags & 4);
+        let formats = flags >> 2 & 2;
+        let phonetic = flags & 4;
         let tail = 4 * read_number(&data, at + 3, formats)
             + read_number(&data, at + 3 + formats, phonetic);
         at += 3 + formats + phonetic;
@@ -166,7 +174,8 @@ fn measure_shared_texts(globals: &[BiffRecord<'_>]) -> Vec<usize> {
             && at + (left << (flags & 1)) > seam
         {
             left -= (seam - at) >> (flags & 1);
-            (flags, at) = (read_number(&data, seam, 1), seam + 1);
+            flags = read_number(&data, seam, 1);
+            at = seam + 1;
         }
         at += (left << (flags & 1)) + tail;
     }

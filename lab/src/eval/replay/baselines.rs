@@ -157,7 +157,8 @@ impl LiveBaselines {
         };
         let mut neighbors: Vec<_> = neighbors.into_iter().map(weigh).collect();
         neighbors.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let (mut scores, steps) = (vec![0.0; self.rules.len()], 4 * reach as usize);
+        let mut scores = vec![0.0; self.rules.len()];
+        let steps = 4 * reach as usize;
         for (similarity, history, anchor) in neighbors.into_iter().take(NEIGHBORS_MAX) {
             for (place, (item, _)) in history
                 .iter()

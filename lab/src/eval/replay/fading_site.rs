@@ -58,9 +58,11 @@ pub(super) fn make_history(size: SiteSize, seed: u64) -> ReplayHistory {
     }
     let tastes: Vec<[usize; 2]> =
         (0..readers).map(|_| [0; 2].map(|_| rng.next_index(TOPICS))).collect();
-    let (mut read, mut events) = (vec![Vec::new(); readers], Vec::new());
+    let mut read = vec![Vec::new(); readers];
+    let mut events = Vec::new();
     for visit in 0..DAYS * visits_per_day {
-        let (reader, mut at) = (rng.next_index(readers), visit * DAY_MS / visits_per_day);
+        let reader = rng.next_index(readers);
+        let mut at = visit * DAY_MS / visits_per_day;
         let Some((read, taste)) = read.get_mut(reader).zip(tastes.get(reader)) else { continue };
         let mut before = None;
         while let Some(article) =
@@ -68,7 +70,8 @@ pub(super) fn make_history(size: SiteSize, seed: u64) -> ReplayHistory {
         {
             events.push(ReplayEvent::view(reader as u32, article as u32, at));
             read.push(article);
-            (before, at) = (articles.get(article), at + 90_000);
+            before = articles.get(article);
+            at = at + 90_000;
             if rng.next_f64() > STAY_CHANCE {
                 break;
             }

@@ -53,11 +53,14 @@ impl ReplayHistory {
         items_file: Option<&Path>,
         say: &mut impl FnMut(&str),
     ) -> Result<Self, EvalError> {
-        let (read, mut options) = (ReadOptions::default(), EventOptions::default());
+        let read = ReadOptions::default();
+        let mut options = EventOptions::default();
         let items_file = items_file.map(|file| ItemFile::open(file, &read)).transpose()?;
         items_file.iter().for_each(|file| file.update_variants(&mut options.variants));
-        let (mut users, mut numbers) = (HashMap::new(), HashMap::new());
-        let (mut items, mut events) = (Vec::new(), Vec::new());
+        let mut users = HashMap::new();
+        let mut numbers = HashMap::new();
+        let mut items = Vec::new();
+        let mut events = Vec::new();
         let file = EventFile::open(events_file, &read, options)?;
         let summary = file.read_events(|row| {
             let Some(at) = row.at.and_then(|at| at.parse::<jiff::Timestamp>().ok()) else {
@@ -90,8 +93,11 @@ impl ReplayHistory {
                 if let Some(item) =
                     numbers.get(&row.item).and_then(|number| items.get_mut(*number as usize))
                 {
-                    let (title, category, creator, language, vector) =
-                        (row.title, row.category, row.creator, row.language, row.vector);
+                    let title = row.title;
+                    let category = row.category;
+                    let creator = row.creator;
+                    let language = row.language;
+                    let vector = row.vector;
                     *item = v1::Item {
                         title,
                         category,

@@ -40,7 +40,9 @@ fn ms_to_rfc3339(ms: i64) -> Option<String> {
 }
 
 fn event_to_proto(event: &ReplayEvent) -> v1::Event {
-    let (id, item, kind) = (event.at.to_string(), event.item.to_string(), event.kind.into());
+    let id = event.at.to_string();
+    let item = event.item.to_string();
+    let kind = event.kind.into();
     v1::Event {
         id,
         item,
@@ -60,7 +62,9 @@ impl<'a> LiveCluster<'a> {
         let routers = list_domain_routers(&cluster)?;
         let DomainRouter { home, client } = find_router(&routers, DOMAIN)?;
         // All users are in one domain, so a circle would only cost time.
-        let (rounds, dimensions, circles) = (args.rounds, args.dimensions, Some("eu,in,us".into()));
+        let rounds = args.rounds;
+        let dimensions = args.dimensions;
+        let circles = Some("eu,in,us".into());
         Ok(Self {
             home: home.clone(),
             client: client.clone(),
@@ -115,7 +119,8 @@ impl<'a> LiveCluster<'a> {
     /// Sends everything, and waits until the lists of all nodes include it.
     pub(super) async fn catch_up(&mut self) -> Result<(), EvalError> {
         let Some(sent_at) = self.send_all().await? else { return Ok(()) };
-        let (operator, began) = (self.operator()?, tokio::time::Instant::now());
+        let operator = self.operator()?;
+        let began = tokio::time::Instant::now();
         while began.elapsed() < LISTS_TIMEOUT {
             let status: v1::LearningStatus = retry(|| operator.get("/v1/learning")).await?;
             let mut nodes = status
@@ -209,15 +214,14 @@ impl<'a> LiveCluster<'a> {
     /// Imports all unsent events. Returns the time before the last call, if there was one.
     async fn send_all(&mut self) -> Result<Option<i64>, EvalError> {
         self.send_items().await?;
-        let (mut events, mut sent_at) = (std::mem::take(&mut self.unsent_events), None);
+        let mut events = std::mem::take(&mut self.unsent_events);
+        let mut sent_at = None;
         events.sort_by_key(|event| event.user);
         for events in events.chunks(EVENTS_MAX) {
             let to_row = |event: &ReplayEvent| {
                 let v1::Event { id, item, kind, value, at, .. } = event_to_proto(event);
-                let (person, age_band) = (
-                    user_subject(event.user as usize)?.as_str().into(),
-                    Some(AgeBand::Adult.to_string()),
-                );
+                let person = user_subject(event.user as usize)?.as_str().into();
+                let age_band = Some(AgeBand::Adult.to_string());
                 Ok(v1::ImportedEvent {
                     person,
                     age_band,

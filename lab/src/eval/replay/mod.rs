@@ -72,7 +72,8 @@ async fn replay_days(
     args: &EvalArgs,
     say: &mut impl FnMut(&str),
 ) -> Result<ReplayReport, EvalError> {
-    let (mut baselines, mut tally) = (LiveBaselines::new(history), ReplayTally::default());
+    let mut baselines = LiveBaselines::new(history);
+    let mut tally = ReplayTally::default();
     // A short history is judged on its second half, in as many shorter days.
     let (first, last) = history.span();
     let day_ms = DAY_MS.min((last - first) / 2 / i64::from(args.days)).max(1);
@@ -85,7 +86,8 @@ async fn replay_days(
         say(&cluster.learn().await?);
         let begin = start + day_ms * i64::from(day);
         let events = history.events_between(begin, begin + day_ms);
-        let (every, mut step) = (events.len().div_ceil(args.cases as usize).max(1), 0);
+        let every = events.len().div_ceil(args.cases as usize).max(1);
+        let mut step = 0;
         for (place, event) in events.iter().enumerate() {
             let own_step = (event.at - begin) * STEPS_PER_DAY / day_ms;
             if std::mem::replace(&mut step, own_step) != own_step {

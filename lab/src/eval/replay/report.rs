@@ -76,8 +76,9 @@ impl ReplayTally {
             RequestFigures { request, cases: cases.len(), recommenders }
         };
         let requests: Vec<_> = self.0.into_iter().map(summarize).collect();
-        let (events, items, days_per_day) =
-            (history.events.len(), history.items.len(), history.time_scale.recip());
+        let events = history.events.len();
+        let items = history.items.len();
+        let days_per_day = history.time_scale.recip();
         (!requests.is_empty()).then_some(ReplayReport { events, items, days_per_day, requests })
     }
 }

@@ -179,7 +179,9 @@ impl EvalReport {
         metrics: EvalMetrics,
     ) -> Self {
         let path = args.path.iter().map(|path| path.display().to_string()).collect();
-        let (central, sweep, privacy) = (args.central, None, None);
+        let central = args.central;
+        let sweep = None;
+        let privacy = None;
         let EvalMetrics { variants, domains, groups, against } = metrics;
         Self {
             path,

@@ -50,8 +50,10 @@ fn loss_to_y(loss: f64, most: f64) -> f64 {
 }
 
 fn draw_axes(text: &mut String, axis: &str, [least, greatest]: [&str; 2], most: f64) {
-    let (left, right, bottom, top) =
-        (position_to_x(0.0), position_to_x(1.0), loss_to_y(0.0, most), loss_to_y(most, most));
+    let left = position_to_x(0.0);
+    let right = position_to_x(1.0);
+    let bottom = loss_to_y(0.0, most);
+    let top = loss_to_y(most, most);
     let _ = writeln!(
         text,
         "<path d=\"M{left} {top}V{bottom}H{right}\" fill=\"none\" stroke=\"black\"/>\n\

@@ -58,7 +58,8 @@ fn measure_quality(
     let evaluate = |slates: &dyn SlateSource| -> Result<SlateEvaluation, EvalError> {
         Ok(evaluator.evaluate_slates(&slates.make_slates(evaluator.users(), SLATE_LEN)?))
     };
-    let (all, vectors) = (evaluate(&*all)?, evaluate(&*vectors)?);
+    let all = evaluate(&*all)?;
+    let vectors = evaluate(&*vectors)?;
     Ok(ModelQuality {
         recall: mean(all.user_metrics.iter().map(|(_, metrics)| metrics.recall)),
         ndcg: mean(all.user_metrics.iter().map(|(_, metrics)| metrics.ndcg)),

@@ -100,7 +100,8 @@ fn sum_rows(block: &Matrix, items: &[u32], weight: fn(&[f32]) -> f32) -> Vec<f32
 /// The mean place of the 12th item for the planted users, less that for their twins.
 fn measure_advantage(world: &PlantedWorld, score: impl Fn(&[u32]) -> Vec<f32>) -> f64 {
     let place = |items: &Vec<u32>| {
-        let (known, scores) = (&items[..11], score(&items[..11]));
+        let known = &items[..11];
+        let scores = score(&items[..11]);
         let others = (0..).zip(&scores).filter(|(item, _)| !known.contains(item));
         others.filter(|(_, score)| **score < scores[items[11] as usize]).count() as f64
             / (ITEMS - 12) as f64

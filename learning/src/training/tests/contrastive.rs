@@ -33,7 +33,9 @@ fn bounds(people_min: u32) -> UpdateBounds {
 }
 
 fn round(seed: u64) -> TrainingRound {
-    let (task, holdout, quantization_steps) = (RoundTask::Contrastive, None, Default::default());
+    let task = RoundTask::Contrastive;
+    let holdout = None;
+    let quantization_steps = Default::default();
     TrainingRound {
         seed,
         sampling_rate: 0.7,
@@ -73,7 +75,8 @@ fn share_of(
 
 fn assert_near(a: &DomainUpdate, b: &DomainUpdate) {
     for (a, b) in a.matrices().into_iter().zip(b.matrices()) {
-        let (a, b) = (a.to_scaled_matrix(1.0), b.to_scaled_matrix(1.0));
+        let a = a.to_scaled_matrix(1.0);
+        let b = b.to_scaled_matrix(1.0);
         for (a, b) in a.values().iter().zip(b.values()) {
             assert!((a - b).abs() <= 1e-6 * (1.0 + a.abs()), "{a} and {b}");
         }
@@ -86,7 +89,8 @@ proptest! {
     /// Users can be spread over domains in any way: the sum of the updates equals that of pooled data.
     #[test]
     fn domains_sum_to_the_whole(people in people(), seed: u64) {
-        let (round, model) = (round(seed), model(seed));
+        let round = round(seed);
+        let model = model(seed);
         let central = sum_updates(&dealt(&people, 1), &round, &model).unwrap();
         assert_near(&sum_updates(&dealt(&people, 3), &round, &model).unwrap(), &central);
     }
@@ -94,7 +98,8 @@ proptest! {
     /// With the same groups, the order of computing and adding updates changes no bit.
     #[test]
     fn order_changes_no_bit(people in people(), seed: u64) {
-        let (round, model) = (round(seed), model(seed));
+        let round = round(seed);
+        let model = model(seed);
         let domains = dealt(&people, 3);
         let expected = sum_updates(&domains, &round, &model).unwrap();
         let mut found = DomainUpdate::zeros(ITEMS, DIMENSIONS);
@@ -170,7 +175,8 @@ impl SimdKernel for Product<'_> {
 /// A cluster of different processors must learn the same model.
 #[test]
 fn the_width_of_registers_changes_no_bit() {
-    let (left, right) = (Matrix::from_seed(13, 70, 1), Matrix::from_seed(50, 70, 2));
+    let left = Matrix::from_seed(13, 70, 1);
+    let right = Matrix::from_seed(50, 70, 2);
     assert_eq!(dispatch(Product(&left, &right)), Product(&left, &right).run());
 }
 
@@ -181,7 +187,8 @@ fn the_gradient_foretells_the_loss() {
         &(0..30).map(|p| (0..6).map(|i| (p * p + i * 5) % 40).collect()).collect::<Vec<_>>(),
         1,
     );
-    let (round, at) = (round(5), model(9));
+    let round = round(5);
+    let at = model(9);
     let loss = |model: &EmbeddingModel| sum_updates(&people, &round, model).unwrap().counts().loss;
     let update = sum_updates(&people, &round, &at).unwrap();
     let [targets, history, _] = update.matrices().map(|block| block.to_scaled_matrix(1.0 / 0.2));
@@ -209,7 +216,8 @@ fn the_gradient_foretells_the_loss() {
         };
         let slope = (loss(&by_target(step)) - loss(&by_target(-step))) / f64::from(2.0 * step);
         let row = place / DIMENSIONS;
-        let (gradient, unit) = (targets.row(row).unwrap(), at.target_vectors().row(row).unwrap());
+        let gradient = targets.row(row).unwrap();
+        let unit = at.target_vectors().row(row).unwrap();
         let along: f32 = gradient.iter().zip(unit).map(|(g, u)| g * u).sum();
         let expected =
             f64::from(targets.values()[place] - along * at.target_vectors().values()[place]);
@@ -268,8 +276,8 @@ fn who_gives_nothing_leaves_no_trace() {
         without.push_with_tag(tag as u64, taken, 1000).unwrap();
     }
     let round = round(3);
-    let (with, without) =
-        (share_of(&with[0], &round, &model(1)), share_of(&without, &round, &model(1)));
+    let with = share_of(&with[0], &round, &model(1));
+    let without = share_of(&without, &round, &model(1));
     assert_ne!(with, without);
     let mut alone = InteractionMatrix::new(ITEMS);
     alone.push_with_tag(4, &all[4], 1000).unwrap();

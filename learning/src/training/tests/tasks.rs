@@ -57,7 +57,8 @@ fn advance_beside(
                 assert!(total.matrices()[1] == other.matrices()[1]);
             }
             for (one, other) in total.matrices().into_iter().zip(other.matrices()) {
-                let (one, other) = (one.to_scaled_matrix(1.0), other.to_scaled_matrix(1.0));
+                let one = one.to_scaled_matrix(1.0);
+                let other = other.to_scaled_matrix(1.0);
                 let most = one.values().iter().fold(0.0_f32, |most, value| most.max(value.abs()));
                 let far = |(a, b): (&f32, &f32)| (a - b).abs() > 1e-6 * most;
                 assert!(!one.values().iter().zip(other.values()).any(far), "{:?}", round.task);
@@ -89,8 +90,8 @@ fn kept(training: &TrainingRun) -> TrainingState<Vec<f32>> {
 #[test]
 fn a_run_in_domains_is_a_run_on_pooled_data() {
     let people = people(90);
-    let (mut central, mut apart) =
-        (started(&dealt(&people, 1), options()), started(&dealt(&people, 3), options()));
+    let mut central = started(&dealt(&people, 1), options());
+    let mut apart = started(&dealt(&people, 3), options());
     let with_nobody = [dealt(&people, 3), vec![InteractionMatrix::new(ITEMS)]].concat();
     let mut beside_nobody = started(&with_nobody, options());
     advance_beside(
@@ -103,7 +104,8 @@ fn a_run_in_domains_is_a_run_on_pooled_data() {
     advance(&mut beside_nobody, &with_nobody, Some(RoundTask::WeightSearch));
     assert_eq!(central.next_round().unwrap().task, RoundTask::WeightSearch);
     for other in [&apart, &beside_nobody] {
-        let (one, other) = (central.model_for_round().unwrap(), other.model_for_round().unwrap());
+        let one = central.model_for_round().unwrap();
+        let other = other.model_for_round().unwrap();
         assert_eq!(one.contrastive_dimensions(), 16);
         for (a, b) in [
             (one.target_vectors(), other.target_vectors()),
@@ -111,7 +113,8 @@ fn a_run_in_domains_is_a_run_on_pooled_data() {
         ] {
             let off = a.values().iter().zip(b.values()).map(|(a, b)| (a - b).abs());
             let off: Vec<f32> = off.collect();
-            let (step, few) = (1.0 / 128.0, off.len() / 20);
+            let step = 1.0 / 128.0;
+            let few = off.len() / 20;
             let most = a.values().iter().fold(0.0_f32, |most, value| most.max(value.abs()));
             assert!(off.iter().all(|off| *off <= most * step), "{off:?}");
             assert!(off.iter().filter(|off| **off > 1e-6).count() <= few, "{off:?}");
@@ -275,7 +278,8 @@ fn a_blend_is_judged_by_the_scores_that_it_serves() {
     let domains = [dealt(&people(90), 1).remove(0).with_texts(texts.clone().into())];
     let mut training = started(&domains, options());
     advance(&mut training, &domains, Some(RoundTask::WeightSearch));
-    let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
+    let round = training.next_round().unwrap();
+    let model = training.model_for_round().unwrap();
     let total = sum_updates(&domains, &round, &model).unwrap();
     let holdout = round.holdout.unwrap();
     let neighbors = HomeNeighbors::build(&holdout.training_part(&domains[0]));
@@ -286,7 +290,8 @@ fn a_blend_is_judged_by_the_scores_that_it_serves() {
         let factors = [vec![1.0; 16], decay.factors(ITEMS)].concat();
         let served = model.clone().scale_dimensions(&factors).unwrap();
         let served = served.with_contrastive_dimensions(16).unwrap();
-        let (scorer, mut expected) = (CatalogScorer::new(&served, weights), 0.0);
+        let scorer = CatalogScorer::new(&served, weights);
+        let mut expected = 0.0;
         for (tag, taken) in domains[0].tagged_rows() {
             let (kept, held) = holdout.split_items(tag, taken);
             let user =
@@ -309,11 +314,13 @@ fn a_user_of_triple_weight_gives_three_times_the_update() {
     let mut training = started(&plain, TrainingOptions { balance, ..options() });
     for task in [RoundTask::Contrastive, RoundTask::Spectral] {
         advance(&mut training, &heavy, Some(task));
-        let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
+        let round = training.next_round().unwrap();
+        let model = training.model_for_round().unwrap();
         let [one, three] =
             [&plain[..], &heavy].map(|users| sum_updates(users, &round, &model).unwrap());
         for (one, three) in one.matrices().into_iter().zip(three.matrices()).take(2) {
-            let (one, three) = (one.to_scaled_matrix(3.0), three.to_scaled_matrix(1.0));
+            let one = one.to_scaled_matrix(3.0);
+            let three = three.to_scaled_matrix(1.0);
             let most = one.values().iter().fold(0.0_f32, |most, value| most.max(value.abs()));
             let near = |(a, b): (&f32, &f32)| (a - b).abs() <= 1e-5 * most;
             assert!(most > 0.0 && one.values().iter().zip(three.values()).all(near), "{task:?}");

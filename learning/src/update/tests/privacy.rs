@@ -10,7 +10,8 @@ const ITEMS: usize = 60;
 
 /// Draws from the standard normal distribution (Box and Muller 1958).
 fn normal(seed: u64) -> impl FnMut() -> f64 {
-    let (draws, mut place) = (CounterRng::new(seed), 0);
+    let draws = CounterRng::new(seed);
+    let mut place = 0;
     let uniform = move || {
         place += 1;
         (draws.draw_below(place, 1 << 53) as f64 + 0.5) / 9_007_199_254_740_992.0
@@ -102,7 +103,8 @@ proptest! {
         weight in 0.25..4.0_f64,
     ) {
         let contrastive = TrainingOptions::default().contrastive.with_one_example_per_user();
-        let (task, holdout) = (RoundTask::Contrastive, None);
+        let task = RoundTask::Contrastive;
+        let holdout = None;
         let quantization_steps = Default::default();
         let round = TrainingRound { seed, sampling_rate: 1.0, groups: 3, contrastive, task, holdout, quantization_steps };
         let model = EmbeddingModel::new(Matrix::from_seed(ITEMS, 16, seed), Matrix::from_seed(ITEMS, 16, !seed)).unwrap();
@@ -123,12 +125,14 @@ proptest! {
     #[test]
     fn a_weight_is_a_number_of_times(seed: u64) {
         let contrastive = TrainingOptions::default().contrastive;
-        let (task, holdout) = (RoundTask::Contrastive, None);
+        let task = RoundTask::Contrastive;
+        let holdout = None;
         let quantization_steps = Default::default();
         let round = TrainingRound { seed, sampling_rate: 0.5, groups: 3, contrastive, task, holdout, quantization_steps };
         let model = EmbeddingModel::new(Matrix::from_seed(ITEMS, 16, seed), Matrix::from_seed(ITEMS, 16, !seed)).unwrap();
         let once = sum_updates(&[people(40)], &round, &model).unwrap();
-        let (mut twice, mut weighed) = (once.clone(), once.clone());
+        let mut twice = once.clone();
+        let mut weighed = once.clone();
         twice.add(&once).unwrap();
         weighed.scale_by(2.0);
         let near = |a: &FixedPointMatrix, b: &FixedPointMatrix| {

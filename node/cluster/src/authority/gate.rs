@@ -105,7 +105,8 @@ impl MessageGate {
         if is_planted(Mutant::BelieveSender) {
             return Ok(());
         }
-        let (raft_id, metrics) = (vote.leader_id.voted_for, group.raft().metrics());
+        let raft_id = vote.leader_id.voted_for;
+        let metrics = group.raft().metrics();
         let registered = self.control.view().ledger.find_holder(raft_id_to_node(raft_id)).cloned();
         // No registration abroad has a say in a group that is pinned here.
         let registered = registered
@@ -134,7 +135,8 @@ impl MessageGate {
     ) -> Result<(), Failure> {
         let refuse = |why: &str| self.refusals.record(RefusalKind::Entries, group.id(), from, &why);
         let applied = group.raft().metrics().borrow_watched().last_applied;
-        let (term, before) = (request.vote.leader_id.term, request.prev_log_id);
+        let term = request.vote.leader_id.term;
+        let before = request.prev_log_id;
         let ids = request.entries.iter().map(|entry| entry.log_id);
         let is_in_order = are_consecutive(before, ids.clone())
             && can_share_a_log(ids.clone().next_back().or(before), request.leader_commit)
@@ -261,8 +263,8 @@ impl MessageGate {
 
     fn audit_snapshot(&self, group: &RaftGroup, vote: &Vote, snapshot: &Snapshot) -> AuditResult {
         let own_ledger = Arc::clone(&self.control.view().shared_ledger);
-        let (last, applied) =
-            (snapshot.meta.last_log_id, group.reader().applied_state().last_applied);
+        let last = snapshot.meta.last_log_id;
+        let applied = group.reader().applied_state().last_applied;
         let fits = |id| fits_history(id, vote.leader_id.term, applied);
         if !vote.committed
             || !last.is_some_and(|id| fits(id) && is_within_bound(id.index, (self.clock)()))

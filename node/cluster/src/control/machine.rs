@@ -157,7 +157,8 @@ fn put_cluster_version(
 ) -> Result<(), String> {
     if let Some(Row::ClusterVersion(stored)) = read_row(view, ControlKey::ClusterVersion) {
         if version.version < stored.version {
-            let (requested, current) = (version.version, stored.version);
+            let requested = version.version;
+            let current = stored.version;
             return Err(format!("the cluster version is {current} and never falls to {requested}"));
         }
         version.cluster_id = stored.cluster_id;

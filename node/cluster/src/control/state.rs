@@ -198,7 +198,8 @@ impl ControlState {
         applied: u64,
     ) -> Result<Arc<Ledger>, StoreError> {
         let mut fresh = ControlView { applied_index: applied, ..ControlView::default() };
-        let (mut ledger, mut after) = (Ledger::default(), None::<Bytes>);
+        let mut ledger = Ledger::default();
+        let mut after = None::<Bytes>;
         loop {
             let page = reader.scan_prefix(&[], after.as_deref(), ROWS_PER_PAGE)?;
             let Some(last) = page.last() else { break };
@@ -219,8 +220,8 @@ impl ControlState {
         }
         let ledger = Arc::new(ledger);
         self.change_view(|next| {
-            let (waiting, home_learning) =
-                (std::mem::take(&mut next.waiting), next.home_learning.take());
+            let waiting = std::mem::take(&mut next.waiting);
+            let home_learning = next.home_learning.take();
             *next = ControlView { waiting, home_learning, ..fresh };
             next.adopt_ledger(Arc::clone(&ledger));
         });
@@ -281,9 +282,12 @@ impl ControlView {
                 }
             }
         }
-        (self.packs, self.verdicts) = (Arc::new(ledger.law_in_force()), Arc::default());
-        (self.nodes, self.domains) = (ledger.nodes().clone(), ledger.domains().clone());
-        (self.ledger, self.shared_ledger) = (ledger, shared);
+        self.packs = Arc::new(ledger.law_in_force());
+        self.verdicts = Arc::default();
+        self.nodes = ledger.nodes().clone();
+        self.domains = ledger.domains().clone();
+        self.ledger = ledger;
+        self.shared_ledger = shared;
     }
 }
 

@@ -119,7 +119,8 @@ impl PeerRpcHandler {
         let id =
             target.group.as_ref().ok_or_else(|| Failure::invalid("the request names no group"))?;
         let missing = || Failure::new(ErrorKind::Unavailable, format!("{id} does not run here"));
-        let (groups, group) = (self.groups.clone(), self.groups.get(id).ok_or_else(missing)?);
+        let groups = self.groups.clone();
+        let group = self.groups.get(id).ok_or_else(missing)?;
         let peer = from.node_id();
         let doubt =
             self.statuses.read_hello(&peer, |hello, _| (self.doubts_disk)(&peer, Some(hello)));
@@ -154,7 +155,8 @@ impl PeerRpcHandler {
                 let asked = request.vote;
                 let mut answer = raft.vote(request).await.map_err(|e| broken(&e))?;
                 if is_planted(Mutant::GrantTwice) {
-                    (answer.vote, answer.vote_granted) = (asked, true);
+                    answer.vote = asked;
+                    answer.vote_granted = true;
                 }
                 answer.encode()
             }

@@ -215,7 +215,8 @@ where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
 {
     let sending = async move {
-        let (mut input, mut sender) = (input, sender);
+        let mut input = input;
+        let mut sender = sender;
         while let Some(request) = input.next().await {
             let body = message_target::add_target(to, &request.encode());
             GroupFrame::new(&group, body).send(&mut sender).await?;

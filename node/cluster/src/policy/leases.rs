@@ -86,7 +86,8 @@ impl LawLeases {
 
     /// Returns whether no lease has run out. A request then need not ask whose law its places have.
     pub(crate) fn are_all_held(&self) -> bool {
-        let (state, now) = (self.state.lock(), self.now());
+        let state = self.state.lock();
+        let now = self.now();
         state
             .by_domain
             .values()
@@ -96,7 +97,8 @@ impl LawLeases {
 
     /// Gives each new domain a lease of its own. It begins with what `control` vouched for before the domain came.
     pub fn admit_domains(&self, control: &ControlState) {
-        let (mut state, confirmed) = (self.state.lock(), self.control_group.confirmed_at());
+        let mut state = self.state.lock();
+        let confirmed = self.control_group.confirmed_at();
         if self.has_own_order() {
             let before = state.of_others;
             for domain in control.view().domains.keys() {

@@ -69,8 +69,8 @@ impl PolicyResolver {
         let mut agreed_at = Instant::now();
         let mut ticks = steady_ticks(COMPARISON_INTERVAL);
         loop {
-            let (own, hellos) =
-                (Arc::clone(&self.control.view().shared_ledger), peers.latest_hellos());
+            let own = Arc::clone(&self.control.view().shared_ledger);
+            let hellos = peers.latest_hellos();
             let since = clock().plus_ms(-HELLO_AGE_MS_MAX);
             let domestic = hellos
                 .iter()
@@ -122,7 +122,8 @@ impl PolicyResolver {
     /// Returns the times by which data are deleted.
     #[must_use]
     pub fn read_retention(&self) -> Arc<RetentionLaw> {
-        let (ledger, mut cached) = (self.read_ledger(), self.retention.lock());
+        let ledger = self.read_ledger();
+        let mut cached = self.retention.lock();
         cached.take_if(|(source, _)| !Arc::ptr_eq(source, &ledger));
         let build = || (Arc::clone(&ledger), ledger.retention_in_force().into());
         let (_, law) = cached.get_or_insert_with(build);

@@ -91,7 +91,8 @@ impl ClockMonitor {
         let reading = ClockReading { time: (self.clock)(), uptime: Instant::now() };
         let mut state = self.state.lock();
         if reading.jump_ms_since(state.last_reading).abs() > RIGHT_CLOCK_SKEW_MS_MAX {
-            (state.jumped_at, state.measured) = (Some(reading), None);
+            state.jumped_at = Some(reading);
+            state.measured = None;
         }
         state.last_reading = reading;
         let age = |at: Instant| reading.uptime.saturating_duration_since(at);
@@ -175,7 +176,8 @@ mod tests {
 
     impl Story {
         fn new(offset_ms: i64) -> Self {
-            let (began, offset_ms) = (Instant::now(), Arc::new(AtomicI64::new(offset_ms)));
+            let began = Instant::now();
+            let offset_ms = Arc::new(AtomicI64::new(offset_ms));
             let offset = Arc::clone(&offset_ms);
             let clock: Clock = Arc::new(move || {
                 let passed = i64::try_from(began.elapsed().as_millis()).unwrap();

@@ -129,7 +129,8 @@ impl RaftGroup {
         proposal_check: ProposalCheck,
         clock: Clock,
     ) -> Self {
-        let (reader, freshness) = (state_machine.reader(), Freshness::new(Arc::clone(&clock)));
+        let reader = state_machine.reader();
+        let freshness = Freshness::new(Arc::clone(&clock));
         Self {
             id,
             raft,
@@ -259,8 +260,8 @@ impl RaftGroup {
         within: Duration,
         attempt: impl Fn(Duration) -> F,
     ) -> Result<T, GroupError> {
-        let (began, transfer_timeout) =
-            (Instant::now(), LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4));
+        let began = Instant::now();
+        let transfer_timeout = LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4);
         loop {
             // On the heap, since every request's future would otherwise carry a whole call to a peer.
             match Box::pin(attempt(within.saturating_sub(began.elapsed()))).await {

@@ -50,7 +50,8 @@ impl RaftGroup {
     /// That leader takes writes meanwhile. One that is under way lets this node lose, and the leader is deposed all the
     /// same. It is then asked to stand again at once, since the group would otherwise wait seconds for an election.
     pub async fn take_lead(&self, leader_vote: Vote) {
-        let (own_id, leader_id) = (*self.raft().node_id(), leader_vote.leader_id.voted_for);
+        let own_id = *self.raft().node_id();
+        let leader_id = leader_vote.leader_id.voted_for;
         let order = TransferLeaderRequest::new(leader_vote, own_id, None);
         let _ = self.raft().handle_transfer_leader(order).await;
         let waiting = self.raft().wait(Some(heartbeat_interval(self.id()) / 2));
@@ -65,8 +66,8 @@ impl RaftGroup {
         let Some(leader) = leader.map(GroupMember::node_id) else { return };
         tracing::info!(group = %self.id(), "giving the lead back");
         let order = TransferLeaderRequest::<TypeConfig>::new(now.vote, leader_id, None);
-        let (method, body) =
-            (RpcMethod::Transfer, message_target::add_target(leader_id, &order.encode()));
+        let method = RpcMethod::Transfer;
+        let body = message_target::add_target(leader_id, &order.encode());
         let sent =
             wire::call_peer(&self.mesh, &leader, method, self.id(), body, LEADER_TRANSFER_TIMEOUT);
         if let Err(error) = sent.await {

@@ -94,10 +94,8 @@ impl RaftGroup {
             return Err(refused(RecoveryRefusal::Alive(alive.clone()).to_string()));
         }
         let raft = self.raft();
-        let (metrics, last) = (
-            raft.metrics().borrow_watched().clone(),
-            raft.data_metrics().borrow_watched().last_log,
-        );
+        let metrics = raft.metrics().borrow_watched().clone();
+        let last = raft.data_metrics().borrow_watched().last_log;
         let members = metrics.membership_config.membership().nodes();
         let left = members.filter(|(_, member)| !lost.contains(&member.node_id()));
         let left = BTreeMap::from_iter(left.map(|(id, member)| (*id, member.clone())));

@@ -39,7 +39,9 @@ impl BlobId {
     /// [`StoreError::Io`].
     pub fn from_file(path: &Path) -> Result<Self, StoreError> {
         let mut file = File::open(path).map_err(StoreError::io("open", path))?;
-        let (mut hash, mut length, mut room) = (Sha256::new(), 0_u64, vec![0; READ_BUFFER_BYTES]);
+        let mut hash = Sha256::new();
+        let mut length = 0_u64;
+        let mut room = vec![0; READ_BUFFER_BYTES];
         loop {
             let read = file.read(&mut room).map_err(StoreError::io("read", path))?;
             if read == 0 {

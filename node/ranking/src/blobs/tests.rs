@@ -48,8 +48,8 @@ fn one_file_may_arrive_twice_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let store = BlobStore::open(dir.path(), "model").unwrap();
     let asked = content(BYTES);
-    let (mut one, mut other) =
-        (store.open_writer(asked).unwrap(), store.open_writer(asked).unwrap());
+    let mut one = store.open_writer(asked).unwrap();
+    let mut other = store.open_writer(asked).unwrap();
     one.write(BYTES).unwrap();
     other.write(&BYTES[..9]).unwrap();
     one.finish().unwrap();

@@ -193,7 +193,8 @@ impl ItemColumns {
             rows -= &self.varying;
             rows.extend(doubtful.iter().filter(passes));
         }
-        let (passing, mut kept) = (PassingRows(Arc::new(rows)), self.kept_filters.lock());
+        let passing = PassingRows(Arc::new(rows));
+        let mut kept = self.kept_filters.lock();
         kept.push_front((filter, passing.clone()));
         kept.truncate(KEPT_FILTERS_MAX);
         passing

@@ -132,7 +132,8 @@ impl CatalogState {
 
     /// Fills a new index with the vectors that have its length.
     fn replace_index(&mut self, index: LiveIndex) {
-        (self.item_index, self.vector_sum) = (Some(Arc::new(index)), VectorSum::default());
+        self.item_index = Some(Arc::new(index));
+        self.vector_sum = VectorSum::default();
         let mut vectors = std::mem::take(&mut self.idle_vectors);
         let entries = (0..).zip(&mut self.entries);
         vectors

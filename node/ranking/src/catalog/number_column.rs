@@ -32,7 +32,8 @@ fn number_to_key(number: f64) -> u32 {
 impl NumberBlock {
     /// Returns the rows whose key is greater than `key`, and those whose key is equal.
     fn compare_keys(&self, key: u32) -> (u64, u64) {
-        let (mut greater, mut equal) = (0, self.present);
+        let mut greater = 0;
+        let mut equal = self.present;
         for (place, own) in self.key_bits.iter().enumerate().rev() {
             let bound = 0_u64.wrapping_sub(u64::from(key >> place & 1));
             greater |= equal & own & !bound;
@@ -42,8 +43,8 @@ impl NumberBlock {
     }
 
     fn find_range(&self, [min, max]: [f64; 2], [min_key, max_key]: [u32; 2]) -> u64 {
-        let ((above_min, at_min), (above_max, at_max)) =
-            (self.compare_keys(min_key), self.compare_keys(max_key));
+        let (above_min, at_min) = self.compare_keys(min_key);
+        let (above_max, at_max) = self.compare_keys(max_key);
         let mut doubtful = at_min | at_max;
         let mut rows = above_min & !above_max & !doubtful;
         while doubtful != 0 {
@@ -59,7 +60,8 @@ impl NumberBlock {
 
 impl NumberColumn {
     pub(super) fn set_number(&mut self, row: RowId, number: Option<f64>) {
-        let (block, bit) = (row as usize / BLOCK_ROWS, row as usize % BLOCK_ROWS);
+        let block = row as usize / BLOCK_ROWS;
+        let bit = row as usize % BLOCK_ROWS;
         let block = self.0.entry(block).or_insert_with(|| NumberBlock {
             present: 0,
             key_bits: [0; KEY_BITS],
@@ -80,7 +82,8 @@ impl NumberColumn {
 
     /// Returns the rows whose number is within the bounds, both included.
     pub(super) fn find_range(&self, range: [f64; 2]) -> RoaringBitmap {
-        let (keys, mut bytes) = (range.map(number_to_key), Vec::new());
+        let keys = range.map(number_to_key);
+        let mut bytes = Vec::new();
         for (number, block) in &self.0 {
             bytes.resize(number * BLOCK_ROWS / 8, 0);
             bytes.extend(block.find_range(range, keys).to_le_bytes());

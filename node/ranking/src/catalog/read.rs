@@ -40,7 +40,8 @@ pub fn list_items(reader: &StateReader, after: &str) -> Result<v1::ListItemsResp
         Some(&CatalogKey::Item(after).to_bytes()),
         ITEMS_PER_PAGE_MAX,
     )?;
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     for row in rows.iter().filter_map(|row| ItemRow::decode(row.value.clone()).ok()) {
         let item = v1::Item { vector: Vec::new(), ..row_to_item(row) };
         bytes += item.encoded_len();

@@ -71,8 +71,8 @@ impl UploadTimes {
             .range(..first_of(UnixMillis(0)))
             .chain(published.range(first_of(UnixMillis(-1))..));
         let filled = first_of(self.filled_at());
-        let (mut dated, mut later) =
-            (dated.peekable(), self.undated_rows.range(..filled).peekable());
+        let mut dated = dated.peekable();
+        let mut later = self.undated_rows.range(..filled).peekable();
         let merged = std::iter::from_fn(move || {
             later
                 .next_if(|own| dated.peek().is_none_or(|other| own < other))
@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn the_first_uploads_make_no_item_new() {
-        let (mut uploads, mut published) = (UploadTimes::default(), BTreeSet::new());
+        let mut uploads = UploadTimes::default();
+        let mut published = BTreeSet::new();
         let times =
             [(None, 1000), (Some(-5), 9000), (None, 18_000), (None, 60_000), (Some(70_000), 9000)];
         for (row, (publication, added)) in (0..).zip(times) {

@@ -42,7 +42,8 @@ pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)>
 
 /// Returns the attributes in which the SKUs in stock differ, each with the value of every such SKU.
 pub(super) fn list_sku_attributes(row: &ItemRow) -> Vec<(String, Vec<Option<AttributeValue>>)> {
-    let (own, in_stock) = (list_own_values(row), || row.skus.iter().filter(|sku| is_in_stock(sku)));
+    let own = list_own_values(row);
+    let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
     let list_values = |name: &String| {
         let fallback = own.get(name).copied();
         let values =

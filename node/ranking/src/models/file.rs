@@ -151,7 +151,8 @@ impl ModelFile {
         }
         let mut rest = ModelFileReader(body);
         let (version, origin) = rest.read_head()?;
-        let (items, dimensions) = (rest.read_count()?, rest.read_count()?);
+        let items = rest.read_count()?;
+        let dimensions = rest.read_count()?;
         let (contrastive_dimensions, weights) = if version < WEIGHTS_VERSION_MIN {
             (dimensions, ScoreWeights::DEFAULT)
         } else {

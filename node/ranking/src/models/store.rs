@@ -132,8 +132,8 @@ impl ModelStore {
     /// Reads the origin of a model's file. `None` if the file is missing or torn. Blocks on the disk.
     #[must_use]
     pub fn read_origin(&self, sha256: &[u8]) -> Option<ModelOrigin> {
-        let (file, mut head) =
-            (fs::File::open(self.blob_store.blob_path(sha256)).ok()?, Vec::new());
+        let file = fs::File::open(self.blob_store.blob_path(sha256)).ok()?;
+        let mut head = Vec::new();
         // The terms also stand in a row, so they are no longer than one.
         file.take(limits::VALUE_BYTES_MAX as u64).read_to_end(&mut head).ok()?;
         ModelFile::decode_origin(&head).ok()

@@ -92,7 +92,8 @@ fn a_model_of_the_first_release_keeps_its_weights_and_its_scale() {
 
 #[test]
 fn the_index_of_a_wide_model_holds_its_leading_dimensions() {
-    let (first, wide) = (small(1), Matrix::from_seed(7, 200, 8));
+    let first = small(1);
+    let wide = Matrix::from_seed(7, 200, 8);
     let spectral = EmbeddingModel::from_raw_vectors(wide.clone(), wide).unwrap();
     let file = ModelFile { model: first.model.with_spectral_part(&spectral).unwrap(), ..first };
     let file = file.with_index().unwrap();
@@ -148,7 +149,8 @@ fn a_file_cut_or_flipped_anywhere_is_refused() {
 fn a_torn_file_is_removed_and_never_served() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = small(1).encode();
-    let (models, named) = (ModelStore::open(dir.path()).unwrap(), manifest(&bytes));
+    let models = ModelStore::open(dir.path()).unwrap();
+    let named = manifest(&bytes);
     for at in 0..bytes.len() {
         std::fs::write(models.blob_store().blob_path(&named.sha256), &bytes[..at]).unwrap();
         assert_eq!(models.read(&named).unwrap(), None, "cut at {at}");
@@ -180,7 +182,8 @@ fn the_model_before_is_at_hand() {
         let hash = sha256_of(&file.encode()).to_vec();
         std::sync::Arc::new(ServedModel::from_file(hash, file).unwrap())
     };
-    let (first, second) = (served(1), served(3));
+    let first = served(1);
+    let second = served(3);
     assert_eq!(models.served_hash(), None);
     models.set_served(Some(first.clone()));
     models.set_served(Some(second.clone()));
@@ -235,7 +238,8 @@ fn nodes_of_a_process_share_a_model() {
         });
         taken.unwrap().unwrap()
     };
-    let (first, second) = (shared(false), shared(true));
+    let first = shared(false);
+    let second = shared(true);
     assert!(std::sync::Arc::ptr_eq(&first, &second));
     let gone = std::sync::Arc::downgrade(&first);
     drop((first, second));

@@ -75,7 +75,8 @@ impl BlendLesson<'_> {
         self.cases.sort_by_key(|case| case.times.last());
         let lists = catalog.view().bind_lists(Arc::clone(&self.lists));
         let mut trials = Occasion::ALL.map(|_| BlendTrial::default());
-        let (mut trends, mut trends_until) = (ItemTrends::default(), UnixMillis(i64::MIN));
+        let mut trends = ItemTrends::default();
+        let mut trends_until = UnixMillis(i64::MIN);
         for case in &self.cases {
             let Some(&moment) = case.times.last() else { continue };
             if moment > trends_until {
@@ -85,7 +86,8 @@ impl BlendLesson<'_> {
             }
             // Writers wait for a view, so each case has its own.
             let catalog = catalog.view();
-            let (floor, k_min) = (self.lists.lists.floor, self.k_min);
+            let floor = self.lists.lists.floor;
+            let k_min = self.k_min;
             let evidence = Evidence {
                 catalog: &catalog,
                 lists: Some(&lists),
@@ -119,7 +121,8 @@ impl BlendLesson<'_> {
         occasion: Occasion,
         case: TimedHistory<'_>,
     ) -> Option<(Vec<PartScores>, usize)> {
-        let (lists, (taken, moment)) = (evidence.lists?, case.events().next_back()?);
+        let lists = evidence.lists?;
+        let (taken, moment) = case.events().next_back()?;
         let taken = lists.number_to_row(taken)?;
         let seeds = build_seeds(occasion, case.without_last(1), moment, lists, evidence.catalog);
         // A request without a token does not say what the user took before.

@@ -62,7 +62,8 @@ impl<'a> Evidence<'a> {
 
     fn has_lists(&self, row: RowId) -> bool {
         let Some(served) = self.lists else { return false };
-        let (lists, users_min) = (&served.lists, served.lists.pair_users_min(self.floor));
+        let lists = &served.lists;
+        let users_min = served.lists.pair_users_min(self.floor);
         let has_entry = |item| {
             [&lists.next, &lists.orders]
                 .iter()

@@ -45,7 +45,8 @@ struct ChosenReason<'a> {
 
 impl ChosenReason<'_> {
     fn to_proto(&self) -> v1::Why {
-        let ((key, text), title) = (self.sentence, self.seed.and_then(find_title));
+        let (key, text) = self.sentence;
+        let title = self.seed.and_then(find_title);
         let mut why = v1::Why {
             signal: self.signal.map_or("editorial", |signal| signal.as_str()).into(),
             from: self.seed.map(|seed| seed.id.as_str().into()),
@@ -88,7 +89,8 @@ impl SlateExplainer<'_> {
                 reasons.push(reason);
             }
         }
-        let (score, title) = (f64::from(item.score), metadata.title.clone());
+        let score = f64::from(item.score);
+        let title = metadata.title.clone();
         let attributes = include
             .iter()
             .filter_map(|name| Some((name.clone(), find_included(metadata, name)?.into())));

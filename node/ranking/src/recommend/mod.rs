@@ -157,10 +157,8 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         plan.occasion(),
         evidence.lists.map(|lists| lists.blends).unwrap_or_default(),
     );
-    let (scorer, mut sources) = (
-        plan.build_scorer(&blends).for_request(request, &row),
-        plan.build_sources(request, &blends),
-    );
+    let scorer = plan.build_scorer(&blends).for_request(request, &row);
+    let mut sources = plan.build_sources(request, &blends);
     let filters = build_filters(request, &row, catalog, plan.passing.clone());
     let mut result = if row::is_led_by_follows(request, row.kind)
         && let follows = request.find_usable_rows(catalog, &request.history.follows)

@@ -67,7 +67,8 @@ pub fn list_notices(
     catalog: &CatalogView<'_>,
     ranking: &RankingResult,
 ) -> Vec<v1::Notice> {
-    let (query, row) = (request.query, RequestedRow::resolve(request, catalog));
+    let query = request.query;
+    let row = RequestedRow::resolve(request, catalog);
     let granted = request.decision.variant.required_signals();
     let mut notices = Vec::new();
     let mut add = |key: &str, text: String| notices.push(v1::Notice { key: key.into(), text });
@@ -114,7 +115,8 @@ pub fn list_notices(
     }
     if row.kind == row.definition.kind && lacks_users(request, row.kind, ranking) {
         let floor = request.decision.support_floor();
-        let (items, pairs) = (floor.item_min, floor.pair_min);
+        let items = floor.item_min;
+        let pairs = floor.pair_min;
         add(
             "too_few_users",
             format!("this row has no data yet: an item needs {items} users, and a pair {pairs}"),

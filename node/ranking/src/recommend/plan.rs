@@ -95,7 +95,8 @@ impl<'a> RankingPlan<'a> {
         kind: RowKind,
         evidence: &Evidence<'_>,
     ) -> [Arc<SeedItems>; 3] {
-        let (catalog, history) = (evidence.catalog, request.history);
+        let catalog = evidence.catalog;
+        let history = request.history;
         let (signal, behavior) = match request.decision.variant {
             AlgorithmVariant::ExplicitOnly => (Signal::Explicit, &[][..]),
             _ => (Signal::Behavior, &history.behavior[..]),
@@ -188,7 +189,8 @@ impl<'a> RankingPlan<'a> {
         request: &'s RecommendationInput<'_>,
         blends: &Blends,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
-        let (catalog, passing) = (self.evidence.catalog, self.passing.as_ref());
+        let catalog = self.evidence.catalog;
+        let passing = self.passing.as_ref();
         let popular = request.popular.find_rows(catalog);
         // The editorial source searches the whole catalog. So it comes first, and the others know if few rows pass.
         let mut sources: Vec<Box<dyn CandidateSource>> = match self.row_kind {
@@ -208,8 +210,8 @@ impl<'a> RankingPlan<'a> {
             }
         }
         if !RequestedRow::is_plain(self.row_kind) {
-            let (interests, only_reorders) =
-                (&request.history.interests, self.occasion() == Occasion::InView);
+            let interests = &request.history.interests;
+            let only_reorders = self.occasion() == Occasion::InView;
             let popular = || Arc::clone(&popular);
             let source = InterestSource { catalog, interests, popular: popular(), only_reorders };
             sources.push(Box::new(source));

@@ -98,7 +98,8 @@ impl<'a> RequestedRow<'a> {
     }
 
     pub(super) fn hidden_events(&self, request: &RecommendationInput<'_>) -> HiddenEvents {
-        let (none, query) = (EventKindSet::default(), request.query);
+        let none = EventKindSet::default();
+        let query = request.query;
         match (query.hide.or(self.definition.hide), self.definition.kind) {
             _ if would_hiding_tell(request) => HiddenEvents::Kinds(none),
             (Some(kinds), _) => HiddenEvents::Kinds(kinds),

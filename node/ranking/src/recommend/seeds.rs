@@ -69,7 +69,9 @@ impl SeedItems {
         rows.sort_unstable_by(|a, b| {
             Reverse(a.2).cmp(&Reverse(b.2)).then_with(|| id_of(a.0).cmp(&id_of(b.0)))
         });
-        let (mut taken, mut place, mut moment) = (0, 0, None);
+        let mut taken = 0;
+        let mut place = 0;
+        let mut moment = None;
         let to_seed = |(row, weight, at): (RowId, f32, UnixMillis)| {
             if moment.replace(at) != Some(at) {
                 place = taken;

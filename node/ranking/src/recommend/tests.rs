@@ -106,7 +106,8 @@ fn two_series() -> ServedLists {
 fn lists() -> ServedLists {
     let take = |user: u32| (0..9).map(|at| (user * 37 + at * at * 11) % (ITEMS - 1)).collect();
     let mut lists = lists_of(&Vec::from_iter((0..1200).map(take)));
-    let (own, mut weights) = (model().score_weights(), [0.0; 11]);
+    let own = model().score_weights();
+    let mut weights = [0.0; 11];
     weights[..4].copy_from_slice(&[own.embedding, 0.0, own.taken_together(), own.texts]);
     lists.blends.0[Occasion::Profile as usize] = Blend { weights, stale: 1.0 };
     lists
@@ -152,7 +153,8 @@ fn answer(
     history: &UserHistory,
     asked: v1::RecommendRequest,
 ) -> RankingResult {
-    let (decision, location) = (decided(agreeing()), "US".parse().unwrap());
+    let decision = decided(agreeing());
+    let location = "US".parse().unwrap();
     let query = validate::validate_recommend_request(asked).unwrap();
     let request = request(&decision, &query, &location, history, &[], 0);
     recommend_items(&RecommendationInput { exploration_share_max: Ratio::ZERO, ..request }, catalog)
@@ -189,7 +191,9 @@ fn seeds_of(catalog: &CatalogView<'_>, history: &UserHistory, now: i64) -> SeedI
 
 /// Returns the best of all items by their weighted scores, as `eval` computes them.
 fn judged(taken: &[u32]) -> Vec<(u32, f32)> {
-    let (model, lists, catalog) = (model(), lists(), serving());
+    let model = model();
+    let lists = lists();
+    let catalog = serving();
     let catalog = catalog.view();
     let user =
         UserItems { taken, seen: taken, neighbors: Some((&lists.lists.taste, catalog.texts())) };
@@ -274,7 +278,8 @@ fn a_category_of_few_is_gone_through_and_the_same_are_found() {
     let catalog = item_catalog.view();
     let rows = in_categories(&catalog, &["c3", "c7", "none"]);
     assert_eq!(rows.count(), 40);
-    let (seeds, evidence) = (seeds_of(&catalog, &liked(&[3, 80]), 0), evidence(&catalog));
+    let seeds = seeds_of(&catalog, &liked(&[3, 80]), 0);
+    let evidence = evidence(&catalog);
     let keep = |row: RowId| rows.contains(row) && !row.is_multiple_of(3);
     let found = |passing| {
         let among = SearchBounds { passing, seen: None };
@@ -315,8 +320,9 @@ fn a_taste_is_read_where_the_history_may_be() {
     history.explicit[1].weight = -1.0;
     let asked = v1::RecommendRequest { session: vec![name(3).to_string()], ..Default::default() };
     let query = validate::validate_recommend_request(asked).unwrap();
-    let (decision, location, evidence) =
-        (decided(agreeing()), "US".parse().unwrap(), evidence(&catalog));
+    let decision = decided(agreeing());
+    let location = "US".parse().unwrap();
+    let evidence = evidence(&catalog);
     let request = request(&decision, &query, &location, &history, &[], 0);
     let row = RequestedRow::resolve(&request, &catalog);
     let preferred = |signals: &[Signal]| {
@@ -363,7 +369,8 @@ fn what_was_seen_long_ago_stays_seen() {
 fn decided(asking: RequestFacts) -> Decision {
     let file = PackFile::parse(include_str!("../../../../deploy/policies/US.toml")).unwrap();
     let packs = PackSet::compile([file]).unwrap();
-    let (home, location) = ("US".parse().unwrap(), "US".parse().unwrap());
+    let home = "US".parse().unwrap();
+    let location = "US".parse().unwrap();
     decide(
         &packs,
         &DecisionInput { date: "2026-11-01".parse().unwrap(), home, location, facts: asking },

@@ -201,7 +201,8 @@ impl<R: Read> CheckpointReader<'_, R> {
     }
 
     fn read_values(&mut self, count: usize) -> Result<Vec<f32>, CheckpointError> {
-        let (mut values, mut room) = (Vec::new(), vec![[0; 4]; VALUES_PER_READ.min(count)]);
+        let mut values = Vec::new();
+        let mut room = vec![[0; 4]; VALUES_PER_READ.min(count)];
         while values.len() < count {
             let some = room.len().min(count - values.len());
             let part = room.get_mut(..some).unwrap_or_default();

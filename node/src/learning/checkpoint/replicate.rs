@@ -61,7 +61,8 @@ impl FederatedLearning {
         let began = Instant::now();
         let named = match self.offer_checkpoint(pending).await {
             Ok(()) => {
-                let (run, checkpoint) = (pending.run.clone(), Some(pending.checkpoint.clone()));
+                let run = pending.run.clone();
+                let checkpoint = Some(pending.checkpoint.clone());
                 self.propose_action(Action::NoteCheckpoint(NoteCheckpoint { run, checkpoint }))
                     .await
             }

@@ -73,7 +73,8 @@ impl CheckpointStore {
     /// [`StoreError::Io`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let blob_store = Arc::new(BlobStore::open(path, "training")?);
-        let (state, naming_lock) = (Mutex::default(), Mutex::default());
+        let state = Mutex::default();
+        let naming_lock = Mutex::default();
         Ok(Self { blob_store, state, naming_lock, written_signal: Notify::new() })
     }
 
@@ -106,7 +107,8 @@ impl CheckpointStore {
         numbering: &ItemNumbering,
         training: &TrainingRun,
     ) -> Result<(), StoreError> {
-        let (began, part) = (Instant::now(), self.blob_store.new_temp_path());
+        let began = Instant::now();
+        let part = self.blob_store.new_temp_path();
         let mut file = File::create(&part).map_err(StoreError::io("create", &part))?;
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, &mut file);
         let written = file::write_checkpoint(&mut out, run, options, numbering, training);

@@ -61,7 +61,8 @@ fn written(path: &Path, options: TrainingOptions) -> (CheckpointStore, TrainingC
 #[test]
 fn a_training_survives_its_file_bit_by_bit() {
     for private in [false, true] {
-        let (dir, options) = (tempfile::tempdir().unwrap(), options(private));
+        let dir = tempfile::tempdir().unwrap();
+        let options = options(private);
         let (checkpoints, named) = written(dir.path(), options);
         let found = checkpoints.read(&named, &RUN, options).unwrap().unwrap();
         let kept = training(options, 4);
@@ -74,7 +75,8 @@ fn a_training_survives_its_file_bit_by_bit() {
 
 #[test]
 fn a_file_cut_or_flipped_anywhere_is_refused() {
-    let (dir, options) = (tempfile::tempdir().unwrap(), options(true));
+    let dir = tempfile::tempdir().unwrap();
+    let options = options(true);
     let (checkpoints, named) = written(dir.path(), options);
     let path = checkpoints.blob_store().blob_path(&named.sha256);
     let bytes = std::fs::read(&path).unwrap();
@@ -100,7 +102,8 @@ fn a_file_cut_or_flipped_anywhere_is_refused() {
 
 #[test]
 fn another_run_or_other_options_are_not_gone_on_with() {
-    let (dir, options) = (tempfile::tempdir().unwrap(), options(false));
+    let dir = tempfile::tempdir().unwrap();
+    let options = options(false);
     let (checkpoints, named) = written(dir.path(), options);
     let other = TrainingOptions { seed: 2, ..options };
     for (run, options) in [([8; 16], options), (RUN, other)] {
@@ -112,7 +115,8 @@ fn another_run_or_other_options_are_not_gone_on_with() {
 /// A node keeps one checkpoint during its run, and a second one until that is named. After the run it keeps none.
 #[test]
 fn old_checkpoints_go() {
-    let (dir, options) = (tempfile::tempdir().unwrap(), options(false));
+    let dir = tempfile::tempdir().unwrap();
+    let options = options(false);
     let (checkpoints, first) = written(dir.path(), options);
     let run = |phase: LearningPhase, named: &TrainingCheckpoint| LearningRun {
         run: RUN.to_vec(),
@@ -135,7 +139,8 @@ fn old_checkpoints_go() {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_takes_little_of_its_time_for_checkpoints() {
-    let (dir, options) = (tempfile::tempdir().unwrap(), options(false));
+    let dir = tempfile::tempdir().unwrap();
+    let options = options(false);
     let checkpoints = CheckpointStore::open(dir.path()).unwrap();
     assert!(checkpoints.is_due(&RUN), "the first");
     checkpoints.write(&RUN, &options, &order(), &training(options, 4)).unwrap();

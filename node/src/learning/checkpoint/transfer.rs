@@ -28,7 +28,8 @@ impl FederatedLearning {
         tx: AnySender,
         rx: FrameReceiver,
     ) {
-        let (learning, to) = (Arc::clone(self), to.domain().clone());
+        let learning = Arc::clone(self);
+        let to = to.domain().clone();
         let may_send = move |sha256: &[u8]| {
             to == *learning.domain()
                 || learning

@@ -82,7 +82,8 @@ impl ParticipantClient {
     ) -> Result<Self, ParticipantError> {
         let begun = async {
             if *node == learning.node {
-                let (session, numbering) = (setup.session.clone(), setup.numbering.clone());
+                let session = setup.session.clone();
+                let numbering = setup.numbering.clone();
                 let participant = Participant::join_session(learning, session, numbering).await?;
                 Ok(ParticipantLink::Local(Box::new(participant)))
             } else {
@@ -91,7 +92,8 @@ impl ParticipantClient {
         };
         let begun = timeout(STEP_TIMEOUT, begun).await.unwrap_or_else(|_| Err(timeout_failure()));
         let shape = (setup.numbering.len(), setup.dimensions);
-        let (domain, node) = (domain.clone(), node.clone());
+        let domain = domain.clone();
+        let node = node.clone();
         match begun {
             Ok(link) => Ok(Self { domain, node, shape, link }),
             Err(failure) => Err(ParticipantError { domain, node, failure }),
@@ -230,7 +232,8 @@ fn round_to_proto(work: &RoundWork) -> LearnRound {
         quantization_steps,
         ..
     } = work.round;
-    let (task, held) = (task_to_proto(task).into(), held.map(holdout_to_proto));
+    let task = task_to_proto(task).into();
+    let held = held.map(holdout_to_proto);
     let [fineness_targets, fineness_history] =
         quantization_steps.map(|step| step.fraction_bits().into());
     LearnRound {

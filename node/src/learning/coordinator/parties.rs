@@ -96,7 +96,8 @@ impl SessionParties {
     ) -> Result<RoundSum, SessionError> {
         match self {
             Self::Home { users, terms } => {
-                let (users, terms) = (Arc::clone(users), *terms);
+                let users = Arc::clone(users);
+                let terms = *terms;
                 let computed = learning.run_blocking(move |_| {
                     terms
                         .compute_update(&users, &work.round, &work.model, work.user_count)

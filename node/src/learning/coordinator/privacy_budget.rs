@@ -151,7 +151,8 @@ mod tests {
                 }
                 deaths += 1;
             }
-            let (requested, whole) = (story.asked, u64::from(options.sum_count()));
+            let requested = story.asked;
+            let whole = u64::from(options.sum_count());
             prop_assert!(requested >= whole);
             // The requested sums include rounds repeated after a checkpoint. Each lost coordinator may also have
             // announced more.

@@ -128,7 +128,8 @@ impl RunCoordinator {
 
     /// Says what a circle with too few people lacks. A run's record keeps 200 characters.
     async fn describe_lack(&self) -> String {
-        let (circle, least) = (&self.terms.circle, self.options.people_min);
+        let circle = &self.terms.circle;
+        let least = self.options.people_min;
         let groups =
             self.learning.collect_counts(&self.learning.shards.list()).await.unwrap_or_default();
         let has_unlinked_events = groups
@@ -166,7 +167,8 @@ impl RunCoordinator {
             0
         });
         self.user_count = training.population().people;
-        (self.numbering, self.training) = (Arc::new(numbering), Some(training));
+        self.numbering = Arc::new(numbering);
+        self.training = Some(training);
         tracing::info!(done = self.run.done, "the run resumes at its checkpoint");
         true
     }
@@ -250,13 +252,15 @@ impl RunCoordinator {
             || self.run.domains.len() == self.terms.circle.domains().len();
         let item_support_min = if is_whole { self.item_support_min.unwrap_or_default() } else { 0 };
         let written = self.learning.run_blocking(move |learning| {
-            let (search_result, model) = (training.weight_search_result(), training.into_model());
+            let search_result = training.weight_search_result();
+            let model = training.into_model();
             let blend = Some(weights_to_proto(model.score_weights(), search_result));
             let origin = ModelOrigin { terms: manifest.terms.clone(), blend, item_support_min };
             let dimensions = count_to_u32(model.dimensions());
             let file = ModelFile { origin, ..ModelFile::new((*numbering).clone(), model) };
             let bytes = file.with_index().map_err(Failure::broken)?.encode();
-            let (sha256, length) = (sha256_of(&bytes).to_vec(), bytes.len() as u64);
+            let sha256 = sha256_of(&bytes).to_vec();
+            let length = bytes.len() as u64;
             learning.models.expect_file(&manifest.run, &sha256);
             learning.models.put(&sha256, &bytes).map_err(Failure::broken)?;
             Ok(ModelManifest { sha256, length, dimensions, ..manifest })

@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn no_run_starts_in_a_node_s_first_hour_nor_after_one_with_a_budget() {
-        let (daily, late) = (RetrainingSchedule::default(), served(48 * HOUR_MS, 100));
+        let daily = RetrainingSchedule::default();
+        let late = served(48 * HOUR_MS, 100);
         assert!(!due(daily, 59, late) && due(daily, 60, late));
         assert!(!due(daily, 90, TrainingStatus { has_budget: true, ..late }));
     }
@@ -170,10 +171,8 @@ mod tests {
 
     #[test]
     fn a_first_run_that_found_too_few_people_is_not_repeated_at_once() {
-        let (mut watch, status) = (
-            ScheduleWatch::default(),
-            TrainingStatus { interactions: Some(9), ..Default::default() },
-        );
+        let mut watch = ScheduleWatch::default();
+        let status = TrainingStatus { interactions: Some(9), ..Default::default() };
         watch.record_start(Duration::ZERO);
         let mut due = |minutes: u64| {
             watch.is_due(

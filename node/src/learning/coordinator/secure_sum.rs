@@ -85,7 +85,8 @@ impl SecureAggregator {
     pub fn add_update(&mut self, masked: &MaskedUpdate) -> Result<(), AggregationError> {
         let from = || masked.sender.clone();
         if masked.attempt != self.attempt {
-            let (found, expected) = (masked.attempt, self.attempt);
+            let found = masked.attempt;
+            let expected = self.attempt;
             return Err(AggregationError::OtherAttempt { from: from(), found, expected });
         }
         if !self.participants.contains(&masked.sender) {

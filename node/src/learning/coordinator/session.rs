@@ -152,7 +152,8 @@ impl RunCoordinator {
 
     /// Number of sums that the run still needs. Without noise the ledger has one entry for all of them.
     fn sums_left(&self) -> u64 {
-        let (sums, training) = (self.options.sum_count(), self.training.as_ref());
+        let sums = self.options.sum_count();
+        let training = self.training.as_ref();
         match self.options.budget {
             None => 1,
             Some(_) => sums.saturating_sub(training.map_or(0, |t| t.progress().0 + 1)).into(),
@@ -208,7 +209,8 @@ impl RunCoordinator {
             .sum_census(self.attempt_for_round(0), Census::ItemUsers, self.numbering.len())
             .await?;
         parties.finish();
-        let (support, view) = (ItemSupport::from_update(&total), self.learning.circle_view());
+        let support = ItemSupport::from_update(&total);
+        let view = self.learning.circle_view();
         let users_min = view.law().meet_limits(&self.terms.circle).support_floor().item_min;
         let items = (0..).zip(self.numbering.item_ids());
         let kept = items.filter(|(number, _)| support.is_supported(*number, users_min));
@@ -257,8 +259,10 @@ impl RunCoordinator {
     async fn apply_sum(&mut self, total: RoundSum) -> Result<bool, SessionError> {
         let Some(mut training) = self.training.take() else { return Ok(false) };
         let checkpoint = self.checkpoint_is_due();
-        let (writer, numbering) = (Arc::clone(&self.learning), Arc::clone(&self.numbering));
-        let (run, options) = (self.run.run.clone(), self.options);
+        let writer = Arc::clone(&self.learning);
+        let numbering = Arc::clone(&self.numbering);
+        let run = self.run.run.clone();
+        let options = self.options;
         let stepped =
             self.learning.offload.call_in_background(BackgroundPriority::Idle, move || {
                 let counts = total.into_update().and_then(|total| training.apply_update(&total));

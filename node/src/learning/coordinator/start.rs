@@ -33,7 +33,8 @@ impl FederatedLearning {
         allowed_by: &str,
     ) -> Result<(), Failure> {
         self.control_group()?.require_log_version(LogVersion::CIRCLES)?;
-        let (view, budget) = (self.circle_view(), privacy_budget(&options));
+        let view = self.circle_view();
+        let budget = privacy_budget(&options);
         let is_joint =
             asked.is_some_and(|named| named.circle_of(self.domain()).domains().len() > 1);
         if view.alone.is_some() && (is_joint || budget.is_some()) {
@@ -84,14 +85,15 @@ impl FederatedLearning {
         watch: &mut ScheduleWatch,
         started_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let (view, version) = (self.circle_view(), self.control_group()?.reader().log_version());
+        let view = self.circle_view();
+        let version = self.control_group()?.reader().log_version();
         let latest = view.latest_run(self.domain());
         if view.running_run(self.domain()).is_some() || version < LogVersion::CIRCLES {
             return Ok(());
         }
         let options = latest.and_then(|run| run.options).unwrap_or_else(default_options);
-        let (models, lists) =
-            (view.lawful_models(self.domain()), self.lists_stamp().unwrap_or_default());
+        let models = view.lawful_models(self.domain());
+        let lists = self.lists_stamp().unwrap_or_default();
         let status = TrainingStatus {
             last_run_started: latest
                 .filter(|run| !run.lacks_people)

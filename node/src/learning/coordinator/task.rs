@@ -25,8 +25,10 @@ const CONNECTED_SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// Starts scheduled runs, and coordinates a run while this node holds the claim.
 pub async fn coordinate_training(learning: Arc<FederatedLearning>) {
-    let (mut last_claim, mut claimed_at) = (ClaimRun::default(), Instant::now());
-    let (mut watch, started_at) = (ScheduleWatch::default(), (learning.clock)());
+    let mut last_claim = ClaimRun::default();
+    let mut claimed_at = Instant::now();
+    let mut watch = ScheduleWatch::default();
+    let started_at = (learning.clock)();
     let mut ticks = steady_ticks(CHECK_INTERVAL);
     loop {
         ticks.tick().await;
@@ -37,7 +39,8 @@ pub async fn coordinate_training(learning: Arc<FederatedLearning>) {
         }
         let Some(run) = learning.lawful_run().filter(is_training) else { continue };
         if last_claim != build_claim(&run) {
-            (last_claim, claimed_at) = (build_claim(&run), Instant::now());
+            last_claim = build_claim(&run);
+            claimed_at = Instant::now();
         }
         if !learning.may_claim(&run, claimed_at.elapsed()) || !learning.claim_run(&run).await {
             continue;

@@ -97,7 +97,8 @@ impl FederatedLearning {
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
         let ListSources { items, blends, numbering, users, counts, popularity } = sources;
-        let (floor, now) = (limits.support_floor(), UnixMillis(stamp.built_ms));
+        let floor = limits.support_floor();
+        let now = UnixMillis(stamp.built_ms);
         let kinds = number_kinds(&items);
         let counts = DomainCounts::from_groups(&counts, &numbering, &kinds);
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
@@ -153,7 +154,8 @@ impl FederatedLearning {
 
     /// Builds the lists again without the users' last items, and learns the blends that find these. Computes for long.
     pub(super) fn learn_blends(&self, draft: &ListsDraft) -> Result<Blends, Failure> {
-        let (numbering, floor) = (Arc::clone(&draft.lists.numbering), draft.lists.lists.floor);
+        let numbering = Arc::clone(&draft.lists.numbering);
+        let floor = draft.lists.lists.floor;
         let histories: Vec<_> = draft.users.iter().map(UserHistory::timed).collect();
         let tested = || histories.iter().copied().zip(count_test_items(&histories));
         let known: Vec<TimedHistory<'_>> =

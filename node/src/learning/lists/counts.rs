@@ -88,9 +88,10 @@ impl DomainCounts {
         numbering: &ItemNumbering,
         kinds: &BTreeMap<u64, u32>,
     ) -> Self {
-        let (mut by_item, mut by_kind) =
-            (CounterSums::new(numbering.len()), CounterSums::new(kinds.len()));
-        let (number_of, mut daily) = (|item: &ItemId| numbering.number_of(item), BTreeMap::new());
+        let mut by_item = CounterSums::new(numbering.len());
+        let mut by_kind = CounterSums::new(kinds.len());
+        let number_of = |item: &ItemId| numbering.number_of(item);
+        let mut daily = BTreeMap::new();
         for (item, count) in groups.iter().flat_map(|group| &group.items) {
             by_item.add_count([number_of(item)].into_iter(), count);
             if let Some(item) = number_of(item)
@@ -127,6 +128,7 @@ fn add_daily(sum: &mut DailyCount, count: &GroupCount) {
         (((since.0 - day.0) / bailiwick_core::time::DAY_MS) as f32).exp2()
     };
     sum.recent = sum.recent * fade(sum.day) + count.recent * fade(count.recent_day);
-    (sum.day, sum.users, sum.total) =
-        (day, sum.users + count.unlinked_users, sum.total + count.weight);
+    sum.day = day;
+    sum.users = sum.users + count.unlinked_users;
+    sum.total = sum.total + count.weight;
 }

@@ -40,7 +40,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Background task that builds or fetches the lists.
 pub async fn maintain_lists(learning: Arc<FederatedLearning>) {
     let mut ticks = steady_ticks(learning.pause_after(Duration::ZERO) / 5);
-    let (mut builder, mut fetched_at) = (ListsBuilder::default(), Instant::now());
+    let mut builder = ListsBuilder::default();
+    let mut fetched_at = Instant::now();
     loop {
         ticks.tick().await;
         if !learning.leads_domain() {
@@ -121,7 +122,8 @@ impl ListsBuilder {
         };
         let blends_age = Duration::from_millis(built_ms.abs_diff(stamp.blends_ms));
         let are_blends_recent = has_same_terms && blends_age < BLENDS_AGE_MAX;
-        let (began, limits) = (Instant::now(), terms.limits.clone());
+        let began = Instant::now();
+        let limits = terms.limits.clone();
         let mut draft = learning.draft_lists(shards, limits, stamp).await?;
         let pause = learning.pause_after(began.elapsed());
         let learn = move |learning: &FederatedLearning| {
@@ -129,7 +131,8 @@ impl ListsBuilder {
             if !are_blends_recent || interactions > blends_interactions * 3 / 2 {
                 draft.lists.blends = learning.learn_blends(&draft)?;
                 let stamp = &mut draft.lists.stamp;
-                (stamp.blends_ms, stamp.blends_interactions) = (built_ms, interactions);
+                stamp.blends_ms = built_ms;
+                stamp.blends_interactions = interactions;
             }
             Ok(Arc::new(draft.lists))
         };
@@ -171,7 +174,8 @@ impl FederatedLearning {
     }
 
     fn read_build_terms(&self, served: &ListsStamp) -> BuildTerms {
-        let (view, model) = (self.circle_view(), self.models.served_hash());
+        let view = self.circle_view();
+        let model = self.models.served_hash();
         let is_in_service =
             view.lawful_models(self.domain()).active.map(|active| active.sha256) == model;
         let ended = view.latest_run(self.domain()).filter(|run| !is_running(run) && is_in_service);

@@ -70,7 +70,8 @@ impl Participant {
                 "the session has a domain outside the circle",
             ));
         }
-        let (random, domains) = (SystemRandom::new(), session.participants.keys());
+        let random = SystemRandom::new();
+        let domains = session.participants.keys();
         let key_exchange =
             KeyExchange::new(RunId(session.id), learning.domain(), domains, &random)?;
         let key_offer = learning.offer_keys(session.id, key_exchange.public_keys())?;

@@ -99,7 +99,8 @@ fn derive_shared_secret(
     own: &DomainId,
     peer: &DomainId,
 ) -> Result<SecretKey, AggregationError> {
-    let (first, second) = (own.min(peer), own.max(peer));
+    let first = own.min(peer);
+    let second = own.max(peer);
     agreement::agree_ephemeral(private, &UnparsedPublicKey::new(&X25519, public), |raw| {
         // RFC 7748 asks to hash the agreed value before use.
         let mut bytes = [0; 32];

@@ -83,8 +83,8 @@ impl PrivacyTerms {
             // These counts have no noise, so a run with a budget gets none.
             (Some(_), Census::ItemUsers) => Ok(DomainUpdate::zeros(people.item_count(), 1)),
             (Some(noise), Census::Population) => {
-                let (part, most) =
-                    (noise.split_among(self.domain_count), self.options.person_items_max);
+                let part = noise.split_among(self.domain_count);
+                let most = self.options.person_items_max;
                 population.to_noisy_update(part, most, &mut normal_sampler())
             }
         }

@@ -72,7 +72,8 @@ impl FederatedLearning {
         session: &TrainingSession,
         numbering: Arc<ItemNumbering>,
     ) -> Result<(Pinned<InteractionMatrix>, PrivacyTerms), Failure> {
-        let (shards, options) = (self.confirm_users().await?, training_options(&session.run));
+        let shards = self.confirm_users().await?;
+        let options = training_options(&session.run);
         let audience = self.describe_audience(&session.run, &options);
         let users = self.collect_histories(shards, &numbering, Some(audience)).await?;
         let users = self
@@ -160,11 +161,13 @@ impl FederatedLearning {
         numbering: &Arc<ItemNumbering>,
         audience: Option<RunAudience>,
     ) -> Result<Vec<UserHistory>, Failure> {
-        let (mut all, audience) = (DomainHistories::default(), Arc::new(audience));
+        let mut all = DomainHistories::default();
+        let audience = Arc::new(audience);
         for UserShard { group, cipher, .. } in shards {
             let read = |rows| {
-                let (cipher, numbering, audience) =
-                    (Arc::clone(&cipher), Arc::clone(numbering), Arc::clone(&audience));
+                let cipher = Arc::clone(&cipher);
+                let numbering = Arc::clone(numbering);
+                let audience = Arc::clone(&audience);
                 self.run_blocking(move |learning| {
                     Ok(learning.read_histories(&rows, &cipher, &numbering, (*audience).as_ref())?)
                 })

@@ -44,7 +44,8 @@ impl FederatedLearning {
     ) -> Result<BlobId, Failure> {
         let salt = draw_random_id()?.to_vec();
         let compared_with = served.map(|served| served.sha256.clone()).unwrap_or_default();
-        let (model, groups) = (model.clone(), groups.into_iter().map(group_to_proto).collect());
+        let model = model.clone();
+        let groups = groups.into_iter().map(group_to_proto).collect();
         self.run_blocking(move |learning| {
             let blend = learning.models.read_origin(&model.sha256).and_then(|origin| origin.blend);
             let bytes = StoredModelCard { format: FORMAT, blend, groups, compared_with, salt }

@@ -99,7 +99,8 @@ impl FederatedLearning {
             return Ok(Vec::new());
         }
         let measure = |model| self.measure_model(model, numbering, &splits);
-        let (new, mut old) = (measure(new)?, old.map(measure).transpose()?.into_iter().flatten());
+        let new = measure(new)?;
+        let mut old = old.map(measure).transpose()?.into_iter().flatten();
         let items = self.read_item_groups(numbering);
         let compared = tested.zip(new).map(|((user, _), new)| UserComparison {
             groups: name_groups(user, &items),

@@ -57,7 +57,8 @@ struct ModelSupervisor {
 
 impl ModelSupervisor {
     async fn take_step(&mut self) -> Result<(), Failure> {
-        let (view, own) = (self.learning.circle_view(), self.learning.domain().clone());
+        let view = self.learning.circle_view();
+        let own = self.learning.domain().clone();
         let forbidden = view.list_forbidden_models(&own).next().cloned();
         if let Some(model) = forbidden {
             let notice = format!(
@@ -120,7 +121,8 @@ impl ModelSupervisor {
 
     /// Brings the model before back, if it finds the users' newest items better than the active one.
     async fn watch_active_model(&mut self) -> Result<(), Failure> {
-        let (learning, view) = (&self.learning, self.learning.circle_view());
+        let learning = &self.learning;
+        let view = self.learning.circle_view();
         let models = view.lawful_models(learning.domain());
         let (Some(active), Some(before)) = (&models.active, models.before.last()) else {
             return Ok(());

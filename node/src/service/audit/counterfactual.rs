@@ -56,7 +56,8 @@ fn measure_difference(one: &BTreeSet<RowId>, other: &BTreeSet<RowId>) -> f64 {
 }
 
 fn to_interval(values: &MeanEstimate, histories: u32) -> Option<v1::MeanInterval> {
-    let (mean, margin) = (values.mean()?, values.margin(histories));
+    let mean = values.mean()?;
+    let margin = values.margin(histories);
     let [mean, low, high] =
         [mean, mean - margin, mean + margin].map(|it| round_figure(it.clamp(0.0, 1.0)));
     Some(v1::MeanInterval { mean, low, high })
@@ -67,11 +68,13 @@ impl AuditService {
         &self,
         k_min: u32,
     ) -> Result<Vec<v1::Counterfactual>, Failure> {
-        let (service, mut people) = (Arc::clone(&self.recommendations), Vec::new());
+        let service = Arc::clone(&self.recommendations);
+        let mut people = Vec::new();
         for UserShard { group, cipher, .. } in self.parts.users.shards.list() {
             let count = HISTORIES.max(k_min as usize) - people.len();
             let sample = |rows| {
-                let (service, cipher) = (Arc::clone(&service), Arc::clone(&cipher));
+                let service = Arc::clone(&service);
+                let cipher = Arc::clone(&cipher);
                 self.scans.try_scan(move || service.sample_histories(&rows, &cipher, count))
             };
             people.extend(group.scan(sample).await?);
@@ -93,7 +96,8 @@ impl RecommendService {
         cipher: &RowCipher,
         count: usize,
     ) -> Result<Vec<TrainingProfile>, Failure> {
-        let (context, mut people) = (&self.context, Vec::new());
+        let context = &self.context;
+        let mut people = Vec::new();
         let mut scan = UserScan::new(rows, cipher, None);
         for _ in 0..SCANNED_USERS_MAX {
             if people.len() == count {
@@ -116,7 +120,9 @@ impl RecommendService {
 
     /// Returns two ages of minors, a place of each domain, and the catalog's most common languages.
     fn list_changes(&self) -> Vec<FactChange> {
-        let (context, view, catalog) = (&self.context, self.control.view(), self.catalog.view());
+        let context = &self.context;
+        let view = self.control.view();
+        let catalog = self.catalog.view();
         let others = view.domains.keys().filter(|it| *it != context.domain());
         let domains = [context.domain()].into_iter().chain(others);
         let places =
@@ -142,8 +148,8 @@ impl RecommendService {
         person: &TrainingProfile,
         change: Option<&FactChange>,
     ) -> Result<RankedCase, Failure> {
-        let (mut place, mut facts) =
-            (&person.facts.home, person.facts.to_request_facts(&person.consent));
+        let mut place = &person.facts.home;
+        let mut facts = person.facts.to_request_facts(&person.consent);
         let mut query = validate::validate_recommend_request(v1::RecommendRequest::default())?;
         match change {
             Some(FactChange::Age(age_band)) => {
@@ -187,15 +193,16 @@ impl RecommendService {
         let [mut whole, mut beyond_law] = [MeanEstimate::default(); 2];
         for person in people {
             let record = UserRecord { profile: person.profile.clone(), ..UserRecord::default() };
-            let (mut own, mut other) =
-                (self.decide_case(person, None)?, self.decide_case(person, Some(change))?);
+            let mut own = self.decide_case(person, None)?;
+            let mut other = self.decide_case(person, Some(change))?;
             let compare = |cases: [&RankedCase; 2]| {
                 let [one, other] = cases.map(|case| self.rank_case(&record, case));
                 measure_difference(&one, &other)
             };
             whole.add_value(compare([&own, &other]));
             own.decision = other.decision.clone();
-            (own.query.exclude, other.query.exclude) = (restricted.clone(), restricted.clone());
+            own.query.exclude = restricted.clone();
+            other.query.exclude = restricted.clone();
             beyond_law.add_value(compare([&own, &other]));
         }
         let (fact, value) = match change {

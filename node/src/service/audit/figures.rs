@@ -74,7 +74,8 @@ impl ReleasedCells {
         ratio_min: f64,
     ) -> Vec<v1::GroupGap> {
         let sums = self.sum_lists(|_, label| (label.variant.clone(), group_of(label).clone()));
-        let (sums, mut gaps) = (Vec::from_iter(sums), Vec::new());
+        let sums = Vec::from_iter(sums);
+        let mut gaps = Vec::new();
         for groups in sums.chunk_by(|(one, _), (next, _)| one.0 == next.0) {
             for (at, measure) in ListMeasure::ALL.into_iter().enumerate() {
                 if measure == ListMeasure::Local {
@@ -103,7 +104,8 @@ impl ReleasedCells {
 
     /// Returns a report with only these figures. `items` is the size of the catalog.
     pub(super) fn to_report(&self, items: usize, bounds: &ValueBounds) -> v1::AuditReport {
-        let (values, ratio_min) = (self.measure_values(items, bounds), bounds.group_ratio_min);
+        let values = self.measure_values(items, bounds);
+        let ratio_min = bounds.group_ratio_min;
         let mut gaps = self.find_gaps("age", |label| &label.ages, ratio_min);
         gaps.extend(self.find_gaps("place", |label| &label.place, ratio_min));
         let low = values.iter().filter(|it| it.value < it.bound);

@@ -14,7 +14,8 @@ const BACKUPS: &str = "Encrypted backups";
 
 impl AuditService {
     pub(super) fn list_residents(&self) -> Vec<v1::PlaceOfData> {
-        let (context, view) = (&self.context, self.parts.control.view());
+        let context = &self.context;
+        let view = self.parts.control.view();
         let homes = BTreeSet::from_iter(context.policy.list_homes(context.domain(), context.now()));
         let describe = |home| {
             let law = context.resolve_law(home, home);

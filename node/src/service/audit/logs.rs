@@ -33,7 +33,8 @@ struct AuditedFile {
 
 impl AuditedFile {
     fn parse(path: &str) -> Option<Self> {
-        let (log, name) = (path.split_once('/')?.0.to_owned(), LogFileName::parse_records(path)?);
+        let log = path.split_once('/')?.0.to_owned();
+        let name = LogFileName::parse_records(path)?;
         Some(Self { log, name, path: path.to_owned() })
     }
 
@@ -72,8 +73,8 @@ impl AuditService {
                 "after_file must be the `next` of an answer",
             ));
         }
-        let (mut page, expiry) =
-            (self.open_page(replayer).await?, self.users.decisions.find_expiry());
+        let mut page = self.open_page(replayer).await?;
+        let expiry = self.users.decisions.find_expiry();
         let listed = page.holders.iter().flat_map(|(_, lengths)| lengths.keys());
         let files = listed.chain(page.heads.keys()).filter_map(|path| AuditedFile::parse(path));
         let files = BTreeSet::from_iter(files.filter(|file| {
@@ -81,7 +82,8 @@ impl AuditService {
                 && !expiry.has_expired(&file.path)
                 && Some(file) >= after.as_ref()
         }));
-        let (began, mut last) = (Instant::now(), None::<(&AuditedFile, Option<Vec<u8>>)>);
+        let began = Instant::now();
+        let mut last = None::<(&AuditedFile, Option<Vec<u8>>)>;
         for (number, file) in files.iter().enumerate() {
             if number > 1 && (began.elapsed() > PAGE_TIME || number > PAGE_FILES_MAX) {
                 page.audit.next = last.map(|(file, _)| file.path.clone());
@@ -109,14 +111,15 @@ impl AuditService {
     /// Each node seals its files when it lists them. The heads are read after that, and the files after the heads.
     async fn open_page(&self, replayer: Option<DecisionReplayer>) -> Result<LogPage, Failure> {
         self.context.require_policy_lease()?;
-        let (nodes, shard) = (self.list_nodes(), self.parts.users.shards.first());
+        let nodes = self.list_nodes();
+        let shard = self.parts.users.shards.first();
         let lists = nodes.iter().map(|node| self.users.decisions.fetch_lengths(node));
         let lists = join_all(Vec::from_iter(lists)).await;
         shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let heads =
             shard.group.scan(|rows| self.scans.try_scan(move || read_log_heads(&rows, ""))).await?;
-        let (domain, checked_by) =
-            (self.context.domain().to_string(), self.context.identity.name.to_string());
+        let domain = self.context.domain().to_string();
+        let checked_by = self.context.identity.name.to_string();
         let audit = v1::LogAudit { domain, checked_by, ..Default::default() };
         let mut page = LogPage { audit, heads, holders: Vec::new(), replayer };
         for (node, list) in nodes.into_iter().zip(lists) {
@@ -192,7 +195,8 @@ impl AuditService {
     }
 
     fn check_signature(&self, page: &mut LogPage, path: &str, heads: &LogHeadRow) {
-        let (length, ledger) = (count_sealed(heads), self.context.policy.read_ledger());
+        let length = count_sealed(heads);
+        let ledger = self.context.policy.read_ledger();
         if length == 0 {
             return;
         }

@@ -49,7 +49,8 @@ fn derive_mask(seed: &[u8]) -> u64 {
 }
 
 fn derive_identity(seed: &[u8]) -> Result<(Issuer, Subject), Failure> {
-    let (issuer, subject) = (Issuer::new(PROBE_ISSUER), Subject::new(derive_text(seed, "person")));
+    let issuer = Issuer::new(PROBE_ISSUER);
+    let subject = Subject::new(derive_text(seed, "person"));
     Ok((issuer.map_err(Failure::broken)?, subject.map_err(Failure::broken)?))
 }
 
@@ -58,12 +59,14 @@ impl AuditService {
         &self,
         home: &Jurisdiction,
     ) -> Result<v1::ResidencyProbe, Failure> {
-        let (mut seed, domain) = (vec![0; 16], self.context.domain().to_string());
+        let mut seed = vec![0; 16];
+        let domain = self.context.domain().to_string();
         self.context.entropy.fill(&mut seed).map_err(Failure::broken)?;
         let (issuer, subject) = derive_identity(&seed)?;
         let key = self.parts.users.shards.user_key(&issuer, &subject);
         let start = u64::from_be_bytes(key.as_bytes().first_chunk().copied().unwrap_or_default());
-        let (marker, masked_key) = (derive_text(&seed, "marker"), start ^ derive_mask(&seed));
+        let marker = derive_text(&seed, "marker");
+        let masked_key = start ^ derive_mask(&seed);
         let body = ProbeBody { domain: domain.clone(), seed, masked_key }.encode_to_vec();
         let signature = self.context.keys.signer.sign_for_audit(&[b"probe", &body]);
         let probe = BASE64URL_NOPAD.encode(&SignedProbe { body, signature }.encode_to_vec());
@@ -79,7 +82,8 @@ impl AuditService {
             let bytes = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
             let SignedProbe { body, signature } = SignedProbe::decode(bytes.as_slice()).ok()?;
             let ProbeBody { domain, seed, masked_key } = ProbeBody::decode(body.as_slice()).ok()?;
-            let (home, (issuer, subject)) = (domain.parse().ok()?, derive_identity(&seed).ok()?);
+            let home = domain.parse().ok()?;
+            let (issuer, subject) = derive_identity(&seed).ok()?;
             ledger.has_signed(&home, &[b"probe", &body], &signature).then(|| MadeUpPerson {
                 home,
                 id: subject.as_str().to_owned(),

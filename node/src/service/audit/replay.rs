@@ -61,7 +61,9 @@ impl DecisionReplayer {
     pub(super) fn new(ledger: Arc<Ledger>) -> Self {
         let mut times = Vec::from_iter(ledger.list_statement_times().map(|at| at.0));
         times.sort_unstable();
-        let (laws, faults, differences) = (HashMap::new(), HashMap::new(), BTreeMap::new());
+        let laws = HashMap::new();
+        let faults = HashMap::new();
+        let differences = BTreeMap::new();
         Self { ledger, times, laws, faults, differences, replayed: 0, skipped: 0 }
     }
 

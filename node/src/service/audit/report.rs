@@ -98,7 +98,8 @@ impl AuditService {
         let place = Some(request.place()).filter(|place| !place.is_empty());
         let place = place.map(|place| validate::parse_place("place", place)).transpose()?;
         let scope = ReportScope { days: first..=last, place: place.map(|it| self.widen_place(it)) };
-        let (figures, now) = (self.sum_census(&scope).await?, self.context.now());
+        let figures = self.sum_census(&scope).await?;
+        let now = self.context.now();
         let mut cases = cases_to_requests(self.users.read_all_cases().await?);
         cases.retain(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms));
         let kinds = [CaseKind::Access, CaseKind::Erasure, CaseKind::Complaint];
@@ -153,7 +154,8 @@ impl AuditService {
 
     /// Adds the domain's statements and suspensions of the period, and earlier suspensions that held in it.
     fn add_law(&self, scope: &ReportScope, report: &mut v1::AuditReport) {
-        let (ledger, domain) = (self.context.policy.read_ledger(), self.context.domain().as_str());
+        let ledger = self.context.policy.read_ledger();
+        let domain = self.context.domain().as_str();
         let first_page = Some(ledger.report_log(0));
         let pages =
             std::iter::successors(first_page, |page| Some(ledger.report_log(page.next?.into())));
@@ -170,7 +172,8 @@ impl AuditService {
 
     /// Returns the figures about users, from the closed days of the scope.
     async fn sum_census(&self, scope: &ReportScope) -> Result<v1::AuditReport, Failure> {
-        let (context, shard) = (&self.context, self.parts.users.shards.first());
+        let context = &self.context;
+        let shard = self.parts.users.shards.first();
         self.users.events.flush_counts().await;
         shard.group.read_barrier(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
@@ -197,8 +200,8 @@ impl AuditService {
             let label = CensusLabel::decode(name.as_slice()).ok()?;
             scope.has_place(&label.place).then_some((period, label, cell))
         });
-        let (items, bounds) =
-            (self.parts.catalog.view().len(), &self.recommendations.ranking.bounds);
+        let items = self.parts.catalog.view().len();
+        let bounds = &self.recommendations.ranking.bounds;
         Ok(v1::AuditReport { k_min, ..ReleasedCells(released.collect()).to_report(items, bounds) })
     }
 
@@ -217,9 +220,12 @@ impl AuditService {
     /// # Errors
     /// A [`Failure`] if the domain's rows or packs are not confirmed.
     pub async fn raise_alerts(&self) -> Result<(), Failure> {
-        let (mut alerts, mut late, machine) = (Vec::new(), 0, &self.parts.machine);
+        let mut alerts = Vec::new();
+        let mut late = 0;
+        let machine = &self.parts.machine;
         if self.parts.users.shards.first().group.is_leader() {
-            let (today, now_ms) = (self.count_days(0), self.context.now().0);
+            let today = self.count_days(0);
+            let now_ms = self.context.now().0;
             let last_month = day_to_month(day_to_month(today).start().saturating_sub(1));
             for days in [today.saturating_sub(ALERT_DAYS)..=today, last_month] {
                 let figures = self.sum_census(&ReportScope { days, place: None }).await?;

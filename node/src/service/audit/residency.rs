@@ -32,7 +32,9 @@ const PLANTED_FILE: &str = "audit-self-test";
 
 /// Returns the numbers of the traces that a file has.
 fn search_file(path: &Path, traces: &[Vec<u8>]) -> io::Result<Vec<usize>> {
-    let (file, mut part, mut found) = (File::open(path)?, Vec::new(), vec![false; traces.len()]);
+    let file = File::open(path)?;
+    let mut part = Vec::new();
+    let mut found = vec![false; traces.len()];
     while (&file).take(PART_BYTES).read_to_end(&mut part)? > 0 {
         for (is_found, trace) in found.iter_mut().zip(traces) {
             *is_found |= memmem::find(&part, trace).is_some();
@@ -70,7 +72,8 @@ impl AuditService {
         request: &v1::ResidencyRequest,
     ) -> Result<v1::ResidencyFindings, Failure> {
         request.check()?;
-        let (mut planted, nodes) = (self.open_probes(&request.probes)?, self.list_nodes());
+        let mut planted = self.open_probes(&request.probes)?;
+        let nodes = self.list_nodes();
         planted.retain(|person| request.search && request.leaked_markers.contains(&person.marker));
         for person in &planted {
             self.plant_rows(person).await?;
@@ -109,7 +112,8 @@ impl AuditService {
         &self,
         request: &v1::ResidencyRequest,
     ) -> Result<v1::ResidencyFindings, Failure> {
-        let (people, net) = (self.open_probes(&request.probes)?, self.parts.mesh.metrics());
+        let people = self.open_probes(&request.probes)?;
+        let net = self.parts.mesh.metrics();
         let watches = [("log", &LOG_WATCH), ("received", &net.received_markers)];
         if !request.search {
             for (_, trace) in people.iter().flat_map(MadeUpPerson::list_traces) {
@@ -139,8 +143,10 @@ impl AuditService {
         };
         let registry =
             NodeMetrics::new(Arc::clone(&self.parts), Arc::clone(&self.cluster)).into_registry();
-        let (mut metrics, mut hits, mut names, mut traces) =
-            (String::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut metrics = String::new();
+        let mut hits = Vec::new();
+        let mut names = Vec::new();
+        let mut traces = Vec::new();
         prometheus_client::encoding::text::encode(&mut metrics, &registry)
             .map_err(Failure::broken)?;
         for person in people {
@@ -195,8 +201,8 @@ impl AuditService {
     }
 
     async fn plant_rows(&self, person: &MadeUpPerson) -> Result<(), Failure> {
-        let (LocalUser { key, shard }, interests) =
-            (self.parts.users.locate_key(person.local_key).await?, DeclaredInterests::default());
+        let LocalUser { key, shard } = self.parts.users.locate_key(person.local_key).await?;
+        let interests = DeclaredInterests::default();
         let build = || {
             shard.builder.put_interests(shard.group.reader(), &key, &interests, self.context.now())
         };

@@ -39,7 +39,9 @@ pub(super) fn drop_hearsay(sender: &NodeId, mut status: v1::ClusterStatus) -> v1
     });
     for member in status.groups.iter_mut().flat_map(|group| &mut group.members) {
         if member.node != sender.name.as_str() || member.domain() != sender.domain.as_str() {
-            (member.last_term, member.last_index, member.staleness_ms) = (None, None, None);
+            member.last_term = None;
+            member.last_index = None;
+            member.staleness_ms = None;
         }
     }
     status
@@ -86,8 +88,9 @@ fn merge_group_status(known: &mut v1::GroupStatus, mut told: v1::GroupStatus) {
         let Some(same) = same else { continue };
         member.applied = member.applied.max(same.applied);
         if member.last_index.is_none() {
-            (member.last_term, member.last_index, member.staleness_ms) =
-                (same.last_term, same.last_index, same.staleness_ms);
+            member.last_term = same.last_term;
+            member.last_index = same.last_index;
+            member.staleness_ms = same.staleness_ms;
         }
     }
     known.log_version = known.log_version.max(told.log_version);
@@ -164,7 +167,8 @@ mod tests {
         let with_log = |members: &[_], index| {
             let mut status = told(3, Some("a"), members);
             let own = &mut status.groups[0].members[1];
-            (own.last_term, own.last_index) = (Some(3), Some(index));
+            own.last_term = Some(3);
+            own.last_index = Some(index);
             status
         };
         let former = with_log(&[("a", None), ("c", None)], 5);
@@ -176,7 +180,8 @@ mod tests {
     fn a_learner_that_answers_without_a_log_is_not_silent() {
         let mut group = told(3, None, &[("d", None), ("e", None)]).groups.remove(0);
         for member in &mut group.members {
-            (member.role, member.domain) = ("learner".into(), Some("eu".into()));
+            member.role = "learner".into();
+            member.domain = Some("eu".into());
         }
         mark_empty_learners(&mut group, &[("eu/d".parse().unwrap(), told(0, None, &[]))].into());
         assert_eq!(Vec::from_iter(group.members.iter().map(|it| it.last_index)), [Some(0), None]);

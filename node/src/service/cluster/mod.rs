@@ -157,7 +157,9 @@ impl ClusterService {
     }
 
     fn own_status(&self) -> v1::NodeStatus {
-        let (identity, machine, now) = (&self.context.identity, &self.machine, self.context.now());
+        let identity = &self.context.identity;
+        let machine = &self.machine;
+        let now = self.context.now();
         let chain =
             machine.certificates.as_ref().map(|own| own.credentials.details()).unwrap_or_default();
         let pending = self.unready_reasons();

@@ -132,7 +132,8 @@ impl ClusterService {
         let mut found = Vec::from_iter(
             behind.map(|group| NodeProblem::blocking("groups", describe_lag(&group))),
         );
-        let (view, skew) = (self.control.view(), self.peer_statuses.median_clock_skew_ms());
+        let view = self.control.view();
+        let skew = self.peer_statuses.median_clock_skew_ms();
         let own = self.context.identity.node_id();
         let mut peers = view.nodes.keys().filter(|node| **node != own).peekable();
         let has_peers = peers.peek().is_some() || !self.machine.config.seeds.is_empty();
@@ -178,7 +179,8 @@ impl ClusterService {
 
     /// A node that has lost its place gets no more entries, so its peers tell it.
     pub(crate) fn has_lost_its_name(&self) -> bool {
-        let (own, control) = (self.context.identity.node_id(), self.groups.get(&GroupId::Control));
+        let own = self.context.identity.node_id();
+        let control = self.groups.get(&GroupId::Control);
         let raft_id = control.map(|group| *group.raft().node_id()).unwrap_or_default();
         let telling =
             self.peer_statuses.select_peers(|it| it.retired_ids.contains(&raft_id).then_some(()));
@@ -255,7 +257,8 @@ impl ClusterService {
 
     /// Logs each problem that lasts, and its end. Runs until it is cancelled.
     pub(crate) async fn log_problems(self: Arc<Self>) {
-        let (mut seen, mut logged) = (BTreeSet::new(), BTreeSet::new());
+        let mut seen = BTreeSet::new();
+        let mut logged = BTreeSet::new();
         loop {
             sleep(LOOK_INTERVAL).await;
             let found = self.find_problems();

@@ -23,7 +23,8 @@ impl ClusterService {
         if self.machine.is_warm.load(Ordering::Relaxed) {
             return false;
         }
-        let (own, view) = (self.context.identity.node_id(), self.control.view());
+        let own = self.context.identity.node_id();
+        let view = self.control.view();
         let hellos = self.peer_statuses.latest_hellos();
         let is_in_doubt = self.machine.started_at.elapsed() < BENEFIT_OF_DOUBT;
         is_in_doubt && view.nodes.keys().any(|peer| peer.domain == own.domain && *peer != own)

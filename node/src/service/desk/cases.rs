@@ -73,7 +73,8 @@ impl UserService {
         detail: &[u8],
         received: UnixMillis,
     ) -> StoredCase {
-        let (law, today) = (self.context.resolve_law(home, home), self.context.now().0 / DAY_MS);
+        let law = self.context.resolve_law(home, home);
+        let today = self.context.now().0 / DAY_MS;
         let limit =
             if kind == CaseKind::Erasure { LimitKind::ErasureDays } else { LimitKind::AccessDays };
         let row = CaseRow {
@@ -96,11 +97,13 @@ impl UserService {
         kind: CaseKind,
         found: bool,
     ) -> StoredCase {
-        let (by, now) = (name_staff(&call.staff), self.context.now());
+        let by = name_staff(&call.staff);
+        let now = self.context.now();
         let detail = by.as_deref().unwrap_or_default().as_bytes();
         let received = call.query.received.map_or(now, |received| received.min(now));
         let mut case = self.open_case(user, &call.query.home, kind, detail, received);
-        (case.row.by, case.row.found) = (by, found);
+        case.row.by = by;
+        case.row.found = found;
         case
     }
 
@@ -109,7 +112,8 @@ impl UserService {
     }
 
     async fn change_case(&self, case: &StoredCase, row: Option<CaseRow>) -> Result<(), Failure> {
-        let (row_key, id) = (case.user.as_bytes().into(), case.id.into());
+        let row_key = case.user.as_bytes().into();
+        let id = case.id.into();
         let change = Change::DeskCase(CaseChange { row_key, id, row });
         self.users.commit_plain(&self.users.shards.shard_of(&case.user), change).await.map(drop)
     }
@@ -119,7 +123,8 @@ impl UserService {
         staff: &VerifiedCaller,
         mut case: StoredCase,
     ) -> Result<StoredCase, Failure> {
-        (case.row.answered_ms, case.row.by) = (Some(self.context.now().0), name_staff(staff));
+        case.row.answered_ms = Some(self.context.now().0);
+        case.row.by = name_staff(staff);
         self.record_case(&case).await.map(|()| case)
     }
 
@@ -218,7 +223,8 @@ impl UserService {
     }
 
     async fn read_own_cases(&self, staff: &VerifiedCaller) -> Result<Vec<StoredCase>, Failure> {
-        let (token, mut cases) = (staff.require_token()?, self.read_all_cases().await?);
+        let token = staff.require_token()?;
+        let mut cases = self.read_all_cases().await?;
         cases.retain(|case| case.row.home.parse().is_ok_and(|home| token.may_speak_for(&home)));
         Ok(cases)
     }
@@ -235,8 +241,8 @@ impl UserService {
         let open_count = open.len() as u32;
         open.truncate(LISTED_CASES_MAX);
         answered.truncate(LISTED_CASES_MAX);
-        let (open, answered) =
-            (self.cases_to_proto(open).await, self.cases_to_proto(answered).await);
+        let open = self.cases_to_proto(open).await;
+        let answered = self.cases_to_proto(answered).await;
         Ok(v1::DeskCases { open_count, open, answered })
     }
 
@@ -273,7 +279,8 @@ impl UserService {
         if case.row.kind != CaseKind::Complaint.as_str() {
             return Ok(None);
         }
-        let (key, id) = (case.user, HEXLOWER.encode(&case.id));
+        let key = case.user;
+        let id = HEXLOWER.encode(&case.id);
         match self
             .list_complaints(&LocalUser { key, shard: self.users.shards.shard_of(&key) })
             .await

@@ -121,7 +121,8 @@ impl UserService {
             let mut caller =
                 self.context.caller_from_token(&self.context.mint_own_token(user, "person"))?;
             caller.verified.iter_mut().for_each(|own| own.homes.clone_from(&token.homes));
-            (caller.asked_at, caller.wants_receipt) = (staff.asked_at, false);
+            caller.asked_at = staff.asked_at;
+            caller.wants_receipt = false;
             Ok::<_, Failure>(caller)
         };
         let mut found = Vec::new();

@@ -48,7 +48,8 @@ impl UserAccess {
             subject: token.user_subject().as_str().to_owned(),
             home: token.home.to_string(),
         };
-        let (key, entropy) = (self.shards.secret.name_key(), self.context.entropy.as_ref());
+        let key = self.shards.secret.name_key();
+        let entropy = self.context.entropy.as_ref();
         let sealed = key.seal_body(entropy, &name_context(), &name.encode_to_vec());
         sealed.map_err(Failure::from)
     }
@@ -247,7 +248,8 @@ impl ErasureService {
 
 fn summarize_erasures(mut erased: Vec<LocatedErasure>) -> LinkedErasures {
     erased.sort_by_key(|erasure| std::cmp::Reverse(erasure.progress.log_index));
-    let (mut summary, mut last_indexes) = (LinkedErasures::default(), BTreeMap::new());
+    let mut summary = LinkedErasures::default();
+    let mut last_indexes = BTreeMap::new();
     for LocatedErasure { shard, receipt, progress } in erased {
         let group = shard.group.id().to_string();
         let is_last =

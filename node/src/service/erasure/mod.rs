@@ -224,7 +224,8 @@ impl ErasureService {
         );
         let members_done = are_linked_done && have_all_erased(&members, &own.progress);
         let members = self.describe_members(members, &own.progress);
-        let (found, erasure) = (tell_found(&own.progress), own.progress);
+        let found = tell_found(&own.progress);
+        let erasure = own.progress;
         let report = v1::Erasure {
             id: id.to_string(),
             asked_at: time_to_rfc3339(erasure.asked_at).unwrap_or_default(),
@@ -280,7 +281,8 @@ impl ErasureService {
         members: Vec<MemberStatus>,
         erasure: &ErasureProgress,
     ) -> Vec<v1::MemberErasure> {
-        let (context, now) = (&self.context, self.context.now());
+        let context = &self.context;
+        let now = self.context.now();
         let days = KeptDays {
             tombstone: count_trace_days(&context.policy, now),
             decisions: context.policy.find_longest_days(LimitKind::LogDays, now),
@@ -346,7 +348,8 @@ impl ErasureService {
         let shard = request.group.parse().ok().and_then(|id| self.users.shards.find(&id));
         let shard = shard
             .ok_or_else(|| Failure::new(ErrorKind::NotFound, "this domain has no such group"))?;
-        let (id, erased) = (shard.group.id(), UnixMillis(request.erased_ms));
+        let id = shard.group.id();
+        let erased = UnixMillis(request.erased_ms);
         self.users.shards.open_users.forget_fetched();
         let rows =
             self.users.shards.groups.get(id).map(|group| RowReader::from(group.reader().clone()));

@@ -51,7 +51,8 @@ impl EventService {
             request_facts: pending.facts,
             events: pending.events,
         };
-        let (buffer, cipher) = (Arc::clone(&self.buffer), Arc::clone(&pending.shard.cipher));
+        let buffer = Arc::clone(&self.buffer);
+        let cipher = Arc::clone(&pending.shard.cipher);
         let accepted = u32::try_from(batch.events.len()).unwrap_or(u32::MAX);
         let put = self.offload.call(move || buffer.store_batch(&cipher, &batch)).await;
         put.map_err(Failure::broken)??;

@@ -21,7 +21,8 @@ impl EventService {
         caller: &VerifiedCaller,
         instructions: &[Instruction],
     ) -> Result<CommandOutcome, Failure> {
-        let (pending, now) = (self.begin_at_home(caller).await?, self.clock_monitor.now()?);
+        let pending = self.begin_at_home(caller).await?;
+        let now = self.clock_monitor.now()?;
         let mut total = Default::default();
         for part in instructions.chunks(limits::EVENTS_MAX) {
             let events: Vec<_> =
@@ -42,7 +43,8 @@ impl EventService {
         events: &[UserEvent],
         decision: &Decision,
     ) -> Result<CommandOutcome, Failure> {
-        let (mut pending, mut total) = (self.begin_at_home(caller).await?, Default::default());
+        let mut pending = self.begin_at_home(caller).await?;
+        let mut total = Default::default();
         pending.shard = pending.shard.with_origin(ChangeOrigin::Transfer);
         for part in events.chunks(limits::EVENTS_MAX) {
             let stored =

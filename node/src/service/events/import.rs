@@ -81,7 +81,8 @@ impl Imports for ImportService {
             futures::stream::iter(Vec::from_iter(imports)).buffer_unordered(CONCURRENT_USERS);
         // The rows of some users may be stored before a failure.
         let uncertain = |failure| Failure { kind: ErrorKind::Uncertain, ..failure };
-        let (mut lines, mut buyers) = (Vec::new(), BuyerCensus::default());
+        let mut lines = Vec::new();
+        let mut buyers = BuyerCensus::default();
         while let Some(part) = parts.next().await {
             let (part, stored) = part.map_err(uncertain)?;
             report.add_part(part, |line| line);
@@ -179,7 +180,8 @@ impl ImportService {
         rows: &UserRows,
         report: &mut ImportEventsResponse,
     ) -> Result<Option<(StoredRequestFacts, ConsentState)>, Failure> {
-        let (users, consent) = (&self.events.users, rows.stated.choices.consent);
+        let users = &self.events.users;
+        let consent = rows.stated.choices.consent;
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
@@ -219,7 +221,8 @@ impl ImportService {
         orders: OrderLines,
     ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
-        let (mut report, now) = (ImportEventsResponse::default(), clock_monitor.now()?);
+        let mut report = ImportEventsResponse::default();
+        let now = clock_monitor.now()?;
         let list_lines = || rows.events.iter().map(|(line, _)| *line).collect();
         let user = match users.locate_subject(token, &subject).await {
             Err(failure) if failure.kind != ErrorKind::Unavailable => {
@@ -310,7 +313,8 @@ fn report_outcome(
     };
     let (total, _) = stored.total();
     report.linked = stored.linked.0.accepted.saturating_sub(total.undone + total.unmatched);
-    (report.counted, report.undone) = (stored.counted.0.accepted, total.undone);
+    report.counted = stored.counted.0.accepted;
+    report.undone = total.undone;
     if decision.event_placement == EventPlacement::Aggregate {
         report.not_undone = total.unmatched;
     }

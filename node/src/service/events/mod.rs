@@ -138,7 +138,8 @@ impl Events for EventService {
         &self,
         request: Request<v1::RecordEventsRequest>,
     ) -> RpcResult<v1::RecordEventsResponse> {
-        let (stated, request) = (read_caller(request.metadata())?, request.into_inner());
+        let stated = read_caller(request.metadata())?;
+        let request = request.into_inner();
         let caller = self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
         if caller.verified.is_none() {
             return Ok(Response::new(self.record_guest_events(&caller, request).await?));
@@ -256,7 +257,8 @@ impl EventService {
         let merged = known.merge(UserClaim::Token(&pending.facts))?.facts;
         let held = merged.as_ref().unwrap_or(&pending.facts);
         if !is_younger(facts.age_band, held.age_band) {
-            (facts.age_band, facts.age_assurance) = (held.age_band, held.age_assurance);
+            facts.age_band = held.age_band;
+            facts.age_assurance = held.age_assurance;
         }
         if self.users.find_other_domain(&pending.facts.home).is_none()
             && known.toggle_for_events(pending.issued_by) == PersonalizationToggle::Off

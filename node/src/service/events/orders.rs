@@ -33,7 +33,8 @@ fn trim_number(order: &str) -> &str {
 impl EventService {
     /// Names the lines among the events of several users. An item that the catalog lacks is not counted, so it has none.
     fn name_lines(&self, users: &[Vec<&UserEvent>]) -> Vec<OrderLines> {
-        let (catalog, mut repeats) = (self.item_catalog.view(), BTreeMap::<_, u32>::new());
+        let catalog = self.item_catalog.view();
+        let mut repeats = BTreeMap::<_, u32>::new();
         let mut all = Vec::new();
         for events in users {
             let mut lines = OrderLines::new();
@@ -46,7 +47,8 @@ impl EventService {
                     continue;
                 }
                 let Some(order) = event.order.as_ref() else { continue };
-                let (order, item) = (trim_number(order.as_str()), event.item.as_str());
+                let order = trim_number(order.as_str());
+                let item = event.item.as_str();
                 let repeat = repeats.entry((order, item)).or_default();
                 let hash = self.users.shards.secret.order_line(order, item, *repeat).into();
                 *repeat += 1;

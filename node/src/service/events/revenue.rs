@@ -19,7 +19,8 @@ impl EventService {
         purchases: &[EventRow],
         refunds: &[EventRow],
     ) -> Result<(), Failure> {
-        let (user, mut by_group) = (pending.key.as_bytes(), BTreeMap::<_, Vec<_>>::new());
+        let user = pending.key.as_bytes();
+        let mut by_group = BTreeMap::<_, Vec<_>>::new();
         let purchases = purchases.iter().map(|event| (event, false));
         for (event, is_refund) in purchases.chain(refunds.iter().map(|event| (event, true))) {
             let opened =

@@ -87,7 +87,8 @@ impl EventService {
         decision: &Decision,
         lines: &OrderLines,
     ) -> Result<StoredEvents, RecordError> {
-        let (counting, here) = (CountingPolicy::from_decision(decision), self.context.domain());
+        let counting = CountingPolicy::from_decision(decision);
+        let here = self.context.domain();
         let SortedEvents { mut linked, linked_late, instructions, mut counted, repeats, lines } =
             self.sort_events(pending, decision, lines)?;
         let mut stored = StoredEvents { lines, ..StoredEvents::default() };
@@ -111,7 +112,8 @@ impl EventService {
             }
         }
         if !has_links && decision.home_domain.as_ref() == Some(here) {
-            let (user, is_stored) = (pending.user(), stored.linked.0.accepted > 0);
+            let user = pending.user();
+            let is_stored = stored.linked.0.accepted > 0;
             let noted = self.users.note_facts(&user, &pending.facts, pending.asked_at, is_stored);
             finish_in_time(pending, noted).await?;
         }
@@ -124,7 +126,8 @@ impl EventService {
                 counting == CountingPolicy::Counted && outcome.accepted > 0 && outcome.erased == 0;
             events.retain(|event| is_new && event.kind == EventKind::Purchase);
         }
-        (stored.linked_purchases, stored.counted_purchases) = (linked, counted);
+        stored.linked_purchases = linked;
+        stored.counted_purchases = counted;
         self.report_revenue(pending, &stored).await;
         Ok(stored)
     }

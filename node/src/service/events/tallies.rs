@@ -84,7 +84,8 @@ impl EventService {
         events: &[v1::Event],
         faulty: &[v1::EventError],
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
-        let (mut by_group, mut errors) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut by_group = BTreeMap::<_, Vec<_>>::new();
+        let mut errors = Vec::new();
         let faulty = BTreeSet::from_iter(faulty.iter().filter_map(v1::EventError::event_index));
         let mut hashes_by_list = BTreeMap::<_, BTreeSet<_>>::new();
         for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
@@ -120,8 +121,8 @@ impl EventService {
         let mut total = CommandOutcome::default();
         for outcome in futures::future::join_all(Vec::from_iter(proposals)).await {
             let outcome = outcome?;
-            (total.accepted, total.duplicates) =
-                (total.accepted + outcome.accepted, total.duplicates + outcome.duplicates);
+            total.accepted = total.accepted + outcome.accepted;
+            total.duplicates = total.duplicates + outcome.duplicates;
         }
         Ok((total, errors))
     }
@@ -165,7 +166,8 @@ impl EventService {
             _ => return Ok(None),
         };
         let (id, label) = self.open_list(event.log_id())?;
-        let (catalog, item) = (self.item_catalog.view(), ItemId::new(event.item.as_str()).ok());
+        let catalog = self.item_catalog.view();
+        let item = ItemId::new(event.item.as_str()).ok();
         let item = item.as_ref().map(|item| catalog.find_sku_owner(item).unwrap_or(item));
         let item = item
             .filter(|item| catalog.find_row(item).is_some())
@@ -173,7 +175,8 @@ impl EventService {
         let group = self.choose_group(&id, &label);
         let list_mark = [&id, &[kind as u8][..]].concat();
         let dedup_hash = [&list_mark, item.as_str().as_bytes()].concat();
-        let (counts, people) = (kind.to_counts(1).into(), Vec::new());
+        let counts = kind.to_counts(1).into();
+        let people = Vec::new();
         Ok((!label.is_uncounted).then_some((
             group,
             TallyChange { label: Some(label), counts, people, mark: dedup_hash, list_mark },

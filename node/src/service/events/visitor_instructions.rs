@@ -55,7 +55,8 @@ impl EventService {
             .iter()
             .map(|event| u32::from(self.place_event(decision, event) != in_slice))
             .sum();
-        let (answer, total) = (answer.unwrap_or_default(), &mut stored.linked.0);
+        let answer = answer.unwrap_or_default();
+        let total = &mut stored.linked.0;
         for (sum, count) in [
             (&mut total.accepted, answer.accepted),
             (&mut total.duplicates, answer.duplicates),

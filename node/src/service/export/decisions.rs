@@ -60,7 +60,9 @@ impl DecisionFinder {
         nodes.sort();
         let searches = Vec::from_iter(nodes.iter().map(|node| self.search_node(node, &search)));
         let parts = join_all(searches).await;
-        let (mut records, mut since_ms, mut members) = (Vec::new(), 0, BTreeSet::new());
+        let mut records = Vec::new();
+        let mut since_ms = 0;
+        let mut members = BTreeSet::new();
         for (node, part) in nodes.iter().zip(parts) {
             let Some(part) = part else {
                 export.missing_nodes.push(node.name.to_string());
@@ -101,7 +103,8 @@ impl DecisionFinder {
 
     /// Returns the names of former members whose logs no node has, unless these would have expired by now.
     fn list_lost_logs(&self, searched: &BTreeSet<u64>) -> Vec<String> {
-        let (context, ledger) = (&self.users.context, Arc::clone(&self.control.view().ledger));
+        let context = &self.users.context;
+        let ledger = Arc::clone(&self.control.view().ledger);
         let days = context.policy.find_longest_days(LimitKind::LogDays, context.now());
         let retired = ledger.list_retired_since(context.now().plus_ms(-i64::from(days) * DAY_MS));
         let lost =
@@ -132,9 +135,11 @@ impl DecisionFinder {
         &self,
         search: DecisionSearch,
     ) -> Result<FoundDecisions, Failure> {
-        let (dir, deadline) = (self.dir.clone(), Instant::now() + SEARCH_TIME_MAX);
+        let dir = self.dir.clone();
+        let deadline = Instant::now() + SEARCH_TIME_MAX;
         self.users.context.decision_log.wait_for_queue().await;
-        let (mut subjects, keys) = (Vec::new(), [search.guests, vec![search.row_key]].concat());
+        let mut subjects = Vec::new();
+        let keys = [search.guests, vec![search.row_key]].concat();
         for keys in keys.chunks(CONCURRENT_GUESTS) {
             for names in
                 join_all(Vec::from_iter(keys.iter().map(|key| self.list_subjects(key)))).await
@@ -156,7 +161,8 @@ fn decision_to_proto(
     record: DecisionRecord,
     ring: &ClusterKeyRing,
 ) -> v1::LoggedDecision {
-    let (id, label) = (&record.log_id, &record.label);
+    let id = &record.log_id;
+    let label = &record.label;
     let log_id = ring.open_stored(|keys| {
         keys.log_ids.has_made(id, label).then(|| keys.log_ids.format_id(id, label))
     });

@@ -19,7 +19,8 @@ impl UserService {
         &self,
         guests: &[LocalUser],
     ) -> Result<Option<Vec<Vec<v1::Event>>>, Failure> {
-        let (mut all, mut bytes) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut bytes = 0;
         for guest in guests {
             let (events, next) = self.read_event_page(guest, None, GUEST_EVENT_BYTES_MAX).await?;
             bytes += events.iter().map(|event| event.encoded_len()).sum::<usize>();

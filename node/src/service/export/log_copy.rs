@@ -32,8 +32,8 @@ fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionF
         return Ok(DecisionFiles { lengths: measure_files(dir)?, ..Default::default() });
     };
     let path = list_logs(dir)?.get(log).and_then(|log| find_place(log, name));
-    let (file, mut content) =
-        (File::open(path.ok_or(io::ErrorKind::NotFound)?)?, vec![0; PART_BYTES]);
+    let file = File::open(path.ok_or(io::ErrorKind::NotFound)?)?;
+    let mut content = vec![0; PART_BYTES];
     let read = file.read_at(&mut content, request.offset)?;
     content.truncate(read);
     Ok(DecisionFiles { content, ..Default::default() })
@@ -102,7 +102,8 @@ impl DecisionFinder {
             let Some(path) = find_place(&self.dir, name) else { continue };
             let mut offset = fs::metadata(&path).map_or(0, |file| file.len());
             while offset < *length {
-                let (part, path) = (self.fetch_part(node, name, offset).await?, path.clone());
+                let part = self.fetch_part(node, name, offset).await?;
+                let path = path.clone();
                 offset = if part.is_empty() { *length } else { offset + part.len() as u64 };
                 self.scans
                     .run_scan(move || append_part(&path, &part))

@@ -36,7 +36,8 @@ impl UserService {
         user: &LocalUser,
         request: &v1::ExportRequest,
     ) -> Result<v1::ExportResponse, Failure> {
-        let (shard, before) = (&user.shard, validate::parse_decisions_before(request)?);
+        let shard = &user.shard;
+        let before = validate::parse_decisions_before(request)?;
         let start = PageStart::parse(request.page())?;
         if shard.group.read_barrier(self.context.time_limits.read_timeout).await.is_err() {
             self.users.ensure_fresh(user).await?;
@@ -130,7 +131,9 @@ impl UserService {
         scan: impl FnOnce(EventReader<'_>) -> Result<T, UserReadError> + Clone + Send + 'static,
     ) -> Result<T, Failure> {
         let run = |rows| {
-            let (scan, cipher, key) = (scan.clone(), Arc::clone(&user.shard.cipher), user.key);
+            let scan = scan.clone();
+            let cipher = Arc::clone(&user.shard.cipher);
+            let key = user.key;
             self.event_scans.try_scan(move || scan(EventReader::open(&rows, &cipher, &key)?))
         };
         user.shard.group.scan(run).await

@@ -36,14 +36,16 @@ impl DecisionFinder {
     }
 
     pub(in crate::service) fn find_expiry(&self) -> LogExpiry {
-        let (context, now) = (&self.users.context, self.users.context.now());
+        let context = &self.users.context;
+        let now = self.users.context.now();
         let days = context.policy.find_longest_days(LimitKind::LogDays, now);
         LogExpiry { now, log_days_max: days }
     }
 
     pub(super) async fn seal_files(&self) -> Result<(), Failure> {
         self.users.context.require_policy_lease()?;
-        let (mut sealed, dir) = (self.sealed_lengths.lock().await, self.dir.clone());
+        let mut sealed = self.sealed_lengths.lock().await;
+        let dir = self.dir.clone();
         let lengths =
             self.scans.run_scan(move || measure_files(&dir)).await?.map_err(Failure::broken)?;
         sealed.retain(|file, _| lengths.contains_key(file));
@@ -59,7 +61,8 @@ impl DecisionFinder {
     }
 
     async fn seal_file(&self, file: &str, name: LogFileName) -> Result<(), Failure> {
-        let (shard, expiry) = (self.users.shards.first(), self.find_expiry());
+        let shard = self.users.shards.first();
+        let expiry = self.find_expiry();
         let heads = shard
             .group
             .read(|rows| read_log_heads(rows, file))
@@ -67,7 +70,9 @@ impl DecisionFinder {
             .remove(file)
             .unwrap_or_default();
         shard.group.require_log_version(LogVersion::RIGHTS)?;
-        let (dir, path, offset) = (self.dir.clone(), file.to_owned(), count_sealed(&heads));
+        let dir = self.dir.clone();
+        let path = file.to_owned();
+        let offset = count_sealed(&heads);
         let read = move || {
             let (log, name) = path.split_once('/')?;
             let bytes = read_unsealed(&list_logs(&dir).ok()?.get(log)?.join(name), offset).ok()?;

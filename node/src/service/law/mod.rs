@@ -122,7 +122,8 @@ impl LawService {
         decisions_dir: PathBuf,
         offload: BlockingExecutor,
     ) -> Self {
-        let (context, replay_permit) = (Arc::clone(&rollout.context), Arc::new(Semaphore::new(1)));
+        let context = Arc::clone(&rollout.context);
+        let replay_permit = Arc::new(Semaphore::new(1));
         Self { context, rollout, upkeep, decisions_dir, offload, replay_permit }
     }
 

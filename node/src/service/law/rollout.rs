@@ -131,8 +131,8 @@ impl LawRollout {
         let spreading: BTreeMap<_, _> =
             ledger.spreading_positions(self.context.domain()).filter_map(to_signature).collect();
         let Some((&newest, signature)) = spreading.last_key_value() else { return Ok(()) };
-        let (outwaited, has_own_order) =
-            (self.find_outwaited(&spreading), self.order.leases.has_own_order());
+        let outwaited = self.find_outwaited(&spreading);
+        let has_own_order = self.order.leases.has_own_order();
         let positions = if has_own_order {
             let confirm = |node| async move {
                 self.order.send_notice(node, signature).await.then_some(newest)

@@ -33,8 +33,8 @@ pub(super) fn model_with_card(
     model: &ModelManifest,
     stored: Option<StoredModelCard>,
 ) -> v1::LearnedModel {
-    let (limits, options) =
-        (list_limits(model, stored.as_ref()), model.options.unwrap_or_default());
+    let limits = list_limits(model, stored.as_ref());
+    let options = model.options.unwrap_or_default();
     let StoredModelCard { blend, groups, compared_with, .. } = stored.unwrap_or_default();
     let is_released = model.released_ms != 0;
     let released_by =

@@ -22,7 +22,8 @@ const SERVED_MODEL_TIMEOUT: Duration = Duration::from_millis(800);
 
 impl TrainingService {
     pub(super) async fn report_status(&self) -> v1::LearningStatus {
-        let (view, own) = (self.learning.circle_view(), self.learning.domain());
+        let view = self.learning.circle_view();
+        let own = self.learning.domain();
         let plan = view.plan_circles(self.learning.settings.circles.as_ref(), None);
         let domains =
             join_all(view.list_domains().map(|domain| self.report_domain(&view, &plan, domain)))

@@ -41,7 +41,8 @@ impl ErasureService {
         receipt: &[u8; 32],
         asked: UnixMillis,
     ) -> Result<Vec<String>, Failure> {
-        let (shard, law) = (&user.shard, self.context.resolve_law(caller.home(), caller.home()));
+        let shard = &user.shard;
+        let law = self.context.resolve_law(caller.home(), caller.home());
         let slices = shard.read_erasure(receipt).await?.map(|erasure| erasure.slices);
         let is_known =
             |domain: &DomainId| slices.iter().flatten().any(|(known, _)| known == domain);

@@ -81,7 +81,8 @@ impl UserMove<'_> {
         source: HistorySource<'_>,
         chosen_at: UnixMillis,
     ) -> Result<MovedHistory, Failure> {
-        let (mut moved, mut next) = (MovedHistory::default(), Some(Vec::new()));
+        let mut moved = MovedHistory::default();
+        let mut next = Some(Vec::new());
         let mut logged = None;
         while let Some(after) = next {
             // Each page is decided anew, since the user may withdraw during a long move.
@@ -149,11 +150,12 @@ impl UserMove<'_> {
         moved: &mut MovedHistory,
     ) -> Result<Vec<UserEvent>, Failure> {
         // The source is erased afterwards, so a shorter time counts only once it may delete.
-        let (context, kind) = (&self.service.context, LimitKind::EventsDays);
+        let context = &self.service.context;
+        let kind = LimitKind::EventsDays;
         let confirmed = context.policy.find_days(self.caller.home(), kind, context.now());
         let days = i64::from(confirmed.unwrap_or(decision.policy.limits.get(kind)));
-        let (shard, oldest) =
-            (&self.user.shard, self.service.context.now().plus_ms(-days * DAY_MS));
+        let shard = &self.user.shard;
+        let oldest = self.service.context.now().plus_ms(-days * DAY_MS);
         let stored = EventReader::open(rows, &shard.cipher, &self.user.key)?;
         let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
         let mut selected = Vec::new();

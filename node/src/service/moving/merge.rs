@@ -120,10 +120,8 @@ impl UserService {
         account: &MergeParty<'_>,
         guest: &MergeParty<'_>,
     ) -> Result<bool, Failure> {
-        let (own, other) = (
-            self.users.read_merged(&account.user).await?,
-            self.users.read_merged(&guest.user).await?,
-        );
+        let own = self.users.read_merged(&account.user).await?;
+        let other = self.users.read_merged(&guest.user).await?;
         // A child's history must not become that of a user who may be an adult.
         let is_mixed = if guest.facts.is_minor() {
             !account.facts.is_minor()
@@ -161,8 +159,8 @@ impl UserService {
         let asked_at = account.caller.asked_at;
         let guest_time = self.choose_guest_time(guest, asked_at)?;
         if !was_merged {
-            let (known, joined_at) =
-                (self.users.read_known(&guest.user)?, asked_at.min(self.context.now()));
+            let known = self.users.read_known(&guest.user)?;
+            let joined_at = asked_at.min(self.context.now());
             self.users
                 .merge_choices(&account.user, UserClaim::NewGuest(&known, joined_at), asked_at)
                 .await?;
@@ -284,8 +282,8 @@ impl UserService {
         others: MergedRow,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let (shard, when) =
-            (&user.shard, CommandTime { asked_at, proposed_at: self.context.now() });
+        let shard = &user.shard;
+        let when = CommandTime { asked_at, proposed_at: self.context.now() };
         let build =
             || shard.builder.record_merge(shard.group.reader(), &user.key, others.clone(), when);
         let (committed, _) = self.users.propose_with_retry(shard, &build).await?;

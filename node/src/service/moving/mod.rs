@@ -78,7 +78,8 @@ impl UserService {
                 .iter()
                 .map(|domain| attempt.client.call_domain::<rpc::UserHandover>(domain, &asked)),
         );
-        let (mut migrations, mut former_homes) = (Vec::new(), Vec::new());
+        let mut migrations = Vec::new();
+        let mut former_homes = Vec::new();
         for (domain, migration) in domains.iter().zip(join_all(calls).await) {
             let Ok(migration) = migration else {
                 answer.unreachable.push(domain.to_string());
@@ -214,7 +215,8 @@ impl UserMove<'_> {
 
     /// Makes this domain the home of rows that it has, and stores a child's age and the mark of an account.
     async fn adopt_facts(&self, migration: &Handover) -> Result<(), Failure> {
-        let (service, asked_at) = (self.service, self.caller.asked_at);
+        let service = self.service;
+        let asked_at = self.caller.asked_at;
         let stated = self.caller.facts_at_home(service.context.anonymous_service);
         if let Some(child) = &migration.child {
             let former = StoredRequestFacts {

@@ -21,7 +21,9 @@ impl RecommendService {
     ) -> Result<v1::RecommendBatchResponse, Failure> {
         let key = backend.server_key.as_deref().ok_or_else(refuse_without_key)?;
         validate::check_batch_size(&batch)?;
-        let (count, mut answers, mut bytes) = (batch.requests.len(), Vec::new(), 0);
+        let count = batch.requests.len();
+        let mut answers = Vec::new();
+        let mut bytes = 0;
         for entry in batch.requests {
             let answer = self.answer_entry(backend, key, entry).await;
             let answer = answer.unwrap_or_else(|Failure { kind, message, field, .. }| {
@@ -60,7 +62,8 @@ impl RecommendService {
             Some(_) => (Some(verified), None),
             None => (None, Some(verified)),
         };
-        (caller.wants_receipt, caller.is_present) = (false, false);
+        caller.wants_receipt = false;
+        caller.is_present = false;
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
         if let Some(token) = &caller.verified
             && self.users.read_known(&self.users.locate_unchecked(token).await?)?.is_gone()

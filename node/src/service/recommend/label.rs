@@ -96,7 +96,8 @@ impl RecommendService {
                 person
             };
             let draws = draws.derive_stream(id.into());
-            (label.experiment, label.age_band) = (id, age_band.index());
+            label.experiment = id;
+            label.age_band = age_band.index();
             label.is_control = draws.bernoulli(0, share);
             label.bucket = draws.draw_below(1, BUCKETS as u64) as u32;
         }

@@ -111,7 +111,8 @@ impl Recommendations for RecommendService {
         &self,
         request: Request<v1::RecommendRequest>,
     ) -> RpcResult<v1::RecommendResponse> {
-        let (stated, request) = (read_caller(request.metadata())?, request.into_inner());
+        let stated = read_caller(request.metadata())?;
+        let request = request.into_inner();
         let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
         let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
         let within = self.context.time_limits.read_timeout;
@@ -137,7 +138,8 @@ impl RecommendService {
         caller: &VerifiedCaller,
         request: v1::RecommendRequest,
     ) -> Result<v1::RecommendResponse, Failure> {
-        let (began, meter) = (Instant::now(), &self.context.stage_meter);
+        let began = Instant::now();
+        let meter = &self.context.stage_meter;
         if caller.verified.is_some() {
             caller.require_scope(TokenScope::Recommend)?;
         }
@@ -229,8 +231,8 @@ impl RecommendService {
         caller: &VerifiedCaller,
     ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
         let user = self.users.locate_user(caller).await?;
-        let (age_max, within) =
-            (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
+        let age_max = self.context.time_limits.consent_age_max;
+        let within = self.context.time_limits.read_timeout;
         user.shard.group.ensure_fresh(age_max, within).await?;
         Ok((Some(self.users.open_user(&user)?), ProfileSource::VisitorSlice))
     }
@@ -246,7 +248,8 @@ impl RecommendService {
         let RankedUser { caller, context: user, record } = ranked_for;
         let history = self.find_history(record, &user.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
-        let (catalog, now) = (self.catalog.view(), self.context.now());
+        let catalog = self.catalog.view();
+        let now = self.context.now();
         let disclosure = if decision.location_domain.as_ref() == Some(self.context.domain()) {
             HistoryDisclosure::Named
         } else {
@@ -276,7 +279,8 @@ impl RecommendService {
         let rows = Vec::from_iter(ranking.items.iter().map(|item| item.row));
         let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
         let measured = meter.run_stage(RequestStage::Measure, measure);
-        let (notices, slate) = (list_notices(&request, &catalog, &ranking), ranking.items.iter());
+        let notices = list_notices(&request, &catalog, &ranking);
+        let slate = ranking.items.iter();
         let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
         let next_page = ranking.has_more.then(|| {
             self.context

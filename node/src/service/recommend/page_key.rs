@@ -64,8 +64,10 @@ mod tests {
 
     #[test]
     fn a_token_opens_for_its_user_alone() {
-        let (key, issuer) = (PageKey::new(&SecretKey::new([3; 32])), "https://id".parse().unwrap());
-        let (anna, bert) = ("anna".parse().unwrap(), "bert".parse().unwrap());
+        let key = PageKey::new(&SecretKey::new([3; 32]));
+        let issuer = "https://id".parse().unwrap();
+        let anna = "anna".parse().unwrap();
+        let bert = "bert".parse().unwrap();
         let shown = ShownItems::from_bytes(b"first second");
         let token = key.seal_token(&shown, Some((&issuer, &anna)));
         let opened = key.open_token(token.as_deref(), Some((&issuer, &anna))).unwrap();

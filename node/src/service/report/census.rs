@@ -59,7 +59,8 @@ impl ListMeter {
 
     /// Returns each item's share of all that users took. An item without a count has one user.
     fn share_items<'a>(&self, catalog: &'a CatalogView<'_>) -> impl Fn(RowId) -> f64 + 'a {
-        let (served, mut taken) = (catalog.served_lists(), self.taken.lock());
+        let served = catalog.served_lists();
+        let mut taken = self.taken.lock();
         if let Some(served) = served.filter(|served| served.stamp.built_ms != taken.0) {
             let counts = served.lists.user_counts.iter().copied().map(u64::from);
             *taken = (served.stamp.built_ms, counts.sum());

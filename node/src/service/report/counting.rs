@@ -47,8 +47,10 @@ impl CountedCells {
 impl EventService {
     /// Returns the number that stands for a user all month. The data directory must not show whose bit is set.
     fn number_person(&self, caller: &VerifiedCaller, day: u32) -> Option<u64> {
-        let (shards, (issuer, subject)) = (&self.users.shards, caller.user_identity()?);
-        let (key, month) = (shards.user_key(issuer, subject), *day_to_month(day).start());
+        let shards = &self.users.shards;
+        let (issuer, subject) = caller.user_identity()?;
+        let key = shards.user_key(issuer, subject);
+        let month = *day_to_month(day).start();
         Some(u128::from_le_bytes(shards.case_id(&key, &[&month.to_be_bytes()])) as u64)
     }
 
@@ -62,7 +64,8 @@ impl EventService {
         if caller.is_probe() {
             return;
         }
-        let (day, label) = (list.label.day, list.label.encode_to_vec());
+        let day = list.label.day;
+        let label = list.label.encode_to_vec();
         let person = self.number_person(caller, day).unwrap_or(u64::from_le_bytes(list.nonce));
         let mut unsent = self.unsent_counts.0.lock();
         if let Some(mut measured) = measured {
@@ -85,7 +88,8 @@ impl EventService {
         before: &ConsentState,
         after: &ConsentState,
     ) {
-        let (law, day) = (self.context.resolve_law(caller.home(), caller.home()), self.today());
+        let law = self.context.resolve_law(caller.home(), caller.home());
+        let day = self.today();
         let is_counted = law.policy.limits.dp_epsilon_max.is_none() && !caller.is_probe();
         let (true, Some(pack), Some(person)) =
             (is_counted, law.packs.first(), self.number_person(caller, day))
@@ -118,7 +122,8 @@ impl EventService {
                 people: people.into_iter().collect(),
                 ..TallyChange::default()
             }));
-        let (context, mut k_min) = (&self.context, None);
+        let context = &self.context;
+        let mut k_min = None;
         let find_floor = || {
             context.require_policy_lease().ok()?;
             Some(context.policy.find_longest_limit(

@@ -131,7 +131,9 @@ impl<'a> DaySums<'a> {
     }
 
     pub(super) fn into_report(self) -> v1::Report {
-        let (mut days, mut months, mut total) = (Vec::new(), Vec::new(), LineSums::default());
+        let mut days = Vec::new();
+        let mut months = Vec::new();
+        let mut total = LineSums::default();
         for (period, sums) in &self.periods {
             total.add_sums(sums);
             match *period {

@@ -43,7 +43,8 @@ pub(super) fn report_experiments(
     let mut reports = Vec::from_iter(experiments.into_iter().map(|(name, (days, cells))| {
         let (cells, _) = fold_small_cells(cells, k_min);
         let (row, id) = &name;
-        let (kinds, amounts) = (running.get(&name), sum_revenue(revenue, row, *id, terms));
+        let kinds = running.get(&name);
+        let amounts = sum_revenue(revenue, row, *id, terms);
         v1::ExperimentReport {
             is_running: kinds.is_some(),
             main_kind: kinds.map(|[main, _]| main.as_str().to_owned()),

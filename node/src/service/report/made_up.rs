@@ -62,9 +62,10 @@ fn find_cell<T: Default>(
 impl ShopCells {
     /// Shows one list to a shopper. Returns the amount that the shopper pays.
     fn serve_list(&mut self, day: u32, rng: &mut SplitMix64) -> Option<f64> {
-        let (shopper, row) =
-            (CounterRng::new(rng.next_below(SHOPPERS)), ROWS.get(rng.next_index(ROWS.len()))?);
-        let (has_profile, is_tested) = (shopper.bernoulli(0, 0.6), row.name == TESTED_ROW);
+        let shopper = CounterRng::new(rng.next_below(SHOPPERS));
+        let row = ROWS.get(rng.next_index(ROWS.len()))?;
+        let has_profile = shopper.bernoulli(0, 0.6);
+        let is_tested = row.name == TESTED_ROW;
         let variant = if has_profile {
             AlgorithmVariant::ProfileStandard
         } else {
@@ -86,8 +87,8 @@ impl ShopCells {
         let has_click = rng.next_f64() < chance;
         let is_bought = has_click && rng.next_f64() < PURCHASE_CHANCE;
         let price = is_bought.then(|| (9.0 + 110.0 * rng.next_f64().powi(2)).round() + 0.9);
-        let (bucket, person) =
-            (shopper.draw_below(3, BUCKETS as u64) as usize, shopper.draw_u64(4));
+        let bucket = shopper.draw_below(3, BUCKETS as u64) as usize;
+        let person = shopper.draw_u64(4);
         let cells = label_to_cells(&label);
         let of_day = (ListLabel { day, ..cells.of_day }, 0);
         for (cell, bucket) in
@@ -104,7 +105,8 @@ impl ShopCells {
                 tally.add_counts(bucket, &kind.to_counts(count));
             }
         }
-        let (price, cells) = (price?, label_to_revenue_cells(&label, CURRENCY));
+        let price = price?;
+        let cells = label_to_revenue_cells(&label, CURRENCY);
         for (cell, bucket) in
             cells.of_experiment.map(|cell| (cell, bucket)).into_iter().chain([(cells.of_day, 0)])
         {
@@ -118,18 +120,21 @@ impl ShopCells {
 /// Returns the report of the days before today, and the sum that the shoppers have paid on them.
 pub(super) fn simulate_shop(terms: &ReportTerms<'_>) -> (v1::Report, f64) {
     let first = terms.first.max(terms.today.saturating_sub(DAYS));
-    let (mut cells, mut paid) = (ShopCells::default(), 0.0);
+    let mut cells = ShopCells::default();
+    let mut paid = 0.0;
     for day in first..terms.today {
-        let (mut rng, weekday) = (SplitMix64::new(day.into()), (day + 3) % 7);
+        let mut rng = SplitMix64::new(day.into());
+        let weekday = (day + 3) % 7;
         let lists = 0..LISTS_PER_DAY + LISTS_PER_DAY * weekday / 20;
         paid += lists.filter_map(|_| cells.serve_list(day, &mut rng)).sum::<f64>();
     }
-    let (mut days, span) = (BTreeMap::<_, Vec<_>>::new(), [first, terms.today.saturating_sub(1)]);
+    let mut days = BTreeMap::<_, Vec<_>>::new();
+    let span = [first, terms.today.saturating_sub(1)];
     for (label, tally) in cells.tallies.into_values() {
         days.entry(label.day).or_default().push((label, StoredTally { days: span, tally }));
     }
-    let (arms, revenue) =
-        (days.remove(&0).unwrap_or_default(), cells.revenue.into_values().collect());
+    let arms = days.remove(&0).unwrap_or_default();
+    let revenue = cells.revenue.into_values().collect();
     let mut sums = DaySums::new(terms);
     days.into_iter().for_each(|(day, stored)| sums.add_day(day, stored));
     sums.add_revenue(&revenue);

@@ -66,7 +66,8 @@ impl Reports for EventService {
 
 impl EventService {
     async fn build_report(&self, request: &v1::GetReportRequest) -> Result<v1::Report, Failure> {
-        let (context, now) = (&self.context, self.context.now());
+        let context = &self.context;
+        let now = self.context.now();
         self.flush_counts().await;
         let shards = self.users.shards.list_confirmed(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
@@ -81,8 +82,9 @@ impl EventService {
         } else {
             self.sum_cells(&shards, &terms).await?
         };
-        let (domain, from, until) =
-            (context.domain().to_string(), format_day(first), format_day(today));
+        let domain = context.domain().to_string();
+        let from = format_day(first);
+        let until = format_day(today);
         Ok(v1::Report { domain, from, until, k_min, ..report })
     }
 
@@ -91,7 +93,8 @@ impl EventService {
         shards: &[UserShard],
         terms: &ReportTerms<'_>,
     ) -> Result<v1::Report, Failure> {
-        let (mut sums, mut revenue) = (DaySums::new(terms), Vec::new());
+        let mut sums = DaySums::new(terms);
+        let mut revenue = Vec::new();
         for day in terms.first..=terms.today {
             sums.add_day(day, read_cells(shards, TallyPeriod::Day(day)).await?);
             tokio::task::yield_now().await;

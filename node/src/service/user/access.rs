@@ -152,7 +152,8 @@ impl UserAccess {
         let law = self.context.resolve_law(caller.home(), &caller.location);
         let words = match (law.home.resolution.as_pack(), &law.home.domain) {
             (Some(pack), Some(domain)) => {
-                let (pack, here) = (pack.pack(), self.context.domain());
+                let pack = pack.pack();
+                let here = self.context.domain();
                 let other_way = if law.home.reach.contains(here) {
                     format!(", or host the place with `bailiwick policy draft --host {pack}`")
                 } else {
@@ -276,7 +277,8 @@ impl UserAccess {
         token: &str,
     ) -> Result<LocalUser, Failure> {
         let caller = self.verify_home_peer(from, token)?;
-        let (token, located) = (caller.require_token()?, self.locate_user(&caller).await);
+        let token = caller.require_token()?;
+        let located = self.locate_user(&caller).await;
         if located.is_ok() || token.server_key.is_none() {
             return located;
         }
@@ -361,7 +363,8 @@ impl UserAccess {
         user: &LocalUser,
     ) -> Option<String> {
         caller.receipt_subject()?;
-        let (record, known) = (user.shard.read_user(&user.key).ok()?, self.read_known(user).ok()?);
+        let record = user.shard.read_user(&user.key).ok()?;
+        let known = self.read_known(user).ok()?;
         let known = self.merge_caller(caller, &known).ok()?;
         self.issue_receipt(caller, &known, &self.context.open_local(&record).ok()?.blocked_items)
     }

@@ -55,7 +55,8 @@ impl UserAccess {
         claim: UserClaim<'_>,
         asked_at: UnixMillis,
     ) -> Result<KnownUser, Failure> {
-        let (known, shard) = (self.read_known(user)?, &user.shard);
+        let known = self.read_known(user)?;
+        let shard = &user.shard;
         let merged = known.merge(claim)?;
         if let Some(patch) = known.choices.derive_patch(&merged.choices) {
             let when = CommandTime { asked_at, proposed_at: self.context.now() };
@@ -108,10 +109,12 @@ impl UserAccess {
         }
         if let Some(stored) = stored {
             if stated.age_band == AgeBand::Unknown {
-                (stated.age_band, stated.age_assurance) = (stored.age_band, stored.age_assurance);
+                stated.age_band = stored.age_band;
+                stated.age_assurance = stored.age_assurance;
             }
             if stated.home == stored.home {
-                (stated.location, stated.service) = (stored.location.clone(), stored.service);
+                stated.location = stored.location.clone();
+                stated.service = stored.service;
             }
             if stored.gpc == GlobalPrivacyControl::Sent {
                 stated.gpc = stored.gpc;
@@ -146,7 +149,8 @@ impl UserAccess {
         if shard.group.require_log_version(LogVersion::ANSWER_TIMES).is_err() {
             return Ok(());
         }
-        let (reader, counting) = (shard.group.reader(), CountingPolicy::Uncounted);
+        let reader = shard.group.reader();
+        let counting = CountingPolicy::Uncounted;
         let when = CommandTime { asked_at, proposed_at: self.context.now() };
         let build =
             || shard.builder.record_linked_events(reader, key, &[], Some(facts), counting, when);

@@ -203,8 +203,8 @@ impl UserAccess {
         home: &DomainId,
     ) -> Result<Option<UserContext>, Failure> {
         let shard = &user.shard;
-        let (age_max, within) =
-            (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
+        let age_max = self.context.time_limits.consent_age_max;
+        let within = self.context.time_limits.read_timeout;
         if shard.group.ensure_fresh(age_max, within).await.is_err() {
             return Ok(None);
         }
@@ -221,7 +221,8 @@ impl UserAccess {
             self.read_known(user)?
         } else {
             self.note_token(caller, user, open.facts.as_ref()).await;
-            let (choices, facts) = (open.consent.clone(), open.facts.clone());
+            let choices = open.consent.clone();
+            let facts = open.facts.clone();
             KnownUser { has_rows: true, choices, facts, role: open.role, erased_at: None }
         };
         let mut known = self.merge_caller(caller, &known)?;
@@ -261,7 +262,8 @@ impl UserAccess {
     ) -> Option<ReceiptClaims> {
         let (user_digest, audience) = caller.receipt_subject()?;
         let holder = ExpectedSubject { user_digest: &user_digest, home, audience };
-        let (bundle, ledger) = (self.trust.current(), self.context.policy.read_ledger());
+        let bundle = self.trust.current();
+        let ledger = self.context.policy.read_ledger();
         let keys = bundle.domains.iter().map(|(domain, trust)| {
             let later = ledger.list_key_changes(domain).map(|change| change.key.0);
             (domain.clone(), [trust.receipt_key].into_iter().chain(later).collect())

@@ -174,7 +174,8 @@ impl UserAccess {
         let law = self.context.resolve_law(&facts.home, &facts.home);
         let [as_child, as_adult] = [child, RequestFacts { age_band: AgeBand::Adult, ..child }]
             .map(|facts| decide_with(&law, &facts).trace.storable_signals);
-        let (barred, record) = (as_adult.difference(as_child), guest.shard.read_user(&guest.key)?);
+        let barred = as_adult.difference(as_child);
+        let record = guest.shard.read_user(&guest.key)?;
         let profile = &self.context.open_local(&record)?.profile;
         Ok(barred.contains(Signal::Behavior) && !profile.behavior.is_empty()
             || barred.contains(Signal::Explicit) && !profile.explicit.is_empty())

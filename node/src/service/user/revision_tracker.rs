@@ -53,7 +53,8 @@ impl RevisionTracker {
         else {
             return Ok(());
         };
-        let (shards, groups) = (&self.shards, &self.shards.groups);
+        let shards = &self.shards;
+        let groups = &self.shards.groups;
         let is_known =
             |group: &GroupId| groups.get(group).is_some() || shards.find(group).is_some();
         let revision = self.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {

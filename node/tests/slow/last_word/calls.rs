@@ -47,7 +47,8 @@ impl Life<'_> {
     fn caller(&self, name: &str, call: &Call) -> edge::Caller {
         let mut caller = self.world.caller_of_age(name, call.home.1, call.age, SCOPES);
         if call.is_by_key {
-            let (home, age_band) = (Some(call.home.1.into()), Some(call.age.to_string()));
+            let home = Some(call.home.1.into());
+            let age_band = Some(call.age.to_string());
             caller.user = Some(edge::NamedUser {
                 sub: Some(name.into()),
                 home,
@@ -69,8 +70,8 @@ impl Life<'_> {
     }
 
     async fn deliver_from_buffer(&self, call: &Call, item: &str) {
-        let ((key, shard, _), node) =
-            (self.find_rows(&self.name, call.home.0).await, TestCluster::of_domain(call.home.0));
+        let (key, shard, _) = self.find_rows(&self.name, call.home.0).await;
+        let node = TestCluster::of_domain(call.home.0);
         let event = UserEvent {
             id: item.parse().unwrap(),
             item: item.parse().unwrap(),
@@ -94,7 +95,9 @@ impl Life<'_> {
             gpc: GlobalPrivacyControl::Absent,
             stated_at: call.at,
         };
-        let (received_at, asked_at, events) = (call.at, call.at, vec![event]);
+        let received_at = call.at;
+        let asked_at = call.at;
+        let events = vec![event];
         let issued_by = Some(call.at);
         let batch = BufferedBatch {
             user_key: key,
@@ -111,7 +114,8 @@ impl Life<'_> {
     }
 
     async fn choose(&self, caller: edge::Caller, domain: &str, word: Option<&str>) -> bool {
-        let (consent, sensitive) = (word.map(Into::into), word.is_none().then(|| "no".into()));
+        let consent = word.map(Into::into);
+        let sensitive = word.is_none().then(|| "no".into());
         let change = v1::PutConsentRequest { consent, sensitive, ..Default::default() };
         let users = &self.world.services(TestCluster::of_domain(domain)).users;
         users.put_consent(request(caller, change)).await.is_ok()
@@ -119,7 +123,9 @@ impl Life<'_> {
 
     async fn view(&self, caller: edge::Caller, call: &Call, item: &str) -> bool {
         let at = call.is_edge_ahead.then(|| "2099-01-01T00:00:00Z".to_owned());
-        let (id, item, kind) = (item.into(), item.into(), "view".into());
+        let id = item.into();
+        let item = item.into();
+        let kind = "view".into();
         let events = vec![v1::Event { id, item, kind, at, ..Default::default() }];
         let batch = request(caller, v1::RecordEventsRequest { events, receipt: None });
         let recorded =
@@ -151,8 +157,8 @@ impl Life<'_> {
     }
 
     async fn log_in(&mut self, call: &Call, item: &str) -> bool {
-        let (guest, unknown) =
-            (format!("guest-{item}"), Call { age: AgeBand::Unknown, is_by_key: false, ..*call });
+        let guest = format!("guest-{item}");
+        let unknown = Call { age: AgeBand::Unknown, is_by_key: false, ..*call };
         let device = self.caller(&guest, &unknown);
         self.choose(device.clone(), call.home.0, Some("granted")).await;
         self.view(device.clone(), &unknown, &guest).await;
@@ -173,13 +179,12 @@ impl Life<'_> {
 
     /// Returns whether the call was acknowledged.
     pub async fn send(&mut self, call: &Call, item: &str) -> bool {
-        let (services, caller) = (
-            self.world.services(TestCluster::of_domain(call.home.0)),
-            self.caller(&self.name, call),
-        );
+        let services = self.world.services(TestCluster::of_domain(call.home.0));
+        let caller = self.caller(&self.name, call);
         let as_guest = Call { age: AgeBand::Unknown, ..*call };
         let guest = self.model.guests.last().map(|guest| self.caller(guest, &as_guest));
-        let (id, kind) = (item.to_owned(), "view".to_owned());
+        let id = item.to_owned();
+        let kind = "view".to_owned();
         match call.act {
             Act::Choose(word) => self.choose(caller, call.home.0, Some(word)).await,
             Act::Switch => self.choose(caller, call.home.0, None).await,
@@ -213,8 +218,9 @@ impl Life<'_> {
             }
             Act::Import(word, age) => {
                 let at = jiff::Timestamp::from_millisecond(call.at.0).ok().map(|at| at.to_string());
-                let (person, age_band, consent) =
-                    (self.name.clone(), Some(age.to_string()), Some(word.into()));
+                let person = self.name.clone();
+                let age_band = Some(age.to_string());
+                let consent = Some(word.into());
                 let item = item.to_owned();
                 let row = v1::ImportedEvent {
                     person,

@@ -65,7 +65,8 @@ impl PersonModel {
     /// Notes that a domain has heard something of which the home knows nothing.
     fn lose_track(&mut self, domain: &'static str) {
         self.untold.insert(domain);
-        (self.unknown_words, self.child_since) = (self.words.len(), None);
+        self.unknown_words = self.words.len();
+        self.child_since = None;
     }
 
     pub fn change_home(&mut self, former: &'static str, new: &'static str) {
@@ -103,9 +104,11 @@ impl PersonModel {
     pub fn expire(&mut self, domain: &'static str, home: Home) {
         self.former_guests.retain(|(own, _)| *own != domain);
         if home.0 == domain {
-            (self.guests, self.child_since) = (Vec::new(), None);
+            self.guests = Vec::new();
+            self.child_since = None;
             if self.last_word() == Some("granted") {
-                (self.words, self.unknown_words) = (Vec::new(), 0);
+                self.words = Vec::new();
+                self.unknown_words = 0;
             }
         }
     }

@@ -49,8 +49,8 @@ async fn can_fetch(
     sha256: &[u8],
     length: u64,
 ) -> bool {
-    let (learning, file) =
-        (&world.components(node).learning, BlobId::from_parts(sha256, length).unwrap());
+    let learning = &world.components(node).learning;
+    let file = BlobId::from_parts(sha256, length).unwrap();
     learning
         .blob_transfer
         .fetch_blob(method, file, learning.models.card_store(), None)

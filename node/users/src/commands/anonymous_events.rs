@@ -127,7 +127,8 @@ fn count_pairs(
             count_once(&join_dedup_hashes(&line.kind_mark, &kind_mark), kind_key(&[one, other]))?;
         }
     }
-    let (item, person_mark) = (event.item.clone(), event.person_mark.clone());
+    let item = event.item.clone();
+    let person_mark = event.person_mark.clone();
     lines.push(OrderLine { item, person_mark, kind, kind_mark });
     batch.put_sealed(salt, key, &OrderRow { format: FORMAT, lines })
 }

@@ -137,7 +137,8 @@ impl CommandBuilder {
         patch: ConsentPatch,
         when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let (change, mut when) = (Body::Consent(patch.validate()?.to_change()), when.into());
+        let change = Body::Consent(patch.validate()?.to_change());
+        let mut when = when.into();
         // A move brings choices that are older than its request.
         when.asked_at = when.asked_at.max(patch.asked_at);
         self.build_user_change(reader, user, change, when)

@@ -65,7 +65,8 @@ pub(crate) fn apply(
     } else {
         ErasureRecord::default()
     };
-    let (erasure_epoch, earlier) = (batch.log_index(), previous.row().cloned().unwrap_or_default());
+    let erasure_epoch = batch.log_index();
+    let earlier = previous.row().cloned().unwrap_or_default();
     let stamp = ErasureStamp { asked_at, erased_at: now, erasure_epoch };
     let tombstone = PendingTombstone::new(batch.cipher, &user, previous, stamp, dedup_key)?;
     let mut row = ErasureRow {

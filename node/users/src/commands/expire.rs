@@ -68,7 +68,8 @@ pub(super) fn apply(
         }
     }
     if change.ends_scan {
-        let (today, salt) = (day_of(now).unwrap_or_default(), UsersRowKind::Salt.prefix());
+        let today = day_of(now).unwrap_or_default();
+        let salt = UsersRowKind::Salt.prefix();
         progress.outcome.is_unfinished |= delete_expired_hashes(batch, today);
         if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
             batch.delete(salt);
@@ -111,7 +112,8 @@ fn expire_user(
     if is_finished && is_unused {
         batch.delete(writer.row_key(UsersRowKind::Interests));
         if let Some(record) = &mut writer.record {
-            (record.profile, record.used_ms) = (ProfileRow::default(), is_reset.then_some(now.0));
+            record.profile = ProfileRow::default();
+            record.used_ms = is_reset.then_some(now.0);
         }
         if let Some(record) = writer.record.as_mut()
             && keeps_only_wishes
@@ -163,7 +165,8 @@ fn expire_events(
         .map(|row| key_to_bound(&row.key))
         .filter(|bound| *bound < u64::MAX);
     let Some(record) = &mut writer.record else { return Ok(true) };
-    (record.expired_upto, record.expired_oldest_ms) = (upto, upto.and(oldest_ms));
+    record.expired_upto = upto;
+    record.expired_oldest_ms = upto.and(oldest_ms);
     if upto.is_none() {
         record.oldest_ms = oldest_ms;
     }

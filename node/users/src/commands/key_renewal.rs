@@ -21,7 +21,8 @@ pub(super) fn renew_keys(
     if !renewals.is_empty() && batch.log_version() < LogVersion::NEW_KEYS {
         return Err(CommandRefusal::malformed("new data keys need a later log version").into());
     }
-    let (mut sealed_rows, mut is_unfinished) = (0, false);
+    let mut sealed_rows = 0;
+    let mut is_unfinished = false;
     for renewal in renewals {
         let user = parse_user_key(&renewal.row_key)?;
         let stored = batch.get_plain::<KeyRow>(&UsersRowKind::Key.user_row_key(&user));

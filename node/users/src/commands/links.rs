@@ -82,7 +82,8 @@ pub(super) fn record_merge(
     row.guests.retain(|guest| !others.guests.contains(guest));
     row.guests.extend(others.guests);
     row.guests.drain(..row.guests.len().saturating_sub(GUESTS_MAX));
-    (row.format, row.account) = (FORMAT, row.account.or(others.account));
+    row.format = FORMAT;
+    row.account = row.account.or(others.account);
     batch.put_sealed(&writer.key, at, &row)
 }
 

@@ -26,8 +26,8 @@ pub(super) fn extend_head(
         return Err(CommandRefusal::too_late().into());
     }
     row.lengths.push(head.length);
-    (row.digest, row.signature) =
-        (extend_digest(&row.digest, &head.sha256), head.signature.clone());
+    row.digest = extend_digest(&row.digest, &head.sha256);
+    row.signature = head.signature.clone();
     batch.put_plain(at, &row).map(|()| CommandOutcome::default())
 }
 
@@ -42,7 +42,8 @@ pub(crate) fn reopen_cut_files(
             UsersRowKind::LogHead.read_name(&stored.key).and_then(|file| lengths.get(file));
         let lost = count_sealed(&row).saturating_sub(length.copied().unwrap_or_default());
         if lost > 0 {
-            let (expires_ms, lost_bytes) = (row.expires_ms, row.lost_bytes + lost);
+            let expires_ms = row.expires_ms;
+            let lost_bytes = row.lost_bytes + lost;
             let row = LogHeadRow { format: FORMAT, expires_ms, lost_bytes, ..Default::default() };
             batch.put_plain(stored.key.to_vec(), &row)?;
         }

@@ -50,7 +50,8 @@ pub(super) fn note_expired_hash(
     let at = UsersRowKind::OrderSpan.prefix();
     let first = OrderSpanRow { format: FORMAT, first_day: day, last_day: day };
     let span = batch.get_plain(&at)?.unwrap_or(first);
-    let (first_day, last_day) = (span.first_day.min(day), span.last_day.max(day));
+    let first_day = span.first_day.min(day);
+    let last_day = span.last_day.max(day);
     batch.put_plain(at, &OrderSpanRow { first_day, last_day, ..span })
 }
 
@@ -89,7 +90,8 @@ impl BuyerCensus {
 
 /// Returns the keys of the counters to which one user's purchases add.
 fn list_counters(purchases: &[UserEvent]) -> BTreeSet<Vec<u8>> {
-    let (mut keys, mut orders) = (BTreeSet::new(), BTreeMap::<_, Vec<&UserEvent>>::new());
+    let mut keys = BTreeSet::new();
+    let mut orders = BTreeMap::<_, Vec<&UserEvent>>::new();
     for purchase in purchases {
         keys.insert(counter_key(purchase.item.as_str()));
         let lines = orders.entry(purchase.order.as_ref().ok_or(purchase.at)).or_default();

@@ -56,8 +56,8 @@ pub(super) fn add_revenue(
 ) -> Result<(), ApplyError> {
     let malformed = || CommandRefusal::malformed("revenue needs a label, a price and a day");
     let (label, sale) = change.label.as_ref().zip(change.sale.as_ref()).ok_or_else(malformed)?;
-    let (day, amount) =
-        (sale.booked_day.ok_or_else(malformed)?, sale.price * f64::from(sale.quantity));
+    let day = sale.booked_day.ok_or_else(malformed)?;
+    let amount = sale.price * f64::from(sale.quantity);
     let ListCells { of_day, of_experiment } = label_to_revenue_cells(label, &sale.currency);
     let of_experiment = of_experiment.map(|cell| (cell, label.bucket as usize));
     for (cell, bucket) in of_experiment.into_iter().chain([(of_day, 0)]) {

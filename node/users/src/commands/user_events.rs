@@ -71,7 +71,8 @@ pub(super) fn apply(
             writer.put_facts(batch, merged)?;
         }
     }
-    let (mut outcome, key) = (CommandOutcome::default(), writer.key.clone());
+    let mut outcome = CommandOutcome::default();
+    let key = writer.key.clone();
     let mut profile = ProfileBuilder::new(writer.read_profile(batch)?)
         .with_all_kinds(batch.log_version() >= LogVersion::PROFILE_KINDS);
     let mut undoable = UndoableEvents::new(events);

@@ -167,7 +167,8 @@ impl UserWriter {
         now: UnixMillis,
     ) -> Result<usize, ApplyError> {
         if self.record.is_none() {
-            let (consent, facts) = (self.read_consent(batch)?, self.read_facts(batch)?);
+            let consent = self.read_consent(batch)?;
+            let facts = self.read_facts(batch)?;
             let profile = self.read_profile(batch)?.unwrap_or_default();
             let mut record = StoredUserRecord {
                 consent,

@@ -114,7 +114,8 @@ fn a_receipt_for_a_long_audience_is_accepted() {
         let state = state("granted", "unset", "unset");
         let text =
             signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), signed, ISSUED);
-        let (person, home) = (person("alice"), domain("eu"));
+        let person = person("alice");
+        let home = domain("eu");
         let expected = ExpectedSubject { user_digest: &person, home: &home, audience: sent };
         assert_eq!(keys().verify(&text, &expected, ISSUED).is_ok(), accepted, "{sent}");
     };
@@ -160,7 +161,8 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
         );
         assert!(text.len() <= RECEIPT_BYTES_MAX, "{}", text.len());
         let audience = "a".repeat(256);
-        let (person, home) = (person("alice"), domain("eu"));
+        let person = person("alice");
+        let home = domain("eu");
         let expected = ExpectedSubject { user_digest: &person, home: &home, audience: &audience };
         let claims = keys().verify(&text, &expected, ISSUED).unwrap();
         assert!(

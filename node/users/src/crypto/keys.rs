@@ -237,7 +237,8 @@ mod tests {
     #[test]
     fn keys_beside_the_data_are_refused_through_a_link_too() {
         let dirs = Dirs::new();
-        let (root, inside) = (dirs.root.path(), dirs.root.path().join("data/keys"));
+        let root = dirs.root.path();
+        let inside = dirs.root.path().join("data/keys");
         create_domain_keys(&inside).unwrap();
         let link = root.join("link");
         std::os::unix::fs::symlink(&inside, &link).unwrap();

@@ -76,8 +76,8 @@ impl VaultTransit {
         body: &Value,
         field: &str,
     ) -> Result<Zeroizing<String>, SealError> {
-        let (base, mount) =
-            (self.address.trim_end_matches('/'), self.mount.as_deref().unwrap_or(MOUNT_DEFAULT));
+        let base = self.address.trim_end_matches('/');
+        let mount = self.mount.as_deref().unwrap_or(MOUNT_DEFAULT);
         let url = format!("{base}/v1/{mount}/{action}/{}", self.key);
         let failed = |why: &str| SealError::Vault(format!("{url} {why}"));
         let token = secret::read_provided(&self.token_file)?;

@@ -28,16 +28,18 @@ pub(super) struct BatchEncoder {
 impl BatchEncoder {
     /// Encodes as many of the next records as fit into a batch.
     pub(super) fn encode(&mut self, records: &mut impl Iterator<Item = DecisionRecord>) -> Vec<u8> {
-        let (mut batch, mut bytes) = (DecisionBatch::default(), 0);
+        let mut batch = DecisionBatch::default();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(mut content) = records.next()
         {
             let at_ms = std::mem::take(&mut content.at_ms);
-            let (mut ids, subject) =
-                (std::mem::take(&mut content.log_id), std::mem::take(&mut content.row_key));
+            let mut ids = std::mem::take(&mut content.log_id);
+            let subject = std::mem::take(&mut content.row_key);
             ids.resize(LOG_ID_BYTES, 0);
             ids.extend(subject.first_chunk::<SUBJECT_BYTES>().into_iter().flatten());
-            let (encoded, next) = (content.encode_to_vec(), self.numbers.len() as u32);
+            let encoded = content.encode_to_vec();
+            let next = self.numbers.len() as u32;
             let encoded_len = encoded.len();
             let number = *self.numbers.entry(encoded).or_insert(next);
             if number == next {
@@ -99,7 +101,8 @@ pub(super) fn visit_chain(
     chain: &ChainPrefix<'_>,
     mut visit: impl FnMut(LoggedRecord<'_>),
 ) -> Result<(), ChainError> {
-    let (mut contents, mut at_ms) = (Vec::new(), 0_i64);
+    let mut contents = Vec::new();
+    let mut at_ms = 0_i64;
     let visit_frame = |body: &&[u8]| {
         if chain.hash.len() != HASH_BYTES {
             let content = &DecisionRecord::decode(*body).ok()?;

@@ -76,13 +76,15 @@ impl<'a> ChainPrefix<'a> {
                 .then_some(None)
                 .ok_or(ChainError::InvalidHeader { path: path.to_owned() });
         };
-        let (mut bodies, mut synced_len) = (Vec::new(), 0);
+        let mut bodies = Vec::new();
+        let mut synced_len = 0;
         while let Some((body, next, after)) = split_frame(hash, rest) {
             if is_synced(rest) {
                 synced_len = bytes.len() - rest.len();
             }
             bodies.push(body);
-            (hash, rest) = (next, after);
+            hash = next;
+            rest = after;
         }
         let valid_len = bytes.len() - rest.len();
         let is_followed = |at| {

@@ -29,8 +29,8 @@ impl LogFileName {
     /// Reads the last part of a path.
     pub(crate) fn parse(path: &str) -> Option<Self> {
         let mut parts = path.rsplit('/').next()?.split('.');
-        let (day, number) =
-            (parts.next()?.parse::<Date>().ok()?, parts.next()?.parse::<i64>().ok()?);
+        let day = parts.next()?.parse::<Date>().ok()?;
+        let number = parts.next()?.parse::<i64>().ok()?;
         let midnight =
             UnixMillis(day.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_millisecond());
         let log_days = parts.next()?.parse().ok();
@@ -43,8 +43,8 @@ impl LogFileName {
     }
 
     pub(super) fn path_in(self, dir: &Path) -> PathBuf {
-        let (day, days) =
-            (self.began.utc_date().unwrap_or_default(), self.log_days.unwrap_or_default());
+        let day = self.began.utc_date().unwrap_or_default();
+        let days = self.log_days.unwrap_or_default();
         dir.join(format!("{day}.{:08}.{days}.{ENDING}", self.began.0.rem_euclid(DAY_MS)))
     }
 
@@ -128,7 +128,8 @@ pub(super) fn read_member_ids(log: &Path) -> impl Iterator<Item = RaftId> {
 
 /// Notes that this member writes to the log. A node that rejoins as a new member keeps its log.
 pub fn add_member(dir: &Path, name: &NodeName, raft_id: RaftId) -> io::Result<()> {
-    let (members, own) = (read_members(dir), format!("{name}.{raft_id}"));
+    let members = read_members(dir);
+    let own = format!("{name}.{raft_id}");
     if members.contains(&own) {
         return Ok(());
     }

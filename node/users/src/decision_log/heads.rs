@@ -63,11 +63,13 @@ pub fn check_file(
         _ => "the file is no decision log".to_owned(),
     };
     let chain = ChainPrefix::read(Path::new(""), bytes).map_err(describe)?;
-    let (intact, sealed) = (chain.as_ref().map_or(0, |chain| chain.valid_len), count_sealed(heads));
+    let intact = chain.as_ref().map_or(0, |chain| chain.valid_len);
+    let sealed = count_sealed(heads);
     if (intact as u64) < sealed {
         return Err(format!("the domain has sealed {sealed} bytes, and only {intact} are intact"));
     }
-    let (mut rest, mut digest) = (bytes, Vec::new());
+    let mut rest = bytes;
+    let mut digest = Vec::new();
     for length in &heads.lengths {
         let part = rest.split_off(..*length as usize).unwrap_or_default();
         digest = extend_digest(&digest, &sha256_of(part));
@@ -104,7 +106,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("1970-01-01.00000000.180.batches");
         let mut writer = DecisionLogWriter::open(dir.path()).unwrap();
-        let (mut heads, mut ends) = (LogHeadRow::default(), Vec::new());
+        let mut heads = LogHeadRow::default();
+        let mut ends = Vec::new();
         for (number, variant) in variants.iter().enumerate() {
             let record = DecisionRecord { variant: (*variant).into(), ..Default::default() };
             writer.append(vec![PendingRecord { record, log_days: 180 }]).unwrap();

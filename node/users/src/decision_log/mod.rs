@@ -97,8 +97,8 @@ impl DecisionLog {
     /// Waits briefly until all records so far are in a file, so that a search finds the latest decisions.
     pub async fn wait_for_queue(&self) {
         let Self::Queued(queue) = self else { return };
-        let (accepted, mut written) =
-            (queue.accepted.load(Ordering::SeqCst), queue.written.clone());
+        let accepted = queue.accepted.load(Ordering::SeqCst);
+        let mut written = queue.written.clone();
         let _ =
             tokio::time::timeout(WRITE_WAIT, written.wait_for(|count| *count >= accepted)).await;
     }
@@ -130,7 +130,8 @@ impl DecisionLog {
 /// Starts a thread that writes the records from the queue.
 fn start_writer(writer: DecisionLogWriter, tasks: &TaskSupervisor) -> RecordQueue {
     let (queue, records) = mpsc::channel(QUEUE_RECORDS_MAX);
-    let (escalate, (count, written)) = (tasks.clone(), watch::channel(0));
+    let escalate = tasks.clone();
+    let (count, written) = watch::channel(0);
     tasks.spawn_blocking("decisions", move || {
         if let Err(error) = writer.run(records, &count) {
             escalate.report_fatal_error("decisions", error.to_string());

@@ -22,8 +22,8 @@ pub fn find_decisions(
     before_ms: i64,
     has_time: impl Fn() -> bool,
 ) -> Result<FoundDecisions, ChainError> {
-    let (mut found, subjects) =
-        (FoundDecisions::default(), BTreeSet::from_iter(subjects.iter().map(Vec::as_slice)));
+    let mut found = FoundDecisions::default();
+    let subjects = BTreeSet::from_iter(subjects.iter().map(Vec::as_slice));
     for log in list_logs(dir).map_err(ChainError::io(dir))?.values() {
         found.members.extend(read_member_ids(log));
         let files = list_record_files(log).map_err(ChainError::io(log))?;
@@ -102,14 +102,17 @@ mod tests {
             add_member(&log, &"eu".parse().unwrap(), raft_id).unwrap();
         }
         for has_time in [true, false] {
-            let (mut before_ms, mut searches, mut records) = (i64::MAX, 0, 0);
+            let mut before_ms = i64::MAX;
+            let mut searches = 0;
+            let mut records = 0;
             while before_ms > 0 {
                 let found =
                     find_decisions(dir.path(), &[vec![1; 8]], before_ms, || has_time).unwrap();
                 assert_eq!(found.members, [1, 2]);
                 records +=
                     found.records.iter().filter(|record| record.at_ms >= found.since_ms).count();
-                (searches, before_ms) = (searches + 1, found.since_ms);
+                searches = searches + 1;
+                before_ms = found.since_ms;
             }
             assert_eq!((searches == 3, records), (has_time, 5000), "{searches} searches");
         }

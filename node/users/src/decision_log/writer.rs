@@ -161,8 +161,8 @@ impl LogSeries {
 
 /// Ends a file with its intact chain. A torn end is kept in a file beside it, so that operators can inspect it.
 fn truncate_torn_tail(path: &Path, bytes: &[u8], chain: &ChainPrefix<'_>) -> io::Result<()> {
-    let (file, (intact, torn)) =
-        (OpenOptions::new().write(true).open(path)?, bytes.split_at(chain.valid_len));
+    let file = OpenOptions::new().write(true).open(path)?;
+    let (intact, torn) = bytes.split_at(chain.valid_len);
     if !torn.is_empty() {
         tracing::warn!(
             file = %path.display(), offset = intact.len(), bytes = torn.len(),

@@ -301,8 +301,8 @@ impl EventBuffer {
     }
 
     fn quarantine_batch(&self, id: BatchId, error: &BufferError) -> Result<(), BufferError> {
-        let (from, to) =
-            (self.batch_path(id, BATCH_EXTENSION), self.batch_path(id, TORN_EXTENSION));
+        let from = self.batch_path(id, BATCH_EXTENSION);
+        let to = self.batch_path(id, TORN_EXTENSION);
         tracing::warn!(%error, file = %to.display(), "damaged buffered events are moved aside");
         fs::rename(&from, &to).map_err(BufferError::io("move aside", &from))?;
         self.batch_index.lock().remove(id);

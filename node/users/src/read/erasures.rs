@@ -70,7 +70,8 @@ fn visit_erasures(
     reader: &RowReader,
     mut visit: impl FnMut(ErasureRow),
 ) -> Result<(), UserReadError> {
-    let (prefix, mut after) = (UsersRowKind::Erasure.prefix(), None::<bytes::Bytes>);
+    let prefix = UsersRowKind::Erasure.prefix();
+    let mut after = None::<bytes::Bytes>;
     loop {
         let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
         page.iter().filter_map(|row| decode_row(&row.value).ok()).for_each(&mut visit);

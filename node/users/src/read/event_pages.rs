@@ -56,7 +56,9 @@ impl<'a> EventReader<'a> {
         after: Option<&TimePosition>,
         bytes_max: usize,
     ) -> Result<Pinned<EventPage<TimePosition>>, UserReadError> {
-        let (mut oldest, mut bytes, mut end) = (BTreeMap::new(), 0, None::<TimePosition>);
+        let mut oldest = BTreeMap::new();
+        let mut bytes = 0;
+        let mut end = None::<TimePosition>;
         self.visit_all(|event| {
             let position = (event.at.0, event.id.as_str().to_owned());
             if Some(&position) <= after || end.as_ref().is_some_and(|end| position > *end) {
@@ -134,7 +136,8 @@ impl<'a> EventReader<'a> {
         let prefix = UsersRowKind::Event.user_row_key(&user.person);
         let last_key = UsersRowKind::Event.user_part_key(&user.person, after);
         let rows = user.reader.scan_prefix(&prefix, Some(&last_key), ROWS_PER_PAGE)?;
-        let (buckets, mut events) = (read_buckets(user, after, BUCKETS_PER_PAGE)?, Vec::new());
+        let buckets = read_buckets(user, after, BUCKETS_PER_PAGE)?;
+        let mut events = Vec::new();
         for row in &rows {
             events.push(UserEvent::from_row(&user.open_row(&row.key, &row.value)?)?);
         }

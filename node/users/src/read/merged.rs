@@ -50,7 +50,8 @@ pub fn list_merged_users(
     reader: &RowReader,
     after: Option<UserKey>,
 ) -> Result<Vec<UserKey>, UserReadError> {
-    let (kind, prefix) = (UsersRowKind::Merged, UsersRowKind::Merged.prefix());
+    let kind = UsersRowKind::Merged;
+    let prefix = UsersRowKind::Merged.prefix();
     let after = after.map(|user| kind.user_row_key(&user));
     let rows = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
     Ok(rows.iter().filter_map(|row| Some(kind.read_user_part(&row.key)?.0)).collect())

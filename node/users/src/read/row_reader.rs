@@ -89,9 +89,11 @@ impl FetchedRows {
         while let Some((start, end)) = self.known.range::<Vec<u8>, _>(..=&to).next_back()
             && *end >= from
         {
-            let (start, end) = (start.clone(), end.clone());
+            let start = start.clone();
+            let end = end.clone();
             self.known.remove(&start);
-            (from, to) = (from.min(start), to.max(end));
+            from = from.min(start);
+            to = to.max(end);
         }
         self.known.insert(from, to);
     }
@@ -132,7 +134,8 @@ impl RowReader {
         fetched.rows.extend(rows.map(|(key, value)| (key.into(), value.into())));
         // Later parts are at least as new as the first.
         if fetched.log_version == 0 {
-            (fetched.applied, fetched.log_version) = (answer.applied, answer.log_version);
+            fetched.applied = answer.applied;
+            fetched.log_version = answer.log_version;
         }
     }
 
@@ -230,7 +233,8 @@ pub fn copy_rows(
             };
             let mut is_whole = rows.len() < ROWS_AT_ONCE;
             for KeyValue { key, value } in rows {
-                (reached, bytes) = (key_after(&key), bytes + key.len() + value.len());
+                reached = key_after(&key);
+                bytes = bytes + key.len() + value.len();
                 answer.keys.push(key.into());
                 answer.values.push(value.into());
                 if bytes >= bytes_max {
@@ -260,8 +264,9 @@ mod tests {
             panic!("no replica")
         };
         loop {
-            let (found, missed, mut answer) =
-                (read(&fetched), fetched.take_missed(), RowsAnswer::default());
+            let found = read(&fetched);
+            let missed = fetched.take_missed();
+            let mut answer = RowsAnswer::default();
             if missed.is_empty() {
                 return found;
             }
@@ -272,7 +277,8 @@ mod tests {
 
     #[test]
     fn rows_that_were_not_fetched_never_pass_for_an_unknown_user() {
-        let (replica, reader) = (UsersReplica::new(), RowReader::without_rows());
+        let replica = UsersReplica::new();
+        let reader = RowReader::without_rows();
         let error = read_user(&reader, &replica.cipher, &test_user_key("anna")).unwrap_err();
         assert_eq!(error.kind(), bailiwick_core::error_kind::ErrorKind::Unavailable);
         assert_eq!(reader.take_missed().len(), 1);

@@ -134,10 +134,13 @@ impl ScannedUser<'_> {
             Some(row) if record.has_event_rows => Some(row.changed_ms),
             _ => None,
         };
-        let (mut used_ms, mut all) = (record.used_ms.or(chosen_ms), 0);
-        let (mut older, mut older_spared) = (0, 0);
+        let mut used_ms = record.used_ms.or(chosen_ms);
+        let mut all = 0;
+        let mut older = 0;
+        let mut older_spared = 0;
         EventReader::from_rows(self.rows).visit_all(|event| {
-            (used_ms, all) = (used_ms.max(Some(event.at.0)), all + 1);
+            used_ms = used_ms.max(Some(event.at.0));
+            all = all + 1;
             older += u64::from(event.at.0 < limits.events_before_ms);
             older_spared += u64::from(event.at.0 < spared.events_before_ms);
         })?;

@@ -97,8 +97,9 @@ fn pack(events: &[UserEvent]) -> BucketRow {
 }
 
 fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
-    let (texts, mut values, mut positions) =
-        (&mut &row.texts[..], row.values.iter(), row.positions.iter());
+    let texts = &mut &row.texts[..];
+    let mut values = row.values.iter();
+    let mut positions = row.positions.iter();
     let unpack_event = |(place, (flags, at_ms)): (u32, (&u8, i64))| {
         let has = |flag: u8| flags & flag != 0;
         let mut event = UserEvent {

@@ -54,8 +54,9 @@ impl Default for ConsentState {
 impl ConsentState {
     /// Reads a row. A value that this version doesn't know is an error, never a guess.
     pub fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
-        let (consent, sensitive, toggle): (Consent, SensitiveConsent, PersonalizationToggle) =
-            (row.consent.parse()?, row.sensitive.parse()?, row.toggle.parse()?);
+        let consent: Consent = row.consent.parse()?;
+        let sensitive: SensitiveConsent = row.sensitive.parse()?;
+        let toggle: PersonalizationToggle = row.toggle.parse()?;
         // A row from before log version 9 has one time for all its answers.
         let date =
             |meaning| UnixMillis(if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });

@@ -94,7 +94,8 @@ pub(crate) fn count_user(
         CountedUser::Linked => row.people = row.people.saturating_add(1),
         CountedUser::Anonymous { day, event_day } => {
             if row.day != *day {
-                (row.day, row.day_people) = (*day, 0);
+                row.day = *day;
+                row.day_people = 0;
             }
             row.day_people = row.day_people.saturating_add(1);
             row.day_best = row.day_best.max(row.day_people);
@@ -158,7 +159,8 @@ pub(crate) fn decayed(days: i64) -> f64 {
         0.831_237_896_142_787_8,
         0.690_956_439_983_888_2,
     ];
-    let (halvings, rest) = (days.max(0) / HALF_LIFE_DAYS, days.max(0) % HALF_LIFE_DAYS);
+    let halvings = days.max(0) / HALF_LIFE_DAYS;
+    let rest = days.max(0) % HALF_LIFE_DAYS;
     let part = (0..).zip(POWERS).filter(|(bit, _)| rest >> bit & 1 == 1).map(|(_, power)| power);
     // Halving is exact. After 1000 half-lives practically nothing is left.
     let halved = (0..halvings.min(1000)).fold(1.0, |left, _| left * 0.5);

@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn the_newest_opinion_holds_in_whatever_order_it_came() {
-        let (like, dislike) = (event("a", EventKind::Like, 1), event("a", EventKind::Dislike, 2));
+        let like = event("a", EventKind::Like, 1);
+        let dislike = event("a", EventKind::Dislike, 2);
         for row in [after(&[like.clone(), dislike.clone()]), after(&[dislike, like])] {
             assert_eq!(row.explicit.len(), 1);
             assert_eq!((row.explicit[0].weight, row.explicit[0].at_ms), (-1.0, 2));

@@ -195,8 +195,10 @@ impl StoredUserRecord {
     /// items.
     pub(crate) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
         let role = row.role();
-        let (packed, mut counted_days) = (row.profile.unwrap_or_default(), BTreeMap::new());
-        let (items, mut bought) = (&mut &packed.items[..], packed.bought_ms.iter().copied());
+        let packed = row.profile.unwrap_or_default();
+        let mut counted_days = BTreeMap::new();
+        let items = &mut &packed.items[..];
+        let mut bought = packed.bought_ms.iter().copied();
         let columns = packed.kinds.iter().zip(&packed.weights).zip(&packed.counted_days);
         let entries =
             columns.zip(steps_to_times(&packed.times)).map(|(((kinds, weight), day), at_ms)| {

@@ -391,7 +391,8 @@ mod tests {
     proptest! {
         #[test]
         fn no_key_is_of_two_kinds_whatever_its_parts(text in "[a-z\\x00]{0,6}|.{0,40}", user: [u8; 32], day: u32) {
-            let (user, part) = (UserKey::from_bytes(user), text.as_bytes());
+            let user = UserKey::from_bytes(user);
+            let part = text.as_bytes();
             for kind in UsersRowKind::ALL {
                 let [of_user, of_day, named] =
                     [kind.user_part_key(&user, part), kind.day_key(day, part), kind.named_key(&text)];

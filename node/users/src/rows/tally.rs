@@ -27,7 +27,8 @@ impl From<TallyRow> for StoredTally {
 
 impl StoredTally {
     pub(crate) fn into_row(self) -> TallyRow {
-        let ([first_day, last_day], Tally { buckets, people }) = (self.days, self.tally);
+        let [first_day, last_day] = self.days;
+        let Tally { buckets, people } = self.tally;
         TallyRow {
             format: FORMAT,
             first_day,

@@ -93,7 +93,8 @@ fn reseal_row(
     parent: &RowCipher,
     KeyValue { key: at, value }: &KeyValue,
 ) -> Result<(), ApplyError> {
-    let (child_shard, kind) = (batch.cipher, UsersRowKind::from_key(at));
+    let child_shard = batch.cipher;
+    let kind = UsersRowKind::from_key(at);
     if let Some((user, _)) = UsersRowKind::Tombstone.read_user_part(at) {
         let row: TombstoneRow = decode_row(value)?;
         let rewrap =

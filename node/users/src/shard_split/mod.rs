@@ -134,7 +134,8 @@ impl<'a> ShardSplit<'a> {
         if self.last_key.is_none() {
             self.kinds.pop();
         }
-        let (parent, at) = (self.parent, self.first_position());
+        let parent = self.parent;
+        let at = self.first_position();
         for row in rows {
             write_batch(parent, view, at, |batch| self.take_row(batch, kind, row, &mut page));
         }

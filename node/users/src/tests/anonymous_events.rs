@@ -83,7 +83,8 @@ fn two_salts_of_one_day_race_and_one_wins() {
             )
             .unwrap()
     };
-    let (one, two) = (build("alice"), build("bob"));
+    let one = build("alice");
+    let two = build("bob");
     replica.apply(one).unwrap();
     assert_eq!(replica.apply(two).unwrap_err().code, UsersRefusal::Salt);
     aggregate(&mut replica, "bob", &[test_event("1", "318", "like")], NOW).unwrap();
@@ -109,8 +110,10 @@ fn tries(proposed_ms: i64, stamped_ms: i64) -> usize {
     let mut replica = UsersReplica::new();
     let midnight = NOW.plus_ms(DAY_MS);
     let mut is_counted = |attempt: usize| {
-        let (reader, alice) = (replica.reader(), test_user_key("alice"));
-        let (like, counting) = ([test_event("1", "318", "like")], CountingPolicy::Counted);
+        let reader = replica.reader();
+        let alice = test_user_key("alice");
+        let like = [test_event("1", "318", "like")];
+        let counting = CountingPolicy::Counted;
         let time = retry_time(midnight.plus_ms(proposed_ms), attempt);
         let command =
             replica.builder.record_anonymous_events(&reader, &alice, &like, counting, time);

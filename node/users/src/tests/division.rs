@@ -25,7 +25,8 @@ fn divide(parent: UsersReplica) -> Vec<UsersReplica> {
 }
 
 fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> Vec<UsersReplica> {
-    let (secret, cipher) = (test_secret(), cipher_of("users-eu-0"));
+    let secret = test_secret();
+    let cipher = cipher_of("users-eu-0");
     let lineage = LineageRow {
         format: 1,
         groups: GROUPS.into(),
@@ -66,15 +67,16 @@ fn erase(replica: &mut UsersReplica, subject: &str, receipt: u8, at: UnixMillis)
 
 #[test]
 fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
-    let (mut parent, names) =
-        (UsersReplica::new(), Vec::from_iter((0..300).map(|n| format!("p{n}"))));
+    let mut parent = UsersReplica::new();
+    let names = Vec::from_iter((0..300).map(|n| format!("p{n}")));
     for (number, name) in names.iter().enumerate() {
         parent.group.log_version =
             if number < 30 { LogVersion::ANSWER_TIMES } else { LogVersion::NEWEST };
         let kinds = ["like", "view", "block"].into_iter().enumerate();
         let event = |(at, kind)| test_event(kind, &format!("i{}", (number + at) % 7), kind);
         parent.record_events(name, &Vec::from_iter(kinds.map(event)));
-        let (reader, key) = (parent.reader(), test_user_key(name));
+        let reader = parent.reader();
+        let key = test_user_key(name);
         let refusal = parent.builder.put_consent(&reader, &key, consent(Consent::Refused), NOW);
         parent.apply(refusal.unwrap()).unwrap();
     }
@@ -96,8 +98,8 @@ fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
         }
     }
     for (receipt, name) in names.iter().enumerate() {
-        let (key, hash) =
-            (test_user_key(name), bailiwick_core::hash::sha256_of(&receipt.to_be_bytes()));
+        let key = test_user_key(name);
+        let hash = bailiwick_core::hash::sha256_of(&receipt.to_be_bytes());
         let replica = &mut groups[group_of(name)];
         assert_eq!(replica.record_events(name, &[test_event("like", "i0", "like")]).duplicates, 1);
         let wish = UserErasure { receipt_hash: hash, ..UserErasure::default() };
@@ -108,7 +110,8 @@ fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
 
 #[test]
 fn a_user_s_events_and_counts_expire_in_the_new_group() {
-    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    let mut parent = UsersReplica::new();
+    let anna = find_leaver();
     let old = UserEvent { at: days_ago(200), ..test_event("old", "tent", "like") };
     parent.record_events(&anna, &[old, test_event("new", "stove", "like")]);
     let mut groups = divide(parent);
@@ -125,7 +128,8 @@ fn a_user_s_events_and_counts_expire_in_the_new_group() {
 
 #[test]
 fn an_erased_user_stays_erased_and_counts_once_for_training() {
-    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    let mut parent = UsersReplica::new();
+    let anna = find_leaver();
     let facts = DecisionFacts {
         home: "EU-DE".into(),
         location: "EU-DE".into(),
@@ -133,11 +137,12 @@ fn an_erased_user_stays_erased_and_counts_once_for_training() {
         age_band: "18+".into(),
         ..Default::default()
     };
-    let (facts, key) =
-        (StoredRequestFacts::from_proto::<UserReadError>(&facts).unwrap(), test_user_key(&anna));
+    let facts = StoredRequestFacts::from_proto::<UserReadError>(&facts).unwrap();
+    let key = test_user_key(&anna);
     for (receipt, at) in [(1, NOW.plus_ms(10)), (2, NOW.plus_ms(20))] {
         let like = [UserEvent { at, ..test_event(&format!("e{receipt}"), "i1", "like") }];
-        let (builder, reader) = (parent.builder.with_origin(ChangeOrigin::Import), parent.reader());
+        let builder = parent.builder.with_origin(ChangeOrigin::Import);
+        let reader = parent.reader();
         let command = builder.record_linked_events(
             &reader,
             &key,
@@ -176,8 +181,8 @@ fn an_erased_user_stays_erased_and_counts_once_for_training() {
 
 #[test]
 fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
-    let (mut parent, names) =
-        (UsersReplica::new(), Vec::from_iter((0..20).map(|n| format!("p{n}"))));
+    let mut parent = UsersReplica::new();
+    let names = Vec::from_iter((0..20).map(|n| format!("p{n}")));
     let buy = |id: &str, item| {
         [UserEvent { order: "o".parse().ok(), ..test_event(id, item, "purchase") }]
     };
@@ -213,7 +218,8 @@ fn the_buyers_of_an_import_outlast_the_first_group_s_last_user() {
 
 #[test]
 fn a_key_that_is_due_for_renewal_stays_due() {
-    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    let mut parent = UsersReplica::new();
+    let anna = find_leaver();
     parent.record_events(&anna, &[test_event("e", "i1", "like")]);
     let groups = divide_with(parent, |group| cipher_with_epochs(group, &[(1, 1), (2, 2)]));
     let at = UsersRowKind::Key.user_row_key(&test_user_key(&anna));
@@ -223,7 +229,8 @@ fn a_key_that_is_due_for_renewal_stays_due() {
 
 #[test]
 fn a_damaged_head_stays_an_error_and_its_user_can_be_erased() {
-    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    let mut parent = UsersReplica::new();
+    let anna = find_leaver();
     parent.record_events(&anna, &[test_event("e", "i1", "like")]);
     let key = test_user_key(&anna);
     parent.group.edit_rows(|view| {

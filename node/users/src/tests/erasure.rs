@@ -67,7 +67,9 @@ fn but_for_traces(replica: &UsersReplica) -> Vec<KeyValue> {
 
 #[test]
 fn a_later_erasure_asks_the_domains_of_the_earlier_one() {
-    let (mut replica, user, us) = (UsersReplica::new(), test_user_key("p0"), "us".parse().unwrap());
+    let mut replica = UsersReplica::new();
+    let user = test_user_key("p0");
+    let us = "us".parse().unwrap();
     replica
         .apply(replica.builder.record_slice(&replica.reader(), &user, &us, NOW).unwrap())
         .unwrap();
@@ -233,7 +235,8 @@ fn what_is_of_before_comes_too_late() {
     assert_eq!(past(&mut replica, &[at("new", 80)], 80), (0, 1), "it was refused, and is known");
     assert_eq!(past(&mut replica, &[at("1", 80), at("newer", 80), at("old", 59)], 80), (1, 2));
 
-    let (reader, key) = (replica.reader(), test_user_key("p0"));
+    let reader = replica.reader();
+    let key = test_user_key("p0");
     let granted = ConsentPatch { consent: Some(Consent::Granted), ..ConsentPatch::default() };
     let late = ConsentPatch { asked_at: NOW.plus_ms(49), ..granted };
     let timely = ConsentPatch { asked_at: NOW.plus_ms(51), ..granted };
@@ -327,7 +330,8 @@ fn uncounted_events_of_before_are_left_out_and_marks_go_with_their_day() {
     apply(&mut replica, &command).unwrap();
     assert_eq!(of_kind(&replica, UsersRowKind::DedupHash).len(), 3, "three ids are remembered");
     let count = |replica: &mut UsersReplica, events: &[UserEvent], now: UnixMillis| {
-        let (reader, key) = (replica.reader(), test_user_key("p0"));
+        let reader = replica.reader();
+        let key = test_user_key("p0");
         let builder = &replica.builder;
         let command =
             builder.record_anonymous_events(&reader, &key, events, CountingPolicy::Counted, now);
@@ -430,7 +434,8 @@ fn some_events(days: i64) -> impl Strategy<Value = Vec<(u8, i64, UserEvent)>> {
 
 /// Builds two replicas of one log. The second never applied the commands of p0.
 fn with_and_without(events: &[(u8, i64, UserEvent)]) -> (UsersReplica, UsersReplica) {
-    let (mut with, mut without) = (UsersReplica::new(), UsersReplica::new());
+    let mut with = UsersReplica::new();
+    let mut without = UsersReplica::new();
     for (who, day, event) in events {
         let when = NOW.plus_ms(day * DAY_MS);
         let command = likes(&with, &format!("p{who}"), std::slice::from_ref(event), when);
@@ -482,7 +487,8 @@ proptest! {
                 all.sort_by(|a, b| a.0.cmp(&b.0));
                 all
             };
-            let (found, expected) = (sorted(&with), sorted(&without));
+            let found = sorted(&with);
+            let expected = sorted(&without);
             prop_assert_eq!(found.len(), expected.len());
             // Weights are as of the newest day that was counted on. So only their ratios can be compared.
             let ratio = found.first().zip(expected.first()).map_or(1.0, |(a, b)| a.1 / b.1);
@@ -496,7 +502,8 @@ proptest! {
 
 #[test]
 fn a_leader_whose_clock_is_behind_refuses_no_choice_and_no_erasure_for_good() {
-    let (mut replica, anna) = (UsersReplica::new(), test_user_key("anna"));
+    let mut replica = UsersReplica::new();
+    let anna = test_user_key("anna");
     let choose = |replica: &UsersReplica, answer, when: CommandTime| {
         let patch = ConsentPatch {
             asked_at: when.asked_at,

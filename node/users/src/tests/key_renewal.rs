@@ -16,7 +16,8 @@ fn open_after_theft() -> UsersReplica {
     let cipher = RowCipher::new("users-eu-0".parse().unwrap(), ring.clone()).unwrap();
     let mut replica = UsersReplica::with_cipher(cipher.into());
     replica.record_events("anna", &list_events());
-    let (reader, anna) = (replica.reader(), test_user_key("anna"));
+    let reader = replica.reader();
+    let anna = test_user_key("anna");
     let interests = DeclaredInterests { categories: vec!["Drama".into()], ..Default::default() };
     replica.apply(replica.builder.put_interests(&reader, &anna, &interests, NOW).unwrap()).unwrap();
     ring.use_epoch(2);
@@ -29,7 +30,8 @@ fn list_events() -> Vec<UserEvent> {
 }
 
 fn plan_renewals(replica: &UsersReplica) -> Vec<KeyRenewal> {
-    let (reader, entropy) = (replica.reader(), SeededBytes::next_stream());
+    let reader = replica.reader();
+    let entropy = SeededBytes::next_stream();
     let mut scan = UserScan::new(&reader, &replica.cipher, None);
     let plans = std::iter::from_fn(|| scan.read_next(|user| user.plan_renewal(&entropy)).unwrap());
     plans.filter_map(|(_, plan)| plan).collect()
@@ -48,12 +50,14 @@ fn read_data_key(replica: &UsersReplica) -> DataKey {
 
 #[test]
 fn the_stolen_keys_open_no_row_and_the_user_notices_nothing() {
-    let (mut replica, anna) = (open_after_theft(), test_user_key("anna"));
+    let mut replica = open_after_theft();
+    let anna = test_user_key("anna");
     let read_all = |replica: &UsersReplica| {
         let logged = read_decision_subjects(&replica.reader(), &replica.cipher, &anna).unwrap();
         (replica.read_user("anna"), replica.read_events("anna"), logged.current)
     };
-    let (before, stolen) = (read_all(&replica), read_data_key(&replica));
+    let before = read_all(&replica);
+    let stolen = read_data_key(&replica);
     let renewals = plan_renewals(&replica);
     for _ in 0..2 {
         apply_renewals(&mut replica, renewals.clone());
@@ -76,8 +80,10 @@ fn the_stolen_keys_open_no_row_and_the_user_notices_nothing() {
 
 #[test]
 fn a_read_and_a_write_that_began_under_the_former_key_come_to_their_end() {
-    let (mut replica, anna) = (open_after_theft(), test_user_key("anna"));
-    let (reader, cipher) = (replica.reader(), Arc::clone(&replica.cipher));
+    let mut replica = open_after_theft();
+    let anna = test_user_key("anna");
+    let reader = replica.reader();
+    let cipher = Arc::clone(&replica.cipher);
     let export = EventReader::open(&reader, &cipher, &anna).unwrap();
     let late = replica.builder.put_consent(&reader, &anna, consent(Consent::Refused), NOW).unwrap();
     let renewals = plan_renewals(&replica);
@@ -90,7 +96,8 @@ fn a_read_and_a_write_that_began_under_the_former_key_come_to_their_end() {
 
 #[test]
 fn a_renewal_after_an_erasure_brings_nobody_back_and_the_erasure_outlasts_it() {
-    let (mut replica, anna) = (open_after_theft(), test_user_key("anna"));
+    let mut replica = open_after_theft();
+    let anna = test_user_key("anna");
     let renewals = plan_renewals(&replica);
     replica
         .apply(replica.builder.erase_user(&anna, &UserErasure::default(), NOW).unwrap())

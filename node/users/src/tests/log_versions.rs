@@ -12,7 +12,8 @@ use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 
 /// Builds a command of a newer release. Only its sealed body shows that: it holds a change with the number 15.
 fn build_unknown_sealed_change(group: &UsersReplica) -> Vec<u8> {
-    let (user, events) = (test_user_key("max"), [test_event("e", "318", "dislike")]);
+    let user = test_user_key("max");
+    let events = [test_event("e", "318", "dislike")];
     let known = group.builder.record_instructions(&group.reader(), &user, &events, NOW.into());
     let mut command = UsersCommand::decode(unpin_bytes(known.unwrap())).unwrap();
     let Some(Change::Person(change)) = &mut command.change else { panic!("{command:?}") };
@@ -47,7 +48,8 @@ fn a_dislike_blocks_its_item_only_once_all_members_would_agree() {
 #[test]
 fn an_instruction_without_consent_makes_no_profile() {
     let mut group = UsersReplica::new();
-    let (user, events) = (test_user_key("max"), [test_event("e", "318", "dislike")]);
+    let user = test_user_key("max");
+    let events = [test_event("e", "318", "dislike")];
     let command =
         group.builder.record_instructions(&group.reader(), &user, &events, UnixMillis(9).into());
     group.apply(command.unwrap()).unwrap();

@@ -248,7 +248,8 @@ fn another_persons_row_does_not_open() {
     let mut replica = UsersReplica::new();
     replica.record_events("alice", &[test_event("1", "318", "like")]);
     let rows = replica.all_rows();
-    let (alice, bob) = (test_user_key("alice"), test_user_key("bob"));
+    let alice = test_user_key("alice");
+    let bob = test_user_key("bob");
     // A thief with a disk, or a bug, moves alice's rows under bob's key.
     let reader = replica.reader();
     let key = reader.get(&UsersRowKind::Key.user_row_key(&alice)).unwrap().unwrap();
@@ -377,8 +378,9 @@ fn whose_law_bounds_what_sums_tell_is_not_counted() {
     let like = [test_event("1", "318", "like")];
     replica.record_events("alice", &like);
     let linked = |replica: &mut UsersReplica, id: &str, counting| {
-        let (reader, bob, likes) =
-            (replica.reader(), test_user_key("bob"), [test_event(id, "318", "like")]);
+        let reader = replica.reader();
+        let bob = test_user_key("bob");
+        let likes = [test_event(id, "318", "like")];
         let command =
             replica.builder.record_linked_events(&reader, &bob, &likes, None, counting, NOW);
         replica.apply(command.unwrap()).unwrap()
@@ -396,7 +398,8 @@ fn whose_law_bounds_what_sums_tell_is_not_counted() {
 
     let mut unlinked = UsersReplica::new();
     for who in ["alice", "bob"] {
-        let (reader, who) = (unlinked.reader(), test_user_key(who));
+        let reader = unlinked.reader();
+        let who = test_user_key(who);
         let builder = &unlinked.builder;
         let command =
             builder.record_anonymous_events(&reader, &who, &like, CountingPolicy::Uncounted, NOW);
@@ -432,13 +435,16 @@ fn an_invented_item_gets_no_counter() {
         test_event("3", "invented-2", "dislike"),
     ];
     let commands = CountingPolicy::Counted.divide_events(&events, |item| item.as_str() == "318");
-    let (mut linked, mut anonymous) = (UsersReplica::new(), UsersReplica::new());
+    let mut linked = UsersReplica::new();
+    let mut anonymous = UsersReplica::new();
     let alice = test_user_key("alice");
     for (counting, events) in commands {
-        let (reader, builder) = (linked.reader(), &linked.builder);
+        let reader = linked.reader();
+        let builder = &linked.builder;
         let command = builder.record_linked_events(&reader, &alice, &events, None, counting, NOW);
         linked.apply(command.unwrap()).unwrap();
-        let (reader, builder) = (anonymous.reader(), &anonymous.builder);
+        let reader = anonymous.reader();
+        let builder = &anonymous.builder;
         let command = builder.record_anonymous_events(&reader, &alice, &events, counting, NOW);
         anonymous.apply(command.unwrap()).unwrap();
     }
@@ -458,8 +464,10 @@ fn one_person_can_not_fill_the_disk() {
         UsersRowKind::Event.user_part_key(&alice, &[&[0, 3][..], &[number; 14]].concat())
     };
     let record = |replica: &UsersReplica, who: &str| {
-        let (reader, who) = (replica.reader(), test_user_key(who));
-        let (like, counting) = ([test_event("1", "318", "like")], CountingPolicy::Counted);
+        let reader = replica.reader();
+        let who = test_user_key(who);
+        let like = [test_event("1", "318", "like")];
+        let counting = CountingPolicy::Counted;
         let built = replica.builder.record_linked_events(&reader, &who, &like, None, counting, NOW);
         built.map(drop).map_err(|error| error.kind())
     };

@@ -45,7 +45,8 @@ fn marks_expire_and_an_import_must_then_reach_further_back_to_count() {
 #[test]
 fn an_import_proves_only_counts_that_have_both_sorts_of_buyers() {
     let joint = |linked: usize, counted: usize, both: usize| {
-        let (mut census, tent) = (BuyerCensus::default(), [test_event("1", "tent", "purchase")]);
+        let mut census = BuyerCensus::default();
+        let tent = [test_event("1", "tent", "purchase")];
         (0..linked).for_each(|_| census.add_user(&tent, &[]));
         (0..counted).for_each(|_| census.add_user(&[], &tent));
         (0..both).for_each(|_| census.add_user(&tent, &tent));
@@ -56,7 +57,8 @@ fn an_import_proves_only_counts_that_have_both_sorts_of_buyers() {
 
 #[test]
 fn a_refund_from_a_file_finds_the_purchase_that_an_app_has_sent() {
-    let (mut replica, user) = (UsersReplica::new(), test_user_key("ann"));
+    let mut replica = UsersReplica::new();
+    let user = test_user_key("ann");
     let sale = StoredSale { price: 80.0, quantity: 1, currency: "EUR".into(), booked_day: Some(7) };
     let bought = |id, days: i64| UserEvent {
         at: NOW.plus_ms(-days * DAY_MS),
@@ -70,7 +72,8 @@ fn a_refund_from_a_file_finds_the_purchase_that_an_app_has_sent() {
         ..test_event("undo-import-1", "tent", "undo")
     };
     let mut send = |events: &[UserEvent]| {
-        let (reader, counting) = (replica.reader(), CountingPolicy::Counted);
+        let reader = replica.reader();
+        let counting = CountingPolicy::Counted;
         let command =
             replica.builder.record_linked_events(&reader, &user, events, None, counting, NOW);
         let refunds = replica.apply(command.unwrap()).unwrap().refunds;

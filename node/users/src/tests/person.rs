@@ -28,8 +28,9 @@ impl UsersReplica {
     }
 
     fn record_at_age(&mut self, subject: &str, age: AgeBand, events: &[UserEvent]) {
-        let (user, facts, counted) =
-            (test_user_key(subject), state_age(age), CountingPolicy::Counted);
+        let user = test_user_key(subject);
+        let facts = state_age(age);
+        let counted = CountingPolicy::Counted;
         let command = self.builder.record_linked_events(
             &self.reader(),
             &user,
@@ -91,7 +92,8 @@ fn a_block_keeps_neither_a_consent_nor_an_age() {
 
 #[test]
 fn a_guest_expires_if_its_account_has_its_refusal() {
-    let (mut replica, guests) = (UsersReplica::new(), ["covered", "alone"]);
+    let mut replica = UsersReplica::new();
+    let guests = ["covered", "alone"];
     guests.iter().for_each(|guest| replica.choose(guest, consent(Consent::Refused)));
     expire(&mut replica, &guests, ALL_UNUSED);
     assert_eq!(guests.map(|guest| replica.read_user(guest).is_some()), [false, true]);
@@ -210,7 +212,8 @@ fn a_list_takes_no_more_reactions_than_it_had_items() {
     let mut replica = UsersReplica::new();
     let label = Some(ListLabel { day: 20_000, items: Some(2), ..Default::default() });
     let accepted = [("a", 1), ("a", 1), ("a", 2), ("a", 3), ("b", 3)].map(|(list, item)| {
-        let (mark, list_mark) = (format!("{list}{item}").into(), list.into());
+        let mark = format!("{list}{item}").into();
+        let list_mark = list.into();
         let click = TallyChange {
             label: label.clone(),
             counts: vec![0, 0, 1, 0],

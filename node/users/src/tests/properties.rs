@@ -48,7 +48,8 @@ proptest! {
     /// Replicas that apply the same log hold the same bytes and return the same outcomes.
     #[test]
     fn replicas_are_equal_to_the_byte(events in some_events()) {
-        let (mut one, mut two) = (UsersReplica::new(), UsersReplica::new());
+        let mut one = UsersReplica::new();
+        let mut two = UsersReplica::new();
         for command in commands(&one, &events) {
             prop_assert_eq!(one.apply_raw(&command), two.apply_raw(&command));
         }
@@ -61,7 +62,8 @@ proptest! {
         events in some_events(),
         order in prop::collection::vec(any::<prop::sample::Index>(), 0..12),
     ) {
-        let (mut straight, mut shuffled) = (UsersReplica::new(), UsersReplica::new());
+        let mut straight = UsersReplica::new();
+        let mut shuffled = UsersReplica::new();
         let commands = commands(&straight, &events);
         for command in &commands {
             straight.apply_raw(command);

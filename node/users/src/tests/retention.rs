@@ -49,7 +49,8 @@ fn record_a_year(replica: &mut UsersReplica, subject: &str, count: i64) {
 
 #[test]
 fn a_converted_user_reads_and_counts_as_before() {
-    let (mut replica, people) = (UsersReplica::new(), ["anna", "bert", "cleo"]);
+    let mut replica = UsersReplica::new();
+    let people = ["anna", "bert", "cleo"];
     replica.group.log_version = LogVersion::ANSWER_TIMES;
     a_whole_life(&mut replica, "anna");
     record_a_year(&mut replica, "bert", 2500);
@@ -112,8 +113,8 @@ fn events_at_the_bound_of_one_step_expire_without_an_empty_step() {
 
 #[test]
 fn an_unused_profile_goes_but_refusals_switches_and_blocks_stay() {
-    let (mut replica, people) =
-        (UsersReplica::new(), ["grants", "withdraws", "switches", "blocks"]);
+    let mut replica = UsersReplica::new();
+    let people = ["grants", "withdraws", "switches", "blocks"];
     let off = ConsentPatch { toggle: Some(PersonalizationToggle::Off), ..ConsentPatch::default() };
     for (who, patch) in
         people.into_iter().zip([consent(Consent::Granted), consent(Consent::Withdrawn), off])
@@ -155,10 +156,12 @@ fn twenty_events_with_uuids_take_at_most_120_bytes_each() {
 
 #[test]
 fn an_unreadable_user_stops_neither_the_scan_nor_the_expiry_of_others() {
-    let (mut replica, people) = (UsersReplica::new(), ["anna", "bert", "cleo"]);
+    let mut replica = UsersReplica::new();
+    let people = ["anna", "bert", "cleo"];
     people.iter().for_each(|who| record_a_year(&mut replica, who, 5));
     replica.group.put_rows([UsersRowKind::Key.user_row_key(&test_user_key("bert"))]);
-    let (reader, cipher) = (replica.reader(), Arc::clone(&replica.cipher));
+    let reader = replica.reader();
+    let cipher = Arc::clone(&replica.cipher);
     let mut scan = read::UserScan::new(&reader, &cipher, None);
     let read = std::iter::from_fn(|| scan.read_next(|_| Ok(())).unwrap()).count();
     assert_eq!((read, scan.unreadable), (2, 1));

@@ -53,7 +53,8 @@ fn add(
     facts: Option<&StoredRequestFacts>,
     chose: ConsentPatch,
 ) {
-    let (reader, key) = (replica.reader(), test_user_key(who));
+    let reader = replica.reader();
+    let key = test_user_key(who);
     let command = replica.builder.put_consent(&reader, &key, chose, NOW).unwrap();
     replica.apply(command).unwrap();
     let like = |n: usize| {
@@ -135,7 +136,8 @@ fn who_may_not_be_learned_from_leaves_no_trace() {
     let off = ConsentPatch { toggle: Some(PersonalizationToggle::Off), ..choice(Consent::Granted) };
     let abroad = StoredRequestFacts { home: "US-CA".parse().unwrap(), ..adult.clone() };
     let unknown_place = StoredRequestFacts { home: "XX-YY".parse().unwrap(), ..adult.clone() };
-    let (teen, child) = (facts(AgeBand::SixteenSeventeen), facts(AgeBand::UpTo11));
+    let teen = facts(AgeBand::SixteenSeventeen);
+    let child = facts(AgeBand::UpTo11);
     let unknown = facts(AgeBand::Unknown);
     let others = [
         ("teen", Some(&teen), choice(Consent::Granted)),
@@ -157,7 +159,8 @@ fn who_may_not_be_learned_from_leaves_no_trace() {
     // The comparison finds a trace if there is one. The trace disappears with the consent.
     add(&mut replica, "late", 7, Some(&adult), choice(Consent::Granted));
     assert_ne!(share(&read(&replica)), expected, "a trace is not seen");
-    let (reader, late) = (replica.reader(), test_user_key("late"));
+    let reader = replica.reader();
+    let late = test_user_key("late");
     let gone = replica.builder.put_consent(&reader, &late, choice(Consent::Withdrawn), NOW);
     replica.apply(gone.unwrap()).unwrap();
     assert_eq!(share(&read(&replica)), expected, "withdrawn, and still learned from");
@@ -182,7 +185,8 @@ fn who_leaves_is_not_the_only_one_missing() {
     };
     let mut replica = adults();
     assert_eq!(count(&replica, b"run", since, 10), 30, "nobody left");
-    let (reader, one) = (replica.reader(), test_user_key("adult-3"));
+    let reader = replica.reader();
+    let one = test_user_key("adult-3");
     let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), LEFT_AT);
     replica.apply(gone.unwrap()).unwrap();
     assert_eq!(count(&replica, b"run", since, 10), 20, "nine others are missing too");
@@ -226,7 +230,8 @@ fn who_is_erased_leaves_no_trace() {
     erase(&mut replica, "later", 2, true, NOW);
     assert_eq!(share(&read(&replica)), expected, "erased, and still learned from");
     // A user who returns counts with new events alone.
-    let (reader, late) = (replica.reader(), test_user_key("late"));
+    let reader = replica.reader();
+    let late = test_user_key("late");
     let after = NOW.plus_ms(1);
     let command = replica.builder.put_consent(&reader, &late, choice(Consent::Granted), after);
     replica.apply(command.unwrap()).unwrap();
@@ -255,7 +260,8 @@ fn who_is_erased_is_not_the_only_one_missing() {
     assert_eq!(count(&replica, None, 10), 29, "there is no model before");
     assert_eq!(count(&replica, Some(LEFT_AT), 10), 29, "it was before the model was learned");
     // Together with one user who withdrew, two are missing.
-    let (reader, one) = (replica.reader(), test_user_key("adult-4"));
+    let reader = replica.reader();
+    let one = test_user_key("adult-4");
     let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), LEFT_AT);
     replica.apply(gone.unwrap()).unwrap();
     assert_eq!(count(&replica, since, 10), 20, "eight others are missing too");
@@ -317,7 +323,8 @@ fn a_person_counts_with_what_they_liked_and_within_bounds() {
 #[test]
 #[ignore = "slow"]
 fn a_person_with_100_000_events_counts_once_for_each_item() {
-    let (mut replica, adult) = (adults(), facts(AgeBand::Adult));
+    let mut replica = adults();
+    let adult = facts(AgeBand::Adult);
     add(&mut replica, "busy", 0, Some(&adult), choice(Consent::Granted));
     for batch in 0..100 {
         let view =
@@ -337,7 +344,8 @@ fn facts_are_kept_sealed_and_once() {
     add(&mut replica, "anna", 0, Some(&adult), choice(Consent::Granted));
     let rows = replica.all_rows();
     assert!(rows.iter().all(|row| !row.value.windows(5).any(|part| part == b"EU-DE")));
-    let (reader, anna) = (replica.reader(), test_user_key("anna"));
+    let reader = replica.reader();
+    let anna = test_user_key("anna");
     let again = [test_event("again", "i01", "like")];
     let command = replica.builder.record_linked_events(
         &reader,

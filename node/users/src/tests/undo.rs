@@ -16,7 +16,8 @@ fn any_event_can_be_taken_back_and_does_not_return() {
         for others in [&["impression"][..], &["view", "like"]] {
             let others = others.iter().filter(|other| **other != kind);
             let others = Vec::from_iter(others.map(|other| test_event(other, "tent", other)));
-            let (mut with, mut without) = (UsersReplica::new(), UsersReplica::new());
+            let mut with = UsersReplica::new();
+            let mut without = UsersReplica::new();
             let event = [test_event("e", "tent", kind)];
             with.record_events("anna", &event);
             with.record_events("anna", &others);

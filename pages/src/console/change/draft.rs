@@ -21,7 +21,8 @@ pub fn render_draft(
     file: Option<&PackFile>,
     base: Option<&PackFile>,
 ) -> String {
-    let (title, is_open) = (capitalize(&draft.title), view.is_open(draft));
+    let title = capitalize(&draft.title);
+    let is_open = view.is_open(draft);
     let (old, new) = if draft.kind == "withdraw" { (file, base) } else { (base, file) };
     let terms = match file {
         Some(file) if is_open && draft.kind == "pack" => preview_version(&view.law, file).ok(),

@@ -35,7 +35,8 @@ pub fn render_editor(
 /// Renders the editor for a place that has lived under the pack of a larger one.
 #[must_use]
 pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
-    let (law, name) = (&view.law, name_code(place.as_str()));
+    let law = &view.law;
+    let name = name_code(place.as_str());
     let larger = place.prefixes().filter(|code| law.find_current(code).is_some());
     let parent = larger.max_by_key(|code| code.len()).unwrap_or_default();
     let source = format!(

@@ -53,8 +53,8 @@ pub(super) fn render_rule_form() -> Markup {
 
 /// A text of JSON is also one of TOML.
 fn write_rule(fields: &PageQuery) -> String {
-    let (get, mut rule) =
-        (|name: &str| fields.get(name).map_or("", |it| it.trim()), "\n\n[[rules]]\n".to_owned());
+    let get = |name: &str| fields.get(name).map_or("", |it| it.trim());
+    let mut rule = "\n\n[[rules]]\n".to_owned();
     for name in ["below", "purpose", "service", "basis", "at_most"]
         .into_iter()
         .filter(|it| !get(it).is_empty())

@@ -63,7 +63,8 @@ fn describe_other_homes(summary: &v1::UserSummary) -> Vec<String> {
 /// Returns what was found, one sentence a line. It names no user.
 #[must_use]
 pub fn describe_user(summary: &v1::UserSummary) -> Vec<String> {
-    let (home, erasure) = (name_domain(&summary.domain), summary.erasure.as_ref());
+    let home = name_domain(&summary.domain);
+    let erasure = summary.erasure.as_ref();
     let erasure = erasure.filter(|erasure| erasure.found != Some(false));
     let mut lines = vec![match (summary.found, erasure) {
         (true, _) if summary.consent.is_none() => {
@@ -118,7 +119,8 @@ fn render_case_table(title: &str, cases: &[v1::DeskCase]) -> Markup {
 /// Renders the part of the desk that shows one user.
 #[must_use]
 pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> String {
-    let (user, more) = (reveal_controls(&request.user), if summary.has_more { "+" } else { "" });
+    let user = reveal_controls(&request.user);
+    let more = if summary.has_more { "+" } else { "" };
     let figures = [
         (summary.events, more, "events"),
         (summary.profile_items, "", "items in the profile"),

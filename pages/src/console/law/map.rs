@@ -110,7 +110,8 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
 }
 
 fn render_tile(file: &PackFile, variant: AlgorithmVariant, pack_path: &str) -> Markup {
-    let (words, shade) = (describe_variant(variant).name, variant_to_shade(variant));
+    let words = describe_variant(variant).name;
+    let shade = variant_to_shade(variant);
     html! {
         a href={ (pack_path) (file.pack()) } data-shade=(shade) {
             title { (name_place(file)) ": " (words) }

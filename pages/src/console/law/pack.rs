@@ -105,7 +105,8 @@ fn render_sentences(file: &PackFile) -> Markup {
 }
 
 fn render_actions(view: &StaffView, file: &PackFile, state: &str) -> Markup {
-    let (pack, version) = (file.pack(), file.version().to_string());
+    let pack = file.pack();
+    let version = file.version().to_string();
     let withdrawal = SigningForm {
         action: "withdraw",
         button: "Draft the withdrawal",

@@ -25,8 +25,8 @@ pub(in crate::console) fn render_columns(
     [from, until]: [&str; 2],
     days: &[(&str, u64)],
 ) -> Markup {
-    let (first, counts) =
-        (from.parse::<Date>().unwrap_or_default(), days.iter().map(|(_, count)| *count));
+    let first = from.parse::<Date>().unwrap_or_default();
+    let counts = days.iter().map(|(_, count)| *count);
     let number = |day: &str| day.parse().map_or(0, |day: Date| (day - first).get_days());
     let peak = counts.clone().max().unwrap_or_default();
     render_panel(

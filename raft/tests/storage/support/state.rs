@@ -108,7 +108,8 @@ impl Node {
         let log = GroupLog::new(shared_log.clone(), GROUP.parse().unwrap(), check.clone());
         let store = StateStore::open(&dir, options).unwrap();
         let lines = Arc::new(Lines::default());
-        let (machine, offload) = (lines.clone(), BlockingExecutor::Pool);
+        let machine = lines.clone();
+        let offload = BlockingExecutor::Pool;
         let parts = GroupParts {
             store: store.clone(),
             machine,
@@ -208,7 +209,8 @@ pub fn copy(from: &Path, to: &Path) {
 /// Streams a snapshot to another node and installs it there.
 pub async fn send(snapshot: &Snapshot, to: &mut Node) {
     let mut receiver = to.machine.receive_snapshot(snapshot.snapshot.length).unwrap();
-    let (mut reader, mut buffer) = (snapshot.snapshot.reader(), vec![0; 777]);
+    let mut reader = snapshot.snapshot.reader();
+    let mut buffer = vec![0; 777];
     loop {
         let read = reader.read(&mut buffer).unwrap();
         if read == 0 {

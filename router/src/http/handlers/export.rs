@@ -41,7 +41,8 @@ impl UnsentEvents {
             let request = (self.to_request)(page);
             let answer: v1::ExportResponse =
                 self.state.forward(&self.admitted, &*request).await?.downcast()?;
-            (self.page, self.next_page) = (answer.events.into_iter(), answer.next_page);
+            self.page = answer.events.into_iter();
+            self.next_page = answer.next_page;
         }
         let mut text = Vec::new();
         for event in self.page.by_ref().take(EVENTS_PER_CHUNK) {

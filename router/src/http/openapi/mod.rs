@@ -43,7 +43,8 @@ pub fn build_document() -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();
     let mut schemas = settings.into_generator();
-    let (mut paths, mut uploads) = (Map::new(), Map::new());
+    let mut paths = Map::new();
+    let mut uploads = Map::new();
     for operation in Operation::ALL {
         if operation.body_kind() == BodyKind::Lines {
             let schema =

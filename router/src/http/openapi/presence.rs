@@ -29,7 +29,8 @@ pub(super) fn mark_presence(mut schemas: Map<String, Value>) -> Value {
     for (name, schema) in &mut schemas {
         let takes_null =
             ROW_SCHEMAS.contains(&name.as_str()) || schema.get("additionalProperties").is_some();
-        let (is_answer, mut required) = (!in_requests.contains(name), Vec::new());
+        let is_answer = !in_requests.contains(name);
+        let mut required = Vec::new();
         let fields =
             schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
         for (name, field) in fields.filter_map(|(name, field)| Some((name, field.as_object_mut()?)))

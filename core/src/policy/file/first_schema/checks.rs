@@ -220,7 +220,8 @@ fn check_age_monotonicity(reader: &mut PackReader<'_>, body: &PackBody, values: 
             && !young.cell.is_at_least_as_strict_as(&old.cell)
             && reported.insert((&young.id, &old.id))
         {
-            let (id, next) = (&young.id, age + 1);
+            let id = &young.id;
+            let next = age + 1;
             let message = format!(
                 "at {next} it must be at least as lax as rule `{id}` at {age} in every field, \
                  or younger users would be granted more ({service})"

@@ -130,7 +130,9 @@ fn parse_delegated_fields(
             let min = reader.parse_required(&inner, "min", value::age);
             let max = reader.parse_required(&inner, "max", value::age);
             let citation = reader.parse_required(&inner, "cite", value::text)?;
-            let (default, min, max) = (default?, min?, max?);
+            let default = default?;
+            let min = min?;
+            let max = max?;
             if !(min..=max).contains(&default) {
                 let message = format!("is {default}, outside its own bounds {min} to {max}");
                 reader.report_field_error(&inner, "default", message);
@@ -184,7 +186,8 @@ fn parse_age_rule(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) ->
         events_with_basis: events_with.unwrap_or(unrestricted.events_with_basis),
     };
     let services = services.map(|list| list.into_iter().collect());
-    let (byte_offset, line) = (section.byte_offset(), reader.line_number(section.byte_offset()));
+    let byte_offset = section.byte_offset();
+    let line = reader.line_number(section.byte_offset());
     checks::check_age_rule_cell(reader, section, &cell);
     Some(AgeRule { id: id?, start_age: start_age?, services, cell, line, byte_offset })
 }

@@ -96,7 +96,8 @@ impl PackTranslator<'_> {
     }
 
     fn note_dropped_keys(&mut self) {
-        let (header, body) = (self.header, self.body);
+        let header = self.header;
+        let body = self.body;
         self.note_if(
             header.connecting_factors != EnumSet::all(),
             "applies",
@@ -142,7 +143,8 @@ impl PackTranslator<'_> {
         let mut rules = self.translate_age_rules();
         let mut sections = self.translate_barred_signals();
         if self.header.parent.is_none() && !has_terms_for_everybody(&rules) {
-            let (basis, all) = (Some(ProcessingBasis::Free), Some(SignalCap::All));
+            let basis = Some(ProcessingBasis::Free);
+            let all = Some(SignalCap::All);
             sections.push((
                 "age_rules",
                 RuleTerms { basis, without: all, at_most: all, ..RuleTerms::default() },
@@ -265,8 +267,9 @@ impl PackTranslator<'_> {
             );
             abroad = DomainSet::none();
         }
-        let (mut transfers, mut uncovered, source) =
-            (Vec::new(), abroad.clone(), self.cite("residency"));
+        let mut transfers = Vec::new();
+        let mut uncovered = abroad.clone();
+        let source = self.cite("residency");
         for entry in &self.body.transfer_mechanisms {
             uncovered = uncovered.intersection(&entry.domains.complement());
             let source =

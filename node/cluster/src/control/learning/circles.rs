@@ -127,7 +127,8 @@ impl CircleChange<'_> {
 
     /// Takes over what the signer did alone. With a copy of another circle's run it could steer that circle.
     fn resume_learning(&mut self, alone: &DomainLearning) -> ChangeResult {
-        let (own, at_ms) = (self.proposer.domain.to_string(), self.at_ms);
+        let own = self.proposer.domain.to_string();
+        let at_ms = self.at_ms;
         let row = self.own_row()?;
         if alone.home_revision <= row.home_revision {
             return Ok(());
@@ -145,7 +146,8 @@ impl CircleChange<'_> {
             row.run = Some(run);
         }
         privacy::merge_plain_runs(row, alone, at_ms);
-        (row.models, row.home_revision) = (alone.models.clone(), alone.home_revision);
+        row.models = alone.models.clone();
+        row.home_revision = alone.home_revision;
         Ok(())
     }
 
@@ -187,14 +189,16 @@ impl CircleChange<'_> {
     }
 
     fn claim_run(&mut self, claim: &ClaimRun) -> ChangeResult {
-        let (proposer, at_ms) = (self.proposer.to_string(), self.at_ms);
+        let proposer = self.proposer.to_string();
+        let at_ms = self.at_ms;
         self.change_circle(|row| {
             let run = runs::require_running(row, &claim.run)?;
             if run.claims != claim.claims {
                 return Err("the run was claimed in the meantime".into());
             }
-            (run.coordinator, run.claims, run.changed_ms) =
-                (proposer.clone(), run.claims.wrapping_add(1), at_ms);
+            run.coordinator = proposer.clone();
+            run.claims = run.claims.wrapping_add(1);
+            run.changed_ms = at_ms;
             Ok(())
         })
     }

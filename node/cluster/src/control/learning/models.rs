@@ -17,7 +17,8 @@ pub(super) fn activate_model(models: &mut Models, manifest: ModelManifest) {
     models.before.retain(|model| model.sha256 != manifest.sha256);
     let surplus = models.before.len().saturating_sub(PREVIOUS_MODELS_MAX);
     models.before.drain(..surplus);
-    (models.active, models.waiting) = (Some(manifest), None);
+    models.active = Some(manifest);
+    models.waiting = None;
     models.notice.clear();
 }
 

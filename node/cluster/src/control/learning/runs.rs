@@ -105,7 +105,8 @@ pub(super) fn record_checkpoint(
     if checkpoint.sha256.len() != HASH_BYTES || checkpoint.length == 0 {
         return Err("the checkpoint's name is not well-formed".into());
     }
-    (running.checkpoint, running.changed_ms) = (Some(checkpoint), at_ms);
+    running.checkpoint = Some(checkpoint);
+    running.changed_ms = at_ms;
     Ok(())
 }
 
@@ -119,7 +120,9 @@ pub(super) fn record_candidate(
         return Err("the manifest is not well-formed".into());
     }
     let running = require_running(state, &manifest.run)?;
-    (running.done, running.changed_ms, running.checkpoint) = (manifest.rounds, at_ms, None);
+    running.done = manifest.rounds;
+    running.changed_ms = at_ms;
+    running.checkpoint = None;
     running.why.clear();
     running.candidate = Some(ModelManifest { terms: running.terms.clone(), ..manifest.clone() });
     Ok(())
@@ -133,11 +136,15 @@ pub(super) fn take_candidate(
 ) -> Result<ModelManifest, String> {
     let running = require_running(state, run)?;
     let candidate = running.candidate.take().ok_or("this run has no model yet")?;
-    (running.phase, running.changed_ms) = (LearningPhase::Done.into(), at_ms);
+    running.phase = LearningPhase::Done.into();
+    running.changed_ms = at_ms;
     Ok(candidate)
 }
 
 pub(super) fn fail_run(run: &mut LearningRun, why: &str, at_ms: i64) {
-    (run.phase, run.changed_ms) = (LearningPhase::Failed.into(), at_ms);
-    (run.why, run.checkpoint, run.candidate) = (why.to_owned(), None, None);
+    run.phase = LearningPhase::Failed.into();
+    run.changed_ms = at_ms;
+    run.why = why.to_owned();
+    run.checkpoint = None;
+    run.candidate = None;
 }

@@ -89,7 +89,8 @@ impl MembershipKeeper {
         if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
             group.hand_over(&self.statuses, |successor| !view.should_rest(successor)).await;
         }
-        let (membership, caught_up) = (current_membership(group), caught_up_members(group));
+        let membership = current_membership(group);
+        let caught_up = caught_up_members(group);
         let is_spread = group.id().pinned_to().is_some()
             && LogVersion::of_membership(&membership) >= LogVersion::GROUP_MOVES;
         let plan = is_spread.then(|| self.planner.plan_holders(&view));
@@ -110,7 +111,8 @@ impl MembershipKeeper {
         wanted: &TargetMembership,
         caught_up: &BTreeSet<RaftId>,
     ) {
-        let (holders, own) = (plan.holders_of(group.id()), self.own.node_id());
+        let holders = plan.holders_of(group.id());
+        let own = self.own.node_id();
         let leads = self.groups.users_groups().filter(|group| group.is_leader()).count();
         let successors = match plan.is_holder(group.id(), &own) {
             true if leads <= plan.leads_max => return,

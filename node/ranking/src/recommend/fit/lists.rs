@@ -46,7 +46,8 @@ impl<'a> ListScores<'a> {
         filter: &RowFilter<'_>,
     ) -> Option<Self> {
         let served = evidence.lists?;
-        let (lists, users_min) = (&served.lists, served.lists.pair_users_min(evidence.floor));
+        let lists = &served.lists;
+        let users_min = served.lists.pair_users_min(evidence.floor);
         let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
         let number = |(row, weight)| Some((served.row_to_number(row)?, weight));
         let sum_latest = |kept: &'a OnceLock<NeighborScores>, kind, most, fade| {

@@ -95,7 +95,8 @@ impl<'a> FitSource<'a> {
         filter: &RowFilter<'_>,
     ) -> Option<Box<dyn RowScores + 'a>> {
         let Self { evidence, seeds, bounds, .. } = *self;
-        let (texts, shown) = (evidence.catalog.texts(), |row| filter.allows(row));
+        let texts = evidence.catalog.texts();
+        let shown = |row| filter.allows(row);
         Some(match self.kind.part {
             BlendPart::Model => Box::new(ModelScores::new(evidence, seeds, bounds)?),
             BlendPart::Vectors => Box::new(VectorScores::new(evidence.catalog, seeds, bounds)?),

@@ -95,8 +95,10 @@ impl RowScores for ModelScores<'_> {
         let to_number = |row| self.evidence.model_number(row);
         let to_row =
             |number| self.model.number_to_row(number).filter(|row| to_number(*row).is_some());
-        let (index, query) = (self.model.index(), self.scorer.index_query());
-        let (catalog, kept) = (self.evidence.catalog, &self.query.hits);
+        let index = self.model.index();
+        let query = self.scorer.index_query();
+        let catalog = self.evidence.catalog;
+        let kept = &self.query.hits;
         IndexSearch { catalog, index, query, kept, bounds: self.bounds }
             .find_nearest(wanted, filter, to_number, to_row)
     }
@@ -135,7 +137,9 @@ pub(super) struct VectorQuery {
 impl VectorQuery {
     fn new(catalog: &CatalogView<'_>, seeds: &SeedItems) -> Option<Self> {
         let mean = catalog.mean_vector();
-        let (mut direction, mut total, mut newest) = (vec![0.0; mean.len()], 0.0, Vec::new());
+        let mut direction = vec![0.0; mean.len()];
+        let mut total = 0.0;
+        let mut newest = Vec::new();
         for seed in &seeds.items {
             let Some(vector) = catalog.vector(seed.row) else { continue };
             let weight = seed.weight * (0.3 + 0.7 / f32::from(seed.place + 1));
@@ -202,7 +206,8 @@ impl RowScores for VectorScores<'_> {
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
         let VectorQuery { mean, seeds, mean_products: [_, squared], .. } = self.query;
-        let (catalog, target) = (self.catalog, self.catalog.vector(row)?);
+        let catalog = self.catalog;
+        let target = self.catalog.vector(row)?;
         let vectors = self.seed_vectors.get_or_init(|| {
             seeds.iter().map(|(by, ..)| catalog.vector(*by).unwrap_or_default()).collect()
         });

@@ -26,7 +26,8 @@ pub(super) struct CountedComplements<'a> {
 impl<'a> CountedComplements<'a> {
     /// Returns `None` if no pair of kinds has enough buyers. Each seed has the same say, however well it sells.
     pub(super) fn from_seeds(evidence: &'a Evidence<'a>, seeds: &SeedItems) -> Option<Self> {
-        let (rough, mut shares) = (evidence.rough_counts()?, BTreeMap::<u32, f32>::new());
+        let rough = evidence.rough_counts()?;
+        let mut shares = BTreeMap::<u32, f32>::new();
         for kind in seeds.items.iter().filter_map(|seed| evidence.kind_of(seed.row)) {
             let complements = rough.complements_of(kind);
             let Some((_, most)) = complements.first() else { continue };
@@ -42,14 +43,15 @@ impl<'a> CountedComplements<'a> {
 
     pub(super) fn score(&self, row: RowId) -> Option<f32> {
         let item = self.evidence.lists?.row_to_number(row)?;
-        let (share, users) =
-            (self.shares.get(&self.rough.kind_of(item)?)?, self.rough.count_users(item) as f32);
+        let share = self.shares.get(&self.rough.kind_of(item)?)?;
+        let users = self.rough.count_users(item) as f32;
         Some(share * (1.0 - SALES_SHARE * HALF_SALES_USERS / (users + HALF_SALES_USERS)))
     }
 
     /// Returns about `wanted` rows that `shown` accepts: the best sellers of each kind, by its share.
     pub(super) fn top_rows(&self, wanted: usize, shown: impl Fn(RowId) -> bool) -> Vec<RowId> {
-        let (total, mut rows) = (self.shares.values().sum::<f32>(), Vec::new());
+        let total = self.shares.values().sum::<f32>();
+        let mut rows = Vec::new();
         for (kind, share) in &self.shares {
             let items = self.rough.items_of(*kind).iter();
             let own = items.filter_map(|item| self.evidence.lists?.number_to_row(*item));

@@ -56,7 +56,8 @@ impl FollowedSource {
                 .find(|(score, _)| score.source == source_table::FOLLOWED)
                 .cloned()
             {
-                (item.score, item.contributions) = (own.1, vec![own]);
+                item.score = own.1;
+                item.contributions = vec![own];
             }
         }
         items.sort_by(|a, b| b.score.total_cmp(&a.score));

@@ -56,7 +56,8 @@ impl<'a> RowKinship<'a> {
         seeds: &SeedItems,
     ) -> Self {
         let texts = evidence.catalog.texts();
-        let (own, complements) = (texts.find_kinds(seeds.weighted_rows()), texts.find_kinds([]));
+        let own = texts.find_kinds(seeds.weighted_rows());
+        let complements = texts.find_kinds([]);
         let counted = (row_kind != RowKind::Similar)
             .then(|| CountedComplements::from_seeds(evidence, seeds))
             .flatten();

@@ -106,7 +106,8 @@ impl CandidateSource for PopularSource {
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         let to_candidate = |&(row, score): &(RowId, f32)| {
-            let (source, signal) = (source_table::POPULAR, Some(Signal::Aggregate));
+            let source = source_table::POPULAR;
+            let signal = Some(Signal::Aggregate);
             (row, SourceScore { source, signal, score, explanation_item: None })
         };
         let allowed = self.0.ranked.iter().filter(|(row, _)| filter.allows(*row));

@@ -60,7 +60,8 @@ impl CandidateSource for TrendSource<'_> {
         };
         let to_candidate = |(item, score): (u32, f32)| {
             let row = lists.number_to_row(item).filter(|row| filter.allows(*row))?;
-            let (source, score) = (self.name, self.share * score);
+            let source = self.name;
+            let score = self.share * score;
             Some((row, SourceScore { source, signal: Some(signal), score, explanation_item: None }))
         };
         Ok(ranked.take_while(|_| self.share > 0.0).filter_map(to_candidate).take(wanted).collect())

@@ -121,7 +121,8 @@ proptest! {
         changes in vec((0..320_u32, prop::option::of(any_product())), 0..40),
         wishes in vec(any_wish(), 8),
     ) {
-        let (mut replica, mut products) = (CatalogReplica::new(), BTreeMap::from_iter((0..).zip(products)));
+        let mut replica = CatalogReplica::new();
+        let mut products = BTreeMap::from_iter((0..).zip(products));
         replica.put_items(products.iter().map(|(number, product)| from_json(product.to_change(*number))));
         serve_model(&replica.catalog, 5);
         replica.catalog.serve_lists(Arc::new(two_series()));

@@ -17,8 +17,8 @@ fn rank_twice(
     asked: serde_json::Value,
     counts: &[(ItemId, f64)],
 ) -> [RankingResult; 2] {
-    let (query, location) =
-        (validate::validate_recommend_request(from_json(asked)).unwrap(), "US".parse().unwrap());
+    let query = validate::validate_recommend_request(from_json(asked)).unwrap();
+    let location = "US".parse().unwrap();
     let fresh = || request(decision, &query, &location, history, counts, 0);
     [RecommendationInput { history, popular, ..fresh() }, fresh()]
         .map(|request| recommend_items(&request, &catalog.view()))
@@ -60,7 +60,8 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
             "row": row, "limit": 1 + draw(4, 40), "exclude": items(1, 90), "session": items(2, 3),
             "context": {"item": items(5, 2).pop(), "category": format!("c{}", draw(6, 7))},
         });
-        let (history, decision) = (&histories[draw(7, 2)], &decisions[draw(8, 10) / 9]);
+        let history = &histories[draw(7, 2)];
+        let decision = &decisions[draw(8, 10) / 9];
         let [kept, fresh] = rank_twice(&catalog, history, &popular, decision, asked, &counts);
         assert!(kept == fresh && !kept.items.is_empty(), "request {number}");
     }
@@ -71,8 +72,10 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
 fn a_new_item_in_the_row_of_a_deleted_one_is_neither_seen_nor_popular() {
     let mut replica = CatalogReplica::new();
     replica.put_items([item(1), item(2)]);
-    let (counts, decision) = ([(name(1), 5.0)], decided(agreeing()));
-    let (history, popular) = (liked(&[1]).into(), counts.to_vec().into());
+    let counts = [(name(1), 5.0)];
+    let decision = decided(agreeing());
+    let history = liked(&[1]).into();
+    let popular = counts.to_vec().into();
     let rank = |replica: &CatalogReplica| {
         rank_twice(&replica.catalog, &history, &popular, &decision, json!({}), &counts)
     };

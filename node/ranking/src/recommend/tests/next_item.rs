@@ -69,7 +69,8 @@ fn on_the_first_day_an_item_finds_its_kin_and_a_guest_gets_no_alphabet() {
     let kettles = [kettle(ITEMS, "Copper kettle small"), kettle(ITEMS + 1, "Copper kettle large")];
     let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).chain(kettles).collect());
     assert_eq!(rows(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
-    let (view, history) = (catalog.view(), liked(&[]));
+    let view = catalog.view();
+    let history = liked(&[]);
     let shown = items_to_proto(
         &ranked(&view, &history),
         &view,
@@ -113,7 +114,8 @@ fn a_returning_reader_gets_today_s_items_but_the_archive_keeps_its_neighbors() {
         blend.weights[bailiwick_core::ranking::BlendPart::Rising as usize] = 0.2;
         blend
     };
-    let (trends, blends) = (ItemTrends::new(today.collect()), Blends(Occasion::ALL.map(news)));
+    let trends = ItemTrends::new(today.collect());
+    let blends = Blends(Occasion::ALL.map(news));
     let catalog = with_lists(ServedLists { trends, blends, ..two_series() });
     assert!(rows(&catalog, &in_order(&[4, 5]), session(&[])).iter().all(|row| *row >= 100));
     assert!(rows(&catalog, &liked(&[]), viewing("0005")).iter().all(|row| *row < 30));
@@ -126,7 +128,8 @@ fn an_item_near_the_mean_of_all_vectors_is_not_near_to_every_item() {
         let mut vector = vec![0.0; 24];
         vector[0] = 5.0;
         if number > 0 {
-            (vector[1 + number as usize % 4], vector[5 + number as usize % 19]) = (1.0, 2.0);
+            vector[1 + number as usize % 4] = 1.0;
+            vector[5 + number as usize % 19] = 2.0;
         }
         v1::Item { vector, ..item(number) }
     };

@@ -41,8 +41,9 @@ fn ask_as(
     history: &UserHistory,
     asked: Value,
 ) -> (Vec<String>, Vec<String>) {
-    let (catalog, decision, location) =
-        (cafe.catalog.view(), decided(facts), "US".parse().unwrap());
+    let catalog = cafe.catalog.view();
+    let decision = decided(facts);
+    let location = "US".parse().unwrap();
     let query = validate::validate_recommend_request(from_json(asked)).unwrap();
     let request = RecommendationInput {
         exploration_share_max: Ratio::ZERO,
@@ -78,8 +79,8 @@ fn busy_history() -> UserHistory {
 #[test]
 fn a_pin_has_its_place_unless_a_block_or_an_age_limit_forbids_it() {
     let pins = json!([{"item": "cake", "position": 2}, {"item": "wine", "position": 1}, {"item": "gone"}, {"item": "soup"}]);
-    let (cafe, asked) =
-        (cafe(json!({"kind": "popular", "pins": pins})), json!({"row": "menu", "limit": 50}));
+    let cafe = cafe(json!({"kind": "popular", "pins": pins}));
+    let asked = json!({"row": "menu", "limit": 50});
     let items = ask(&cafe, &liked(&[]), asked.clone());
     assert!(
         items[1] == "cake:pinned" && items[3] == "soup:pinned" && !has(&items, "wine"),
@@ -120,7 +121,8 @@ fn hide_names_the_events_that_keep_an_item_out() {
 
 #[test]
 fn a_row_without_its_signal_gives_the_best_list_and_says_so() {
-    let (cafe, asked) = (plain_cafe(), json!({"row": "again", "limit": 5}));
+    let cafe = plain_cafe();
+    let asked = json!({"row": "again", "limit": 5});
     let (items, notices) = ask_as(agreeing(), &cafe, &busy_history(), asked.clone());
     assert_eq!(items, ["eggs:left_in_cart", "soup:bought_often", "toast:seen_before"]);
     assert!(notices.is_empty());
@@ -141,19 +143,20 @@ fn candidates_are_ranked_and_only_blocks_and_the_law_drop_one() {
 
 #[test]
 fn abroad_no_missing_candidate_tells_what_the_user_bought() {
-    let (cafe, decision, location) = (plain_cafe(), decided(agreeing()), "US".parse().unwrap());
+    let cafe = plain_cafe();
+    let decision = decided(agreeing());
+    let location = "US".parse().unwrap();
     let asked = from_json(json!({"candidates": ["toast", "soup"], "hide": ["purchase"]}));
-    let (query, history) = (validate::validate_recommend_request(asked).unwrap(), busy_history());
+    let query = validate::validate_recommend_request(asked).unwrap();
+    let history = busy_history();
     for (disclosure, expected) in
         [(HistoryDisclosure::Named, (1, 0)), (HistoryDisclosure::Hidden, (2, 1))]
     {
-        let (request, catalog) = (
-            RecommendationInput {
-                disclosure,
-                ..request(&decision, &query, &location, &history, &[], 0)
-            },
-            cafe.catalog.view(),
-        );
+        let request = RecommendationInput {
+            disclosure,
+            ..request(&decision, &query, &location, &history, &[], 0)
+        };
+        let catalog = cafe.catalog.view();
         let ranking = recommend_items(&request, &catalog);
         assert_eq!(
             (ranking.items.len(), list_notices(&request, &catalog, &ranking).len()),
@@ -241,12 +244,16 @@ fn a_title_with_a_separate_accent_is_found() {
 fn a_pin_keeps_its_place_through_the_pages_and_ends_a_shorter_list() {
     for (position, expected) in [(10, 9), (500, 33)] {
         let cafe = cafe(json!({"kind": "new", "pins": [{"item": "cake", "position": position}]}));
-        let (catalog, decision, location) =
-            (cafe.catalog.view(), decided(agreeing()), "US".parse().unwrap());
+        let catalog = cafe.catalog.view();
+        let decision = decided(agreeing());
+        let location = "US".parse().unwrap();
         let query =
             validate::validate_recommend_request(from_json(json!({"row": "menu", "limit": 4})));
-        let (query, history) = (query.unwrap(), liked(&[]));
-        let (mut shown, mut all, mut has_more) = (ShownItems::default(), Vec::new(), true);
+        let query = query.unwrap();
+        let history = liked(&[]);
+        let mut shown = ShownItems::default();
+        let mut all = Vec::new();
+        let mut has_more = true;
         while has_more {
             let request = request(&decision, &query, &location, &history, &[], 0);
             let ranking =
@@ -278,9 +285,12 @@ fn a_pin_can_belong_to_one_product_and_an_unfilled_row_has_nothing_else() {
 #[test]
 fn pages_repeat_nothing_whichever_node_answers() {
     let nodes = [ItemCatalog::standalone(None, (0..ITEMS).rev().map(item).collect()), serving()];
-    let (decision, location, history) = (decided(agreeing()), "US".parse().unwrap(), liked(&[3]));
+    let decision = decided(agreeing());
+    let location = "US".parse().unwrap();
+    let history = liked(&[3]);
     let query = validate::validate_recommend_request(from_json(json!({"limit": 57}))).unwrap();
-    let (mut token, mut all) = (Vec::new(), Vec::new());
+    let mut token = Vec::new();
+    let mut all = Vec::new();
     for catalog in nodes.iter().cycle().map(ItemCatalog::view) {
         let shown = ShownItems::from_bytes(&token);
         let request = RecommendationInput {

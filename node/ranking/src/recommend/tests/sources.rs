@@ -15,13 +15,15 @@ fn every_source_has_a_weight() {
     let session = vec![name(4).to_string()];
     let asked = v1::RecommendRequest { context: Some(context), session, ..Default::default() };
     let query = validate::validate_recommend_request(asked).unwrap();
-    let (decision, location, history) = (decided(agreeing()), "US".parse().unwrap(), liked(&[3]));
-    let (request, evidence) =
-        (request(&decision, &query, &location, &history, &[], 0), evidence(&catalog));
+    let decision = decided(agreeing());
+    let location = "US".parse().unwrap();
+    let history = liked(&[3]);
+    let request = request(&decision, &query, &location, &history, &[], 0);
+    let evidence = evidence(&catalog);
     let row = RequestedRow::resolve(&request, &catalog);
     let plan = RankingPlan::from_request(&request, &row, &evidence, decision.granted_signals);
-    let (sources, scorer) =
-        (plan.build_sources(&request, &Blends::default()), plan.build_scorer(&Blends::default()));
+    let sources = plan.build_sources(&request, &Blends::default());
+    let scorer = plan.build_scorer(&Blends::default());
     let names = Vec::from_iter(sources.iter().map(|s| s.name()).chain(["followed", "catalog"]));
     assert_eq!(names.len(), FIT_KINDS.len() + 8);
     for source in names {
@@ -82,7 +84,8 @@ fn a_new_item_by_a_creator_one_liked_is_found() {
         ItemCatalog::standalone(None, others.chain([by(3, "Ann")]).chain(new).collect());
     serve_model(&item_catalog, 5);
     let catalog = item_catalog.view();
-    let (history, location) = (liked(&[3]), "US".parse().unwrap());
+    let history = liked(&[3]);
+    let location = "US".parse().unwrap();
     let asked = v1::RecommendRequest { limit: Some(1000), ..Default::default() };
     let query = validate::validate_recommend_request(asked).unwrap();
     let said = |asking: RequestFacts, history: &UserHistory| {

@@ -178,7 +178,8 @@ fn parties_add_the_noise_that_the_budget_asks_for() {
     let training =
         TrainingRun::start(private, ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
-    let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
+    let round = training.next_round().unwrap();
+    let model = training.model_for_round().unwrap();
     let at = RoundAttempt { round: 1, attempt: 1 };
     let shape = model.target_vectors().shape();
     let total = gathered(&mut parties, at, shape, round.quantization_steps, |contributor| {
@@ -186,7 +187,8 @@ fn parties_add_the_noise_that_the_budget_asks_for() {
     });
     let plain = sum_updates(&[people(0..120)], &round, &model).unwrap();
     for (noisy, plain) in total.matrices().into_iter().zip(plain.matrices()).take(2) {
-        let (noisy, plain) = (noisy.to_scaled_matrix(1.0), plain.to_scaled_matrix(1.0));
+        let noisy = noisy.to_scaled_matrix(1.0);
+        let plain = plain.to_scaled_matrix(1.0);
         let apart = noisy.values().iter().zip(plain.values()).map(|(n, p)| f64::from(n - p));
         let squares: Vec<f64> = apart.map(|apart| apart.powi(2)).collect();
         let deviation = (squares.iter().sum::<f64>() / squares.len() as f64).sqrt();
@@ -204,7 +206,8 @@ fn a_party_gives_no_noisy_share_in_other_steps() {
     let training =
         TrainingRun::start(private(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
-    let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
+    let round = training.next_round().unwrap();
+    let model = training.model_for_round().unwrap();
     let at = |round| RoundAttempt { round, attempt: 1 };
     let coarse =
         TrainingRound { quantization_steps: [QuantizationStep::new(4).unwrap(); 2], ..round };
@@ -221,8 +224,10 @@ fn a_party_gives_no_noisy_share_that_its_noise_would_not_hide() {
     let mut contributor = parties_on(terms(private())).pop_first().unwrap().1;
     let population = PopulationStats::from_interactions(&people(0..120));
     let training = TrainingRun::start(private(), ITEMS, population).unwrap();
-    let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
-    let (targets, history) = (model.target_vectors(), model.history_vectors());
+    let round = training.next_round().unwrap();
+    let model = training.model_for_round().unwrap();
+    let targets = model.target_vectors();
+    let history = model.history_vectors();
     let (items, dimensions) = targets.shape();
     let huge = || Matrix::new(items, dimensions, vec![1e30; items * dimensions]).unwrap();
     for (task, targets, history) in [
@@ -245,7 +250,8 @@ fn a_sum_that_went_round_is_had_in_greater_steps() {
     let training =
         TrainingRun::start(options(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
-    let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
+    let round = training.next_round().unwrap();
+    let model = training.model_for_round().unwrap();
     let shape = model.target_vectors().shape();
     let mut asked = |attempt, bits| {
         let round = TrainingRound {
@@ -280,7 +286,8 @@ fn private() -> TrainingOptions {
 /// A coordinator that requests more sums than it paid for gets no update, in however many sessions.
 #[test]
 fn a_party_gives_no_more_noisy_shares_than_are_paid_for() {
-    let (counter, eu): (Arc<UpdateCounter>, DomainId) = (Arc::default(), "eu".parse().unwrap());
+    let counter: Arc<UpdateCounter> = Arc::default();
+    let eu: DomainId = "eu".parse().unwrap();
     let session = |paid| {
         let mut all = parties_paid(terms(private()), &|_| Some(allowance(&counter, 0, paid)));
         all.remove(&eu).unwrap()
@@ -288,7 +295,8 @@ fn a_party_gives_no_more_noisy_shares_than_are_paid_for() {
     let training =
         TrainingRun::start(private(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
-    let (round, model) = (training.next_round().unwrap(), training.contrastive_model().clone());
+    let round = training.next_round().unwrap();
+    let model = training.contrastive_model().clone();
     let share = |contributor: &mut MaskedContributor, at: u32| {
         contributor
             .compute_update(RoundAttempt { round: at, attempt: 1 }, &round, &model, 120)
@@ -327,7 +335,8 @@ proptest! {
         done in 0..5_u64,
     ) {
         let counter = Arc::default();
-        let (mut paid, mut given) = ([0_u64; 3], [0_u64; 3]);
+        let mut paid = [0_u64; 3];
+        let mut given = [0_u64; 3];
         for (run, pays) in steps {
             let at = usize::from(run);
             if pays {
@@ -350,7 +359,8 @@ fn a_small_domain_weighs_its_share() {
     let training =
         TrainingRun::start(options(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
-    let (round, model) = (training.next_round().unwrap(), training.contrastive_model().clone());
+    let round = training.next_round().unwrap();
+    let model = training.contrastive_model().clone();
     let own = people(0..20);
     let mut expected = round.compute_update(&own, &model, &round.split_into_groups(&own)).unwrap();
     let mut found = expected.clone();
@@ -378,7 +388,8 @@ fn nothing_leaves_a_party_that_has_not_agreed() {
 #[test]
 fn a_party_reads_its_own_people_alone() {
     let mut parties = parties();
-    let (us, eu): (DomainId, DomainId) = ("us".parse().unwrap(), "eu".parse().unwrap());
+    let us: DomainId = "us".parse().unwrap();
+    let eu: DomainId = "eu".parse().unwrap();
     let astray = Pinned::new(eu, people(0..30));
     let held = parties.remove(&us).unwrap();
     let mut contributor = held.with_interactions(astray);

@@ -84,7 +84,8 @@ fn each_log_days_has_its_own_files() {
 fn records_that_trickle_in_share_their_syncs() {
     let dir = tempfile::tempdir().unwrap();
     let (queue, records) = mpsc::channel(QUEUE_RECORDS_MAX);
-    let (writer, began) = (DecisionLogWriter::open(dir.path()).unwrap(), Instant::now());
+    let writer = DecisionLogWriter::open(dir.path()).unwrap();
+    let began = Instant::now();
     let writing = thread::spawn(move || writer.run(records, &watch::Sender::new(0)));
     for n in 0..100 {
         queue.try_send(record(n)).unwrap();
@@ -133,7 +134,8 @@ fn the_longest_records_are_read_again() {
 
 #[test]
 fn a_day_has_its_own_file_and_a_clock_that_is_set_back_writes_to_the_newest() {
-    let (dir, next) = (tempfile::tempdir().unwrap(), DAY_MS / 1000);
+    let dir = tempfile::tempdir().unwrap();
+    let next = DAY_MS / 1000;
     write(dir.path(), [next - 1..next + 1, 3..4]);
     write(dir.path(), [4..5, 5..6]);
     assert_eq!(kept(dir.path()), [vec![next - 1], vec![next, 3], vec![4, 5]]);
@@ -160,7 +162,8 @@ fn a_changed_record_breaks_the_chain() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), [0..3, 3..5]);
     let path = first(dir.path());
-    let (whole, at) = (fs::read(&path).unwrap(), FILE_HEADER.len() + HASH_BYTES);
+    let whole = fs::read(&path).unwrap();
+    let at = FILE_HEADER.len() + HASH_BYTES;
     for offset in [at, at + 4 + 2, at + 40] {
         let mut bytes = whole.clone();
         bytes[offset] ^= 1;
