@@ -3,6 +3,7 @@
 //! Each node holds a [`LiveIndex`]: a graph that `hnsw_rs` starts and that is frozen for reading, and a small mutable
 //! part. The next search finds every earlier upsert. It never returns a removed row. Readers never wait. A merge in
 //! the background puts the fresh vectors into a new frozen generation and swaps it in atomically.
+#![warn(missing_docs)]
 
 pub mod bench;
 mod columns;

@@ -20,7 +20,6 @@ pub struct TokenReading {
 
 impl TokenVerifier {
     /// Reads a token without verifying it.
-    #[must_use]
     pub fn explain(&self, token: &str) -> TokenReading {
         let Ok(SignedToken { claims, algorithm, kid, .. }) = SignedToken::parse(token) else {
             return TokenReading::default();

@@ -30,14 +30,12 @@ pub enum TokenSetupError {
     Content {
         /// The file.
         path: PathBuf,
-        /// The problem.
         problem: String,
     },
 }
 
 impl TokenSetupError {
     /// Returns [`ErrorKind::Broken`] if a file can't be read or written, and otherwise [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::File { .. } => ErrorKind::Broken,

@@ -89,20 +89,17 @@ pub struct ClientApp {
 
 impl VerifiedToken {
     /// Returns the user that the request is about. If a guardian speaks for a child, that is the child.
-    #[must_use]
     pub fn user_subject(&self) -> &Subject {
         self.child.as_ref().unwrap_or(&self.subject)
     }
 
     /// Returns whether the signer may speak for the users of a home.
-    #[must_use]
     pub fn may_speak_for(&self, home: &Jurisdiction) -> bool {
         self.homes.as_ref().is_none_or(|homes| homes.iter().any(|place| home.is_within(place)))
     }
 
     /// Returns whether the signer names the users of another issuer, but only those of some homes. A stored user's home
     /// must then be checked too, since the signer writes the claim `home` itself.
-    #[must_use]
     pub fn names_only_some_users(&self) -> bool {
         self.homes.is_some() && self.signer != self.issuer
     }
@@ -111,7 +108,6 @@ impl VerifiedToken {
     ///
     /// A guardian's token allows for the child what `person` allows users for themselves. Without a child, the scope
     /// `guardian` allows nothing.
-    #[must_use]
     pub fn has_scope(&self, scope: TokenScope) -> bool {
         match (scope, &self.child) {
             (TokenScope::Person | TokenScope::Guardian, Some(_)) => {
@@ -166,14 +162,10 @@ pub enum TokenRefusal {
     Signature,
     /// A required claim is missing.
     #[error("the token lacks the claim `{claim}`")]
-    Missing {
-        /// The claim.
-        claim: &'static str,
-    },
+    Missing { claim: &'static str },
     /// A claim can't be read.
     #[error("the token's claim `{claim}` is malformed: {problem}")]
     Malformed {
-        /// The claim.
         claim: &'static str,
         /// The expected form of the value. The value itself is not shown.
         problem: &'static str,
@@ -226,7 +218,6 @@ pub enum TokenRefusal {
 
 impl TokenRefusal {
     /// Returns the failure of a request with a server key. `to_field` names the header or field that stands for a claim.
-    #[must_use]
     pub fn to_key_failure(self, to_field: impl Fn(&str) -> String) -> Failure {
         let (field, problem) = match self {
             Self::Missing { claim } => (to_field(claim), "is missing".to_owned()),
@@ -239,7 +230,6 @@ impl TokenRefusal {
     }
 
     /// Returns the error kind. Without keys, a new token would not help.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoKeys { .. } => ErrorKind::Unavailable,

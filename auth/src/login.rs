@@ -94,9 +94,6 @@ impl LoginClient {
     }
 
     /// Returns the provider's page to which the browser goes.
-    ///
-    /// # Errors
-    /// [`LoginError::Provider`].
     pub async fn begin_login(&self, secret: &str) -> Result<String, LoginError> {
         let document = self.discover().await?;
         let mut url = document.find_url("authorization_endpoint").map_err(LoginError::Provider)?;
@@ -114,9 +111,6 @@ impl LoginClient {
     }
 
     /// Exchanges the code for tokens. Also returns the person's name, if the provider tells it.
-    ///
-    /// # Errors
-    /// [`LoginError`].
     pub async fn finish_login(
         &self,
         secret: &str,

@@ -23,7 +23,6 @@ pub struct NewToken {
     pub home: Jurisdiction,
     /// The client app.
     pub azp: String,
-    /// The age band.
     pub age_band: AgeBand,
     /// The scopes of the token.
     pub scopes: BTreeSet<TokenScope>,

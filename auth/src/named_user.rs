@@ -13,7 +13,6 @@ const HEADERS: [(&str, &str); 4] = [
 ];
 
 /// Returns the header that stands for a claim.
-#[must_use]
 pub fn claim_to_header(claim: &str) -> String {
     HEADERS.iter().find(|(name, _)| *name == claim).map_or(claim, |(_, header)| header).to_owned()
 }

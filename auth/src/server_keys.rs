@@ -57,13 +57,11 @@ pub struct KeyUse {
 
 impl KeyUse {
     /// Returns whether the key stands for its domain itself, as at the desk.
-    #[must_use]
     pub fn is_domain(&self) -> bool {
         self.name.is_empty()
     }
 
     /// Returns the failure for a user who lives in another domain.
-    #[must_use]
     pub fn refuse_foreign_user(&self, home: &DomainId) -> Failure {
         let words = format!(
             "the server key is of domain {}, and this user lives in {home}: use a key of {home}",
@@ -85,19 +83,16 @@ pub enum KeyMode {
 }
 
 /// Returns whether a bearer's text has the form of a server key.
-#[must_use]
 pub fn is_server_key(bearer: &str) -> bool {
     bearer.starts_with(KEY_PREFIX)
 }
 
 /// Returns the failure of a request that only a server key may send.
-#[must_use]
 pub fn refuse_without_key() -> Failure {
     Failure::new(ErrorKind::Refused, "this needs a server key; `bailiwick key create` makes one")
 }
 
 /// Returns a new key and its hash. The key has 256 random bits, so a fast hash protects it. `None` without randomness.
-#[must_use]
 pub fn generate_server_key(domain: &DomainId) -> Option<(String, Vec<u8>)> {
     let secret: [u8; 32] = ring::rand::generate(&SystemRandom::new()).ok()?.expose();
     let key = format!("{KEY_PREFIX}{domain}_{}", URL_SAFE_NO_PAD.encode(secret));
@@ -110,7 +105,6 @@ fn hash_key(key: &str) -> Vec<u8> {
 }
 
 /// Returns a token for the user that a key has named, with the scopes and the expiry of `user`.
-#[must_use]
 pub fn mint_user_token(
     user: &VerifiedToken,
     now: UnixMillis,
@@ -138,7 +132,6 @@ pub struct TokenUser<'a> {
 }
 
 /// Returns a token that a domain mints for one of its users, who counts as an adult.
-#[must_use]
 pub fn mint_domain_token(
     domain: &DomainId,
     TokenUser { issuer, subject, home }: TokenUser<'_>,
@@ -283,7 +276,6 @@ impl TokenVerifier {
     }
 
     /// Returns the issuers under whose names a domain may know users.
-    #[must_use]
     pub fn list_user_issuers(&self, domain: &DomainId) -> BTreeSet<Issuer> {
         let table = Arc::clone(&self.server_keys.read());
         let keys = table.by_issuer.values().filter(|key| key.domain == *domain);
@@ -293,7 +285,6 @@ impl TokenVerifier {
     }
 
     /// Returns whether a bearer is a key that is not known yet, or a token of such a key.
-    #[must_use]
     pub fn lacks_server_key(&self, bearer: &str) -> bool {
         if is_server_key(bearer) {
             return self.server_keys.read().find_key(bearer).is_none();

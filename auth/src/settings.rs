@@ -154,7 +154,6 @@ impl TokenSettings {
     }
 
     /// Returns a text that is equal for equal rules, wherever their key files stand.
-    #[must_use]
     pub fn describe_rules(&self) -> String {
         let rules = self
             .issuers
@@ -207,7 +206,6 @@ pub struct SettingProblem {
 
 impl TokenSettings {
     /// Accepts one issuer, whose keys are in a file. All else has its default.
-    #[must_use]
     pub fn from_key_file(
         jwks: PathBuf,
         issuer: Issuer,
@@ -351,7 +349,6 @@ impl SectionReader {
 
 impl RawTokens {
     /// Returns the files with keys that the section and its providers name.
-    #[must_use]
     pub fn key_files(&self) -> Vec<&PathBuf> {
         self.jwks.iter().chain(self.providers.iter().flat_map(Self::key_files)).collect()
     }

@@ -24,7 +24,6 @@ impl DialBackoff {
     ///
     /// The delay doubles with each failure, up to `max`. A random part, at most half of it, is taken off. So the
     /// peers of a node that returns don't all dial it at once.
-    #[must_use]
     pub fn delay_after(&self, failures: u32, rng: &mut SplitMix64) -> Duration {
         let doubled = 2_u32.saturating_pow(failures.saturating_sub(1).min(16));
         let full = self.min.saturating_mul(doubled).min(self.max);

@@ -10,7 +10,6 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 pub type Clock = Arc<dyn Fn() -> UnixMillis + Send + Sync>;
 
 /// Returns the time of day. Simulations use a clock of their own.
-#[must_use]
 pub fn system_clock() -> UnixMillis {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     UnixMillis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
@@ -19,7 +18,6 @@ pub fn system_clock() -> UnixMillis {
 /// Returns ticks that begin after one period, and skip those that were missed.
 ///
 /// Unlike sleeps they never drift. So tasks that start together wake together, and an idle process wakes once for all.
-#[must_use]
 pub fn steady_ticks(period: Duration) -> Interval {
     let mut ticks = interval_at(Instant::now() + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);

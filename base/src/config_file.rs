@@ -22,7 +22,6 @@ pub fn read_config_file<T: DeserializeOwned>(
 }
 
 /// Returns the text of a file without the byte order mark that Windows editors put before it.
-#[must_use]
 pub fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }

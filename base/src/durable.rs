@@ -84,9 +84,6 @@ pub fn create_dir(path: &Path) -> io::Result<()> {
 }
 
 /// As [`create_dir`], for folders that only their owner may open.
-///
-/// # Errors
-/// As [`create_dir`].
 pub fn create_private_dir(path: &Path) -> io::Result<()> {
     create_synced(path, 0o700, sync_dir)
 }

@@ -49,8 +49,6 @@ pub enum FileError {
 }
 
 impl FileError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound => {
@@ -80,13 +78,11 @@ pub struct SecretBytes(Zeroizing<Vec<u8>>);
 
 impl SecretBytes {
     /// Wraps the bytes.
-    #[must_use]
     pub fn new(bytes: Vec<u8>) -> Self {
         Self(Zeroizing::new(bytes))
     }
 
     /// Returns the bytes.
-    #[must_use]
     pub fn expose(&self) -> &[u8] {
         &self.0
     }
@@ -108,9 +104,6 @@ pub fn read(path: &Path) -> Result<SecretBytes, FileError> {
 
 /// Reads a secret that another program provides. A group of this process may read it too, as Vault's agent and
 /// Kubernetes write such files.
-///
-/// # Errors
-/// As [`read`].
 pub fn read_provided(path: &Path) -> Result<SecretBytes, FileError> {
     read_for(path, |group| {
         let own = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
@@ -154,9 +147,6 @@ pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 }
 
 /// As [`replace`], for a file that every user may read, such as the certificate beside a key.
-///
-/// # Errors
-/// As [`replace`].
 pub fn replace_public_file(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     durable::replace_file(path, FileAccess::Public, bytes).map_err(FileError::io("write", path))
 }

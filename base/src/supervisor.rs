@@ -114,7 +114,6 @@ impl Default for TaskSupervisor {
 
 impl TaskSupervisor {
     /// Creates the process's supervisor.
-    #[must_use]
     pub fn new() -> Self {
         Self::from_parts(String::new(), CancellationToken::new(), watch::Sender::new(None))
     }
@@ -130,7 +129,6 @@ impl TaskSupervisor {
     }
 
     /// Creates a child supervisor. It stops with this one, or earlier. Its fatal errors are reported to this one.
-    #[must_use]
     pub fn child(&self, name: &str) -> Self {
         let child = Self::from_parts(
             self.full_name(name),
@@ -145,7 +143,6 @@ impl TaskSupervisor {
     }
 
     /// Returns the token that is cancelled when the tasks should end.
-    #[must_use]
     pub fn cancellation_token(&self) -> CancellationToken {
         self.0.token.clone()
     }
@@ -218,7 +215,6 @@ impl TaskSupervisor {
     }
 
     /// Returns the status of running, panicked and aborted tasks, of this supervisor and its children.
-    #[must_use]
     pub fn task_statuses(&self) -> Vec<TaskStatus> {
         let table = self.0.table.lock();
         let running = table.running.values().map(|task| task.status.clone());

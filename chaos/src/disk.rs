@@ -39,7 +39,6 @@ impl LoopDisk {
     }
 
     /// Returns the folder where the disk is mounted.
-    #[must_use]
     pub fn mount_point(&self) -> PathBuf {
         self.folder.join("mounted")
     }

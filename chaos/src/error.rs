@@ -26,9 +26,7 @@ pub enum ChaosError {
     /// A simulated seed could not run.
     #[error("{scenario} {seed}: {said}")]
     SeedFailed {
-        /// The scenario.
         scenario: String,
-        /// The seed.
         seed: u64,
         /// The error output of the simulation.
         said: String,

@@ -64,14 +64,12 @@ pub enum ClusterFault {
 
 impl ClusterFault {
     /// Lists the faults that can be injected, with or without network namespaces.
-    #[must_use]
     pub fn list_available(with_namespaces: bool) -> Vec<Self> {
         let all = Self::value_variants().iter().copied();
         all.filter(|fault| with_namespaces || !fault.needs_namespaces()).collect()
     }
 
     /// Returns whether the fault is one of the links between namespaces.
-    #[must_use]
     pub fn needs_namespaces(self) -> bool {
         matches!(self, Self::CutOff | Self::Mute | Self::Storm)
     }
@@ -99,7 +97,6 @@ pub fn start_cluster(
 /// A cluster, with its network namespaces if it has any.
 #[derive(Debug, Clone, Copy)]
 pub struct FaultTarget<'a> {
-    /// The cluster.
     pub cluster: &'a Cluster,
     /// The network namespaces of its domains.
     pub namespaces: Option<&'a NetworkNamespaces>,

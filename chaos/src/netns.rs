@@ -119,7 +119,6 @@ impl NetworkNamespaces {
     }
 
     /// Returns the namespace and the address of each domain.
-    #[must_use]
     pub fn domain_namespaces(&self) -> Vec<Netns> {
         let numbered = (1..).zip(DOMAINS).zip(self.names.iter().skip(1));
         let place = |((number, domain), name): ((u8, &str), &String)| Netns {

@@ -73,8 +73,6 @@ impl LinkTable {
 /// The network of all namespaces. Their addresses are 10.77.NAMESPACE.HOST.
 const NETWORK: [u8; 2] = [10, 77];
 
-/// Returns the address of a namespace.
-#[must_use]
 pub fn namespace_address(namespace: u8) -> Ipv4Addr {
     Ipv4Addr::new(NETWORK[0], NETWORK[1], namespace, 1)
 }

@@ -32,7 +32,6 @@ pub struct ScenarioReport {
 
 impl ScenarioReport {
     /// Starts the report of a scenario.
-    #[must_use]
     pub fn new(scenario: &str, seed: u64) -> Self {
         Self {
             scenario: scenario.to_owned(),
@@ -81,7 +80,6 @@ impl ScenarioReport {
     }
 
     /// Returns the number of broken promises.
-    #[must_use]
     pub fn violation_count(&self) -> usize {
         self.violations.len()
     }
@@ -95,13 +93,11 @@ pub struct Report {
 
 impl Report {
     /// Creates a report of these results.
-    #[must_use]
     pub fn new(runs: Vec<ScenarioReport>) -> Self {
         Self { runs }
     }
 
     /// Returns the number of broken promises in all scenarios.
-    #[must_use]
     pub fn violation_count(&self) -> usize {
         self.runs.iter().map(ScenarioReport::violation_count).sum()
     }

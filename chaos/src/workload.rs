@@ -29,7 +29,6 @@ const EVENTS_PER_RESEND: u64 = 5;
 const CONSENT_AGE_MAX: Duration = Duration::from_millis(1200);
 
 /// Returns the names of the users in a run.
-#[must_use]
 pub fn user_names(count: usize) -> Vec<String> {
     (0..count).map(|at| format!("chaos-{at}")).collect()
 }
@@ -57,7 +56,6 @@ pub struct Workload {
 
 impl Workload {
     /// Creates a workload that writes into `history`.
-    #[must_use]
     pub fn new(history: Arc<WriteHistory>) -> Self {
         Self { ledger: history, stop: Arc::default() }
     }
@@ -195,7 +193,6 @@ impl Workload {
 }
 
 /// Returns whether an answer says that the user's home could not be reached.
-#[must_use]
 pub fn is_without_home(answer: &v1::RecommendResponse) -> bool {
     let codes = answer.decision.iter().flat_map(|decision| &decision.reason_codes);
     codes.into_iter().any(|code| code == "HOME_UNREACHABLE")

@@ -67,14 +67,12 @@ impl WriteHistory {
 
 impl HistoryEntries {
     /// Returns the number of acknowledgments and answers.
-    #[must_use]
     pub fn operation_count(&self) -> u64 {
         let events: usize = self.users.values().map(|writes| writes.acknowledged.len()).sum();
         (events + self.items.len()) as u64 + self.answers
     }
 
     /// Summarizes the requests for slates, for a report.
-    #[must_use]
     pub fn summarize(&self) -> Vec<String> {
         let failures: u64 = self.failures.values().sum();
         let all = format!(

@@ -69,7 +69,6 @@ enum CliCommand {
 }
 
 /// Runs the command that the process's arguments name.
-#[must_use]
 pub fn main() -> ExitCode {
     crate::allocator::configure_purge();
     crate::open_files::raise_limit();

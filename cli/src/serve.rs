@@ -58,12 +58,7 @@ pub enum ServeError {
     Signals(#[from] std::io::Error),
     /// A task that the process needs has failed.
     #[error("{task} failed: {reason}")]
-    TaskFailed {
-        /// The task.
-        task: String,
-        /// The reason.
-        reason: String,
-    },
+    TaskFailed { task: String, reason: String },
 }
 
 /// Keeps keys, tokens and profiles out of core dumps, unless the operator wants dumps.
@@ -126,9 +121,6 @@ async fn wait_for_shutdown(
 }
 
 /// Runs a node.
-///
-/// # Errors
-/// [`ServeError`].
 pub async fn run_node(args: ServeArgs) -> Result<(), ServeError> {
     serve_node(&args.config, &args.process, prepare_process(&args.process)?).await
 }
@@ -164,9 +156,6 @@ pub(crate) async fn serve_node(
 }
 
 /// Runs a router.
-///
-/// # Errors
-/// [`ServeError`].
 pub async fn run_router(args: ServeArgs) -> Result<(), ServeError> {
     serve_router(&args.config, prepare_process(&args.process)?).await
 }

@@ -27,13 +27,11 @@ pub enum CircleParseError {
 
 impl LearningCircle {
     /// The domains, by name.
-    #[must_use]
     pub fn domains(&self) -> &BTreeSet<DomainId> {
         &self.0
     }
 
     /// Returns whether the domain is in the circle.
-    #[must_use]
     pub fn contains(&self, domain: &DomainId) -> bool {
         self.0.contains(domain)
     }
@@ -59,13 +57,11 @@ impl fmt::Display for LearningCircle {
 
 impl LearningCircles {
     /// The circles that are named.
-    #[must_use]
     pub fn as_slice(&self) -> &[LearningCircle] {
         &self.0
     }
 
     /// Returns the circle of a domain.
-    #[must_use]
     pub fn circle_of(&self, domain: &DomainId) -> LearningCircle {
         let named = self.0.iter().find(|circle| circle.contains(domain));
         named.cloned().unwrap_or_default().with_domain(domain)

@@ -43,7 +43,6 @@ impl ErrorKind {
     ];
 
     /// The name used in answers and metric labels.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Invalid => "invalid",
@@ -58,8 +57,6 @@ impl ErrorKind {
         }
     }
 
-    /// The HTTP status.
-    #[must_use]
     pub fn http_status(self) -> u16 {
         match self {
             Self::Invalid => 400,

@@ -3,7 +3,6 @@
 use sha2::{Digest as _, Sha256};
 
 /// Returns the SHA-256 hash of some bytes.
-#[must_use]
 pub fn sha256_of(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }

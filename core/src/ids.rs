@@ -92,7 +92,6 @@ macro_rules! text_id {
             }
 
             /// The text.
-            #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -195,7 +194,6 @@ display!(Jurisdiction, DomainId, RegionId, NodeName, ClusterName, ItemId, Issuer
 
 impl ItemId {
     /// Returns a number that is the same on every node. It orders items where nothing else does.
-    #[must_use]
     pub fn stable_hash(&self) -> u64 {
         crate::rng::hash_text(self.as_str())
     }
@@ -215,7 +213,6 @@ impl Jurisdiction {
 pub struct NodeId {
     /// The name inside the domain. It sorts first, so that all releases choose the same founder of a group.
     pub name: NodeName,
-    /// The domain.
     pub domain: DomainId,
 }
 
@@ -257,7 +254,6 @@ impl UserSlot {
     }
 
     /// Returns the slot of a keyed hash: its first eight bytes, big-endian, modulo the number of slots.
-    #[must_use]
     pub fn from_hash(hash: &[u8; 32]) -> Self {
         let [a, b, c, d, e, f, g, h, ..] = *hash;
         let number = u64::from_be_bytes([a, b, c, d, e, f, g, h]) % u64::from(limits::USER_SLOTS);
@@ -265,7 +261,6 @@ impl UserSlot {
     }
 
     /// The number, below [`limits::USER_SLOTS`].
-    #[must_use]
     pub fn get(self) -> u16 {
         self.0
     }
@@ -290,7 +285,6 @@ pub enum GroupId {
 
 impl GroupId {
     /// Returns the domain that the group's data is pinned to, or `None` if it may be stored in any domain.
-    #[must_use]
     pub fn pinned_to(&self) -> Option<&DomainId> {
         match self {
             Self::Control | Self::Catalog(_) => None,
@@ -358,7 +352,6 @@ impl UnixMillis {
     }
 
     /// Returns the UTC date of this time, or `None` outside the calendar's range.
-    #[must_use]
     pub fn utc_date(self) -> Option<jiff::civil::Date> {
         let moment = jiff::Timestamp::from_millisecond(self.0).ok()?;
         Some(jiff::tz::TimeZone::UTC.to_datetime(moment).date())

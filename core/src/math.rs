@@ -5,7 +5,6 @@
 const LANES: usize = 16;
 
 /// Returns the inner product.
-#[must_use]
 #[inline(always)]
 pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let mut sums = [0.0_f32; LANES];
@@ -20,7 +19,6 @@ pub fn dot(a: &[f32], b: &[f32]) -> f32 {
 }
 
 /// Returns the Euclidean length.
-#[must_use]
 #[inline(always)]
 pub fn l2_norm(a: &[f32]) -> f32 {
     dot(a, a).sqrt()
@@ -48,7 +46,6 @@ pub const NORM_MIN: f32 = 1e-12;
 ///
 /// x is split into n ln 2 + r. The factor e^r is a series about 0, with coefficients fitted to |r| <= ln 2 / 2
 /// (Cephes, Moshier 1989).
-#[must_use]
 #[inline(always)]
 pub fn fast_exp(x: f32) -> f32 {
     // The sum of this and a number below 2^22 has the nearest integer in its last bits.

@@ -122,13 +122,10 @@ pub struct LocalDomain {
 
 impl LocalDomain {
     /// Returns the domain of a process whose *certificate* names `domain`. Never pass text from the configuration.
-    #[must_use]
     pub fn from_certificate(domain: DomainId) -> Self {
         Self { domain }
     }
 
-    /// The domain.
-    #[must_use]
     pub fn domain(&self) -> &DomainId {
         &self.domain
     }
@@ -150,7 +147,6 @@ pub struct PeerDomain {
 
 impl PeerDomain {
     /// Returns the domain of a peer in `domain`.
-    #[must_use]
     pub fn new(domain: DomainId) -> Self {
         Self { domain }
     }
@@ -168,13 +164,11 @@ pub struct Cleared<'a, T>(&'a Pinned<T>);
 
 impl<'a, T> Cleared<'a, T> {
     /// Returns the value, for the encoder of a link inside the home domain.
-    #[must_use]
     pub fn value(&self) -> &'a T {
         &self.0.value
     }
 
     /// Returns the domain that the value may go to.
-    #[must_use]
     pub fn home(&self) -> &'a DomainId {
         &self.0.home
     }

@@ -62,7 +62,6 @@ impl Jurisdiction {
     }
 
     /// Returns the spelling of the default packs: `de-by` becomes `EU-DE-BY`. An unknown code only gets capitals.
-    #[must_use]
     pub fn to_canonical(&self) -> Self {
         let short = self.to_two_letters();
         let (first, rest) = split_country(short.as_str());
@@ -80,14 +79,12 @@ impl Jurisdiction {
     }
 
     /// Returns true if this is `place` or a part of it, however both are spelled.
-    #[must_use]
     pub fn is_within(&self, place: &Self) -> bool {
         let place = place.to_canonical();
         self.to_canonical().prefixes().any(|prefix| prefix == place.as_str())
     }
 
     /// Returns true if the code begins with that of a country or of the EU.
-    #[must_use]
     pub fn has_country_code(&self) -> bool {
         let is_country = |code| matches!(code, "EU" | "UK") || find_country(code).is_some();
         self.to_canonical().prefixes().last().is_some_and(is_country)

@@ -17,13 +17,11 @@ pub struct NodeLocation {
     pub name: NodeName,
     /// Its residency domain.
     pub domain: DomainId,
-    /// Its region.
     pub region: RegionId,
 }
 
 impl NodeLocation {
     /// Returns the domain and the name.
-    #[must_use]
     pub fn node_id(&self) -> NodeId {
         NodeId { name: self.name.clone(), domain: self.domain.clone() }
     }
@@ -33,7 +31,6 @@ impl NodeLocation {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("group {group} is pinned to {home}; {node} stands in {found}")]
 pub struct PlacementRefusal {
-    /// The group.
     pub group: GroupId,
     /// The domain that the group is pinned to.
     pub home: DomainId,
@@ -76,7 +73,6 @@ pub struct GroupMembers {
 
 /// Chooses the members of `group` among `nodes`. Voters are spread over domains first, then over regions, then by
 /// name. Their number is always odd.
-#[must_use]
 pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
     let eligible: BTreeSet<&NodeLocation> = nodes
         .iter()
@@ -100,7 +96,6 @@ pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
 ///
 /// A group's holders stand in as many regions as there are. Within that rule no node gets more than its share. A hash
 /// ranks the pairs of group and node, so most groups stay where they are when a node comes or goes.
-#[must_use]
 pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocation>> {
     let copies = DOMAIN_VOTERS_MAX.min(nodes.len());
     let regions = BTreeSet::from_iter(nodes.iter().map(|node| &node.region)).len();

@@ -12,7 +12,6 @@ pub struct CounterRng(u64);
 
 impl CounterRng {
     /// Returns the root of all streams of a seed.
-    #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(mix_bits(seed.wrapping_add(GOLDEN_GAMMA)))
     }
@@ -24,27 +23,23 @@ impl CounterRng {
     }
 
     /// Returns the number at a place of the stream (SplitMix64: Steele, Lea and Flood 2014).
-    #[must_use]
     pub fn draw_u64(self, place: u64) -> u64 {
         mix_bits(self.0.wrapping_add(place.wrapping_add(1).wrapping_mul(GOLDEN_GAMMA)))
     }
 
     /// Returns the number at a place, scaled to be below `bound`, or 0 if `bound` is 0. The distribution is uneven by
     /// less than `bound` / 2^64.
-    #[must_use]
     pub fn draw_below(self, place: u64, bound: u64) -> u64 {
         ((u128::from(self.draw_u64(place)) * u128::from(bound)) >> 64) as u64
     }
 
     /// Draws whether an event of probability `chance` happens at a place.
-    #[must_use]
     pub fn bernoulli(self, place: u64, chance: f64) -> bool {
         // 53 bits, which an f64 holds exactly.
         ((self.draw_u64(place) >> 11) as f64) < chance * (1_u64 << 53) as f64
     }
 
     /// Returns the number at a place, scaled to [-1, 1).
-    #[must_use]
     pub fn draw_centered_f32(self, place: u64) -> f32 {
         // 24 bits, which an f32 holds exactly.
         (self.draw_u64(place) >> 40) as f32 / (1_u32 << 23) as f32 - 1.0
@@ -57,13 +52,11 @@ pub struct SplitMix64(u64);
 
 impl SplitMix64 {
     /// Returns a generator that starts at `seed`.
-    #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
     /// Returns a separate generator for each list of `words`. Draws from other generators don't change its numbers.
-    #[must_use]
     pub fn from_words(seed: u64, words: &[u64]) -> Self {
         let mut rng = Self(seed);
         for word in words {
@@ -114,7 +107,6 @@ fn mix_bits(mut z: u64) -> u64 {
 }
 
 /// Returns a hash that never changes between releases: it chooses the probes of stored models.
-#[must_use]
 pub fn hash_text(text: &str) -> u64 {
     text.bytes().map(u64::from).fold(CounterRng::new(0), CounterRng::derive_stream).draw_u64(0)
 }

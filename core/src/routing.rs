@@ -54,7 +54,6 @@ pub struct RoutingContext<'a> {
 /// A domain to ask, and the state of the home domain that its node is given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouteTarget {
-    /// The domain.
     pub domain: DomainId,
     /// The state of the home domain, as reported to the node.
     pub home_status: HomeStatus,
@@ -72,7 +71,6 @@ pub enum RequestRoute {
 }
 
 /// Chooses the route of a request.
-#[must_use]
 pub fn route_request(purpose: RequestPurpose, context: &RoutingContext<'_>) -> RequestRoute {
     match purpose {
         RequestPurpose::Recommend { read } => route_recommendation(read, context),

@@ -42,7 +42,6 @@ pub enum ReadError {
     /// No column has a role that every row needs.
     #[error("has no column that names the {role} (found: {found}): {advice}")]
     MissingColumn {
-        /// The role.
         role: &'static str,
         /// The file's columns.
         found: String,
@@ -82,7 +81,6 @@ pub enum ReadError {
         "has dates in `{column}` that can start with the day or the month, first in line {line}: add --dates day-first or --dates month-first"
     )]
     AmbiguousDates {
-        /// The column.
         column: String,
         /// The first such line.
         line: u64,
@@ -92,7 +90,6 @@ pub enum ReadError {
         "has numbers in `{column}` that fit no usual scale of ratings, first in line {line}: name the scale, as in --scale 1..10, or the kind of all rows, as in --kind play"
     )]
     UnknownScale {
-        /// The column.
         column: String,
         /// The first line that raises the doubt.
         line: u64,

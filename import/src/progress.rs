@@ -9,7 +9,6 @@ pub struct ReadProgress(Arc<AtomicU64>);
 
 impl ReadProgress {
     /// Returns the number of rows.
-    #[must_use]
     pub fn row_count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }

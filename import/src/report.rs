@@ -35,7 +35,6 @@ pub struct RowReport {
 /// Rows with the same reason.
 #[derive(Debug, Serialize)]
 pub struct RowGroup {
-    /// The reason.
     pub reason: String,
     /// The number of rows.
     pub count: u64,
@@ -81,19 +80,16 @@ impl RowReport {
     }
 
     /// Returns the groups, in the order in which their reasons came up.
-    #[must_use]
     pub fn groups(&self) -> &[RowGroup] {
         &self.groups
     }
 
     /// Returns the number of all rows.
-    #[must_use]
     pub fn row_count(&self) -> u64 {
         self.groups.iter().map(|group| group.count).sum()
     }
 
     /// Returns the lines that were kept, in order, each with its reason.
-    #[must_use]
     pub fn list_lines(&self) -> Vec<(u64, &str)> {
         let mut lines = Vec::new();
         for group in &self.groups {
@@ -104,7 +100,6 @@ impl RowReport {
     }
 
     /// Returns one sentence for each reason.
-    #[must_use]
     pub fn to_sentences(&self) -> Vec<String> {
         self.groups.iter().map(ToString::to_string).collect()
     }

@@ -86,8 +86,6 @@ pub enum LearningError {
 }
 
 impl LearningError {
-    /// The error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::ItemOutOfRange { .. }

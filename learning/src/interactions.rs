@@ -32,7 +32,6 @@ impl std::fmt::Debug for InteractionMatrix {
 
 impl InteractionMatrix {
     /// Creates a matrix without users, for a catalog of `items`.
-    #[must_use]
     pub fn new(items: usize) -> Self {
         let (taken, tags, weights, texts, support_floor) = Default::default();
         Self { items, starts: vec![0], taken, tags, weights, texts, support_floor }
@@ -89,13 +88,11 @@ impl InteractionMatrix {
     }
 
     /// Returns the same users with only the items that `keep` accepts.
-    #[must_use]
     pub fn retain_items(&self, keep: impl Fn(u32) -> bool) -> Self {
         self.filter_items(|_, taken| taken.iter().copied().filter(|item| keep(*item)).collect())
     }
 
     /// Returns the number of users of each item.
-    #[must_use]
     pub fn count_item_users(&self) -> Vec<u32> {
         let mut counts = vec![0; self.items];
         for &item in &self.taken {
@@ -107,7 +104,6 @@ impl InteractionMatrix {
     }
 
     /// The items of one user, ascending. Empty outside the matrix.
-    #[must_use]
     pub fn row(&self, person: usize) -> &[u32] {
         let end = person.checked_add(1).and_then(|next| self.starts.get(next));
         match (self.starts.get(person), end) {
@@ -143,7 +139,6 @@ impl InteractionMatrix {
     }
 
     /// The weight of one user in training.
-    #[must_use]
     pub fn user_weight(&self, person: usize) -> f32 {
         self.weights.get(person).copied().unwrap_or(1.0)
     }
@@ -154,13 +149,11 @@ impl InteractionMatrix {
     }
 
     /// Number of users.
-    #[must_use]
     pub fn user_count(&self) -> usize {
         self.starts.len().saturating_sub(1)
     }
 
     /// Number of items in the catalog.
-    #[must_use]
     pub fn item_count(&self) -> usize {
         self.items
     }

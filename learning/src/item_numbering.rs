@@ -13,7 +13,6 @@ pub struct ItemNumbering {
 
 impl ItemNumbering {
     /// Sorts the items and numbers them. Each counts once.
-    #[must_use]
     pub fn new(mut ids: Vec<ItemId>) -> Self {
         ids.sort_unstable();
         ids.dedup();
@@ -22,25 +21,21 @@ impl ItemNumbering {
     }
 
     /// The number of an item. `None` if the run does not include it.
-    #[must_use]
     pub fn number_of(&self, item: &ItemId) -> Option<u32> {
         self.numbers.get(item).copied()
     }
 
     /// The items, by number.
-    #[must_use]
     pub fn item_ids(&self) -> &[ItemId] {
         &self.ids
     }
 
     /// Number of items.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.ids.len()
     }
 
     /// Returns whether there are no items.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ids.is_empty()
     }

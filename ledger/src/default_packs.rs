@@ -5,7 +5,6 @@ use bailiwick_core::policy::{PackFile, PackSet};
 include!(concat!(env!("OUT_DIR"), "/packs.rs"));
 
 /// Returns all default packs as one set.
-#[must_use]
 pub fn default_packs() -> PackSet {
     let files = DEFAULT_PACK_FILES.iter().filter_map(|(_, text)| PackFile::parse(text).ok());
     // INVARIANT: the shipped packs are consistent. A test runs `policy check` on the same files.

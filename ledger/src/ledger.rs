@@ -230,13 +230,11 @@ impl Ledger {
     }
 
     /// Returns the number of statements.
-    #[must_use]
     pub fn position(&self) -> u64 {
         self.entries.len() as u64
     }
 
     /// Returns the number of statements, and a hash of the whole ledger.
-    #[must_use]
     pub fn head(&self) -> LedgerHead {
         let unsigned =
             || hash_parts(&Vec::from_iter(self.unsigned_rows.values().map(|h| h.as_slice())));
@@ -245,7 +243,6 @@ impl Ledger {
     }
 
     /// Returns a number that differs between ledgers with other statements.
-    #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.entries
             .last()
@@ -260,7 +257,6 @@ impl Ledger {
     }
 
     /// Returns the position of the statement with a signature.
-    #[must_use]
     pub fn find_position(&self, signature: &[u8]) -> Option<u64> {
         let is_it = |chained: &Arc<ChainedEntry>| {
             chained.entry.statement.as_ref().is_some_and(|it| it.signature == signature)
@@ -269,7 +265,6 @@ impl Ledger {
     }
 
     /// Returns whether this ledger begins with the whole of another one.
-    #[must_use]
     pub fn extends(&self, other: &LedgerHead) -> bool {
         let Some(last) = other.position.checked_sub(1) else { return true };
         let own = usize::try_from(last).ok().and_then(|last| self.entries.get(last));
@@ -277,7 +272,6 @@ impl Ledger {
     }
 
     /// Returns the name by which staff address a domain. It differs between clusters, even if they share a name.
-    #[must_use]
     pub fn audience(&self, domain: &DomainId) -> String {
         let fingerprint =
             self.first_keys.get(domain).map(|key| sha256_hex(&key.0)).unwrap_or_default();
@@ -285,44 +279,37 @@ impl Ledger {
     }
 
     /// Returns whether a domain has policy keys.
-    #[must_use]
     pub fn has_staff(&self, domain: &DomainId) -> bool {
         self.staff.contains_key(domain)
     }
 
     /// Returns all nodes.
-    #[must_use]
     pub fn nodes(&self) -> &BTreeMap<NodeId, NodeRecord> {
         &self.registry.nodes
     }
 
     /// Returns the settings of all domains.
-    #[must_use]
     pub fn domains(&self) -> &BTreeMap<DomainId, DomainRecord> {
         &self.registry.domains
     }
 
     /// Returns the numbers of users groups that a domain has had before, the oldest first.
-    #[must_use]
     pub fn list_former_groups(&self, domain: &DomainId) -> &[FormerGroups] {
         self.registry.former_groups.get(domain).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the node that registered with a Raft id, now or earlier.
-    #[must_use]
     pub fn find_holder(&self, raft_id: u64) -> Option<&NodeId> {
         self.registry.find_holder(raft_id)
     }
 
     /// Returns the files of the packs up to a schema, without withdrawn ones.
-    #[must_use]
     pub fn pack_sources(&self, schema_max: u32) -> Vec<String> {
         let readable = self.packs.current_sources().filter(|(schema, _)| *schema <= schema_max);
         readable.map(|(_, text)| text.to_owned()).collect()
     }
 
     /// Returns the packs and suspensions that decide requests.
-    #[must_use]
     pub fn law_in_force(&self) -> PackSet {
         self.packs
             .in_force()
@@ -342,7 +329,6 @@ impl Ledger {
     }
 
     /// Returns the law that follows from the statements up to a time.
-    #[must_use]
     pub fn restore_law(&self, until: UnixMillis) -> PackSet {
         let mut past = Self { packs: self.first_packs.clone(), ..Self::default() };
         for (chained, at) in self.entries.iter().zip(self.list_statement_times()) {

@@ -193,7 +193,6 @@ impl Ledger {
     }
 
     /// Returns the server keys of all domains, also the revoked ones.
-    #[must_use]
     pub fn server_keys(&self) -> &[ServerKey] {
         &self.machines.server_keys
     }
@@ -214,7 +213,6 @@ impl Ledger {
     }
 
     /// Returns whether an operator has drained a node.
-    #[must_use]
     pub fn is_draining(&self, node: &NodeId) -> bool {
         self.machines.draining.contains(node)
     }
@@ -237,27 +235,23 @@ impl Ledger {
     }
 
     /// Returns the revocations of all domains.
-    #[must_use]
     pub fn revocations(&self) -> &[Revocation] {
         &self.machines.revocations
     }
 
     /// Returns whether a domain has revoked the public key with this hash.
-    #[must_use]
     pub fn is_key_revoked(&self, domain: &DomainId, key: &[u8]) -> bool {
         let mut own = self.revocations().iter().filter(|known| known.domain == domain.as_str());
         own.any(|known| known.name.is_empty() && known.key == key)
     }
 
     /// Returns the hash of the key with which a node or router last joined.
-    #[must_use]
     pub fn admitted_key(&self, domain: &DomainId, name: &NodeName) -> Option<&[u8]> {
         let process = NodeId { name: name.clone(), domain: domain.clone() };
         self.machines.admitted_keys.get(&process).map(Vec::as_slice)
     }
 
     /// Returns all issuing keys that a domain has had, the newest last.
-    #[must_use]
     pub fn issuers_of(&self, domain: &DomainId) -> &[NamedKey] {
         self.machines.issuers.get(domain).map_or(&[], Vec::as_slice)
     }

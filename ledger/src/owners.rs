@@ -35,7 +35,6 @@ impl Ledger {
     }
 
     /// Returns the domain that may change the law of a place.
-    #[must_use]
     pub fn find_owner(&self, place: &Jurisdiction) -> Option<DomainId> {
         let canonical = place.to_canonical();
         let mut codes = place.prefixes().chain(canonical.prefixes());
@@ -95,7 +94,6 @@ impl Ledger {
     }
 
     /// Returns the host of each pack. It stays when the pack's own domain joins, since it has the users' refusals.
-    #[must_use]
     pub fn list_hosts(&self) -> BTreeMap<Jurisdiction, DomainId> {
         self.hosts.clone()
     }

@@ -35,7 +35,6 @@ impl DomainKey {
     }
 
     /// Returns the key as a proof and a group's row hold it.
-    #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         match self {
             Self::First(key) => key.0.into(),
@@ -44,7 +43,6 @@ impl DomainKey {
     }
 
     /// Returns the key's number, which counts from 0.
-    #[must_use]
     pub fn number(&self) -> u32 {
         match self {
             Self::First(_) => 0,
@@ -65,13 +63,11 @@ impl DomainKey {
 }
 
 /// Returns the bytes that a domain's root signs for a later key.
-#[must_use]
 pub fn describe_later_key(domain: &str, number: u32, key: &[u8]) -> [u8; 32] {
     hash_parts(&[domain.as_bytes(), &number.to_be_bytes(), key])
 }
 
 /// Returns the key that a statement brings, in the form of [`DomainKey::to_bytes`]. Most statements bring none.
-#[must_use]
 pub fn read_stated_key(statement: &DomainStatement) -> Option<Vec<u8>> {
     match StatementBody::decode(statement.body.as_slice()).ok()?.content? {
         Content::Join(key) => Some(key),
@@ -85,7 +81,6 @@ pub fn read_stated_key(statement: &DomainStatement) -> Option<Vec<u8>> {
 /// A domain's change to a later key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyChange {
-    /// The domain.
     pub domain: DomainId,
     /// The number of the new key.
     pub number: u32,
@@ -110,7 +105,6 @@ impl Ledger {
     }
 
     /// Returns the changes of all domains.
-    #[must_use]
     pub fn key_changes(&self) -> &[KeyChange] {
         &self.key_changes
     }
@@ -121,13 +115,11 @@ impl Ledger {
     }
 
     /// Returns the key with which a domain's nodes sign.
-    #[must_use]
     pub fn domain_key(&self, domain: &DomainId) -> Option<PublicKey> {
         self.list_domain_keys(domain).last()
     }
 
     /// Returns that key's number.
-    #[must_use]
     pub fn key_number(&self, domain: &DomainId) -> u32 {
         self.list_key_changes(domain).last().map_or(0, |change| change.number)
     }

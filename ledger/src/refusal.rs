@@ -8,7 +8,6 @@ use crate::StaffRole;
 
 /// The reason why a statement changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum LedgerRefusal {
     /// Several nodes state the same, and each retries. So this is no fault.
     #[error("the ledger says this already")]
@@ -80,8 +79,6 @@ impl LedgerRefusal {
         }
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Invalid { .. } | Self::NewerRelease => ErrorKind::Invalid,

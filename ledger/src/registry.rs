@@ -28,7 +28,6 @@ pub struct NodeRecord {
 
 impl NodeRecord {
     /// Returns the record of a registration, or `None` if a field is not well-formed.
-    #[must_use]
     pub fn from_proto(node: &RegisterNode) -> Option<Self> {
         Some(Self {
             site: NodeLocation {
@@ -43,7 +42,6 @@ impl NodeRecord {
     }
 
     /// Returns whether an address is a host name. Logs take those from version 6 on.
-    #[must_use]
     pub fn has_host_name(&self) -> bool {
         self.peer_address.as_ip().and(self.edge_address.as_ip()).is_none()
     }

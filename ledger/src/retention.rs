@@ -30,19 +30,16 @@ impl RetentionLaw {
     }
 
     /// Returns the days of a place. `None` if it never had a pack.
-    #[must_use]
     pub fn find_days(&self, place: &Jurisdiction, kind: LimitKind, day: Date) -> Option<u32> {
         self.list_retentions(place, day).iter().map(|own| own.limits.get(kind)).max()
     }
 
     /// Returns whether a domain stores the people of a place.
-    #[must_use]
     pub fn is_stored_in(&self, place: &Jurisdiction, domain: &DomainId, day: Date) -> bool {
         self.list_retentions(place, day).iter().any(|own| own.domains.contains(domain))
     }
 
     /// Returns the most days among the places of a domain.
-    #[must_use]
     pub fn find_longest_days(&self, domain: &DomainId, kind: LimitKind, day: Date) -> u32 {
         let files = self.current.iter().chain(&self.former).flat_map(PackSet::packs);
         let places = BTreeSet::from_iter(files.map(|file| file.pack()));
@@ -54,7 +51,6 @@ impl RetentionLaw {
 
 impl Ledger {
     /// Returns the times that may delete data now.
-    #[must_use]
     pub fn retention_in_force(&self) -> RetentionLaw {
         self.build_retention(&self.packs, None)
     }

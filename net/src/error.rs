@@ -14,31 +14,22 @@ pub enum ConnectError {
     /// There is no connection. The dial failed, the connection was lost, or it is too early to dial again.
     #[error("{peer} is unreachable: {why}")]
     Unreachable {
-        /// The peer.
         peer: NodeId,
         /// The reason.
         why: String,
     },
     /// The peer directory has no address for the peer.
     #[error("no address is known for {peer}")]
-    UnknownPeer {
-        /// The peer.
-        peer: NodeId,
-    },
+    UnknownPeer { peer: NodeId },
     /// The peer is this node. A node never dials itself.
     #[error("{peer} is this node itself")]
-    LocalNode {
-        /// The peer.
-        peer: NodeId,
-    },
+    LocalNode { peer: NodeId },
     /// The mesh is being shut down.
     #[error("this node is stopping")]
     ShuttingDown,
 }
 
 impl ConnectError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Unreachable { .. } | Self::UnknownPeer { .. } | Self::ShuttingDown => {
@@ -58,7 +49,6 @@ pub enum CallError {
     /// The call was sent, at least in part, but no reply came. Its outcome is unknown.
     #[error("{peer} did not reply: {why}")]
     Uncertain {
-        /// The peer.
         peer: NodeId,
         /// The reason.
         why: String,
@@ -80,7 +70,6 @@ pub enum CallError {
     /// The peer has acted on the call, but its reply is not the message that the method has.
     #[error("the reply of {peer} can't be read: {source}")]
     MalformedReply {
-        /// The peer.
         peer: NodeId,
         /// The fault.
         source: prost::DecodeError,
@@ -88,7 +77,6 @@ pub enum CallError {
     /// The peer replied with a failure.
     #[error("{peer} answered {failure}")]
     PeerFailure {
-        /// The peer.
         peer: NodeId,
         /// The failure that it sent.
         failure: Failure,
@@ -96,8 +84,6 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Connect(error) => error.kind(),
@@ -110,7 +96,6 @@ impl CallError {
     }
 
     /// Returns whether it is proved that the peer did not act on the call.
-    #[must_use]
     pub fn is_unsent(&self) -> bool {
         !matches!(
             self,
@@ -133,7 +118,6 @@ pub enum StreamError {
     /// The connection or stream was lost. The last frames that were sent may not have arrived.
     #[error("{peer}: {lost}")]
     Disconnected {
-        /// The peer.
         peer: NodeId,
         /// The reason.
         lost: Disconnect,
@@ -141,7 +125,6 @@ pub enum StreamError {
     /// The peer ended the stream with a failure.
     #[error("{peer} answered {failure}")]
     PeerFailure {
-        /// The peer.
         peer: NodeId,
         /// The failure that it sent.
         failure: Failure,
@@ -149,7 +132,6 @@ pub enum StreamError {
     /// The peer broke the protocol.
     #[error("{peer} sent {what}")]
     Protocol {
-        /// The peer.
         peer: NodeId,
         /// The thing that it sent.
         what: &'static str,
@@ -168,8 +150,6 @@ pub enum StreamError {
 }
 
 impl StreamError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Disconnected { .. } => ErrorKind::Uncertain,

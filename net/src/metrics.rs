@@ -129,20 +129,17 @@ impl NetMetrics {
 
     /// Returns how many calls and streams were refused since the start because of their group's placement. Both sides
     /// count.
-    #[must_use]
     pub fn placements_refused(&self) -> u64 {
         self.placements_refused.get()
     }
 
     /// Returns how many pinned values were not sent to peers since the start, because their home is another domain.
-    #[must_use]
     pub fn pinned_sends_refused(&self) -> u64 {
         self.pinned_sends_refused.get()
     }
 }
 
 /// Returns the resident memory of this process. Only Linux tells it.
-#[must_use]
 pub fn read_resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

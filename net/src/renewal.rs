@@ -71,7 +71,6 @@ impl ProcessCertificates {
     }
 
     /// Returns a factory of channels that show this process's certificate.
-    #[must_use]
     pub fn channels(&self, connect_timeout: Duration) -> ChannelFactory {
         ChannelFactory::new(
             Arc::clone(&self.verifier),
@@ -158,7 +157,6 @@ impl ProcessCertificates {
     }
 
     /// Returns the ends of the own certificate, of the issuing key that signed it, and of the domain's last root.
-    #[must_use]
     pub fn expiries(&self) -> Vec<CertificateExpiry> {
         let bundle = self.verifier.trust().current();
         let now = system_clock();
@@ -175,7 +173,6 @@ impl ProcessCertificates {
     }
 
     /// Returns why peers refuse this process, and the remedy.
-    #[must_use]
     pub fn find_refusal(&self) -> Option<String> {
         let refusal = self.verifier.check_own(&self.credentials).err()?;
         Some(format!(
@@ -185,7 +182,6 @@ impl ProcessCertificates {
     }
 
     /// Returns the things to put right before peers refuse this process.
-    #[must_use]
     pub fn list_warnings(&self) -> Vec<String> {
         let expiries = self.expiries();
         let renews = expiries.iter().any(|end| end.certificate == "issuer");

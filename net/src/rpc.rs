@@ -119,7 +119,6 @@ macro_rules! rpc_methods {
             }
 
             /// Returns the method's name in metrics.
-            #[must_use]
             pub fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$method => $name,)+
@@ -241,7 +240,6 @@ fn code_to_service_number(code: u32) -> Option<u8> {
 
 impl RpcMethod {
     /// Returns the method's number among those of the services: 1 for 257. Raft's methods and the hello have none.
-    #[must_use]
     pub fn service_number(self) -> Option<u8> {
         code_to_service_number(self.code())
     }
@@ -250,7 +248,6 @@ impl RpcMethod {
 /// The target of a call or stream.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RpcTarget {
-    /// The method.
     pub method: RpcMethod,
     /// The group that the call or stream belongs to. Both sides check that the peer may join it.
     pub group: Option<GroupId>,
@@ -258,13 +255,11 @@ pub struct RpcTarget {
 
 impl RpcTarget {
     /// Creates the target for a method of a group.
-    #[must_use]
     pub fn with_group(method: RpcMethod, group: GroupId) -> Self {
         Self { method, group: Some(group) }
     }
 
     /// Creates the target for a method that belongs to no group.
-    #[must_use]
     pub fn without_group(method: RpcMethod) -> Self {
         Self { method, group: None }
     }

@@ -43,7 +43,6 @@ pub enum TlsError {
     /// A CA's certificate can't be used.
     #[error("the CA of {domain} cannot be used: {reason}")]
     Ca {
-        /// The domain.
         domain: DomainId,
         /// The library's message.
         reason: String,
@@ -57,8 +56,6 @@ pub enum TlsError {
 }
 
 impl TlsError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::File(error) => error.kind(),
@@ -149,7 +146,6 @@ impl PeerVerifier {
     }
 
     /// Returns the trust bundle. It follows [`PeerVerifier::replace_bundle`].
-    #[must_use]
     pub fn trust(&self) -> &SharedTrust {
         &self.trust
     }
@@ -301,9 +297,6 @@ impl PeerVerifier {
     }
 
     /// Returns the TLS configuration for accepting connections from `expected_peer`. Both sides show certificates.
-    ///
-    /// # Errors
-    /// [`TlsError::Library`].
     pub fn server_config(
         self: &Arc<Self>,
         credentials: &TlsCredentials,
@@ -324,9 +317,6 @@ impl PeerVerifier {
     }
 
     /// Returns the TLS configuration for dialing `expected_peer`. Both sides show certificates.
-    ///
-    /// # Errors
-    /// [`TlsError::Library`].
     pub fn client_config(
         self: &Arc<Self>,
         credentials: &TlsCredentials,

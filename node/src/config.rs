@@ -191,7 +191,6 @@ pub struct NodeConfig {
 
 impl NodeConfig {
     /// Returns the groups of a node in that domain.
-    #[must_use]
     pub fn list_groups(&self, domain: &DomainId) -> Vec<GroupId> {
         let users =
             (0..self.users_groups).map(|number| GroupId::Users { domain: domain.clone(), number });
@@ -199,7 +198,6 @@ impl NodeConfig {
     }
 
     /// Returns the files of the domain's keys.
-    #[must_use]
     pub fn key_folder(&self) -> KeyFolder {
         let vault = self.cluster.vault.clone();
         KeyFolder { dir: self.keys_dir.clone(), cluster_key: self.cluster_key.clone(), vault }

@@ -21,7 +21,6 @@ pub type DiskLatency = Arc<dyn Fn() -> Duration + Send + Sync>;
 /// The driver that writes the log.
 #[derive(Clone, Default)]
 pub enum LogDriver {
-    /// A thread of its own.
     #[default]
     OwnThread,
     /// A task that waits this long before each batch. Simulations use it.
@@ -69,7 +68,6 @@ pub struct Environment {
 
 impl Environment {
     /// Returns the real machine.
-    #[must_use]
     pub fn from_system() -> Self {
         let sync_mode =
             if is_planted(Mutant::SkipSync) { SyncMode::Skipped } else { SyncMode::default() };

@@ -116,7 +116,6 @@ pub(crate) fn render_file(title: &str, content: &Markup) -> String {
 }
 
 /// Renders a page that says what went wrong and what to do.
-#[must_use]
 pub fn render_problem(site: SiteKind, title: &str, advice: &str) -> String {
     let content = html! { .intro { h1 { (title) } p #problem { (advice) } } };
     PageFrame { site, title, script: None, footnotes: &[] }.render_around(&content)

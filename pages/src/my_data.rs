@@ -67,7 +67,6 @@ fn render_sections() -> Markup {
 }
 
 /// Renders the page.
-#[must_use]
 pub fn render_my_data() -> String {
     let content = html! {
         .console #my-data data-words=(list_words()) {

@@ -1,4 +1,5 @@
 //! The wire: messages of apps, routers, nodes and stores, and the list of what may cross a border.
+#![warn(missing_docs)]
 
 pub mod address;
 mod attribute_json;

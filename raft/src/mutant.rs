@@ -105,7 +105,6 @@ impl Mutant {
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::SkipSync => "skip-sync",
@@ -148,7 +147,6 @@ pub const MUTANT_ENV_VAR: &str = "BAILIWICK_MUTANT";
 
 /// Whether the bug is planted in this process.
 #[cfg(any(feature = "mutants", debug_assertions))]
-#[must_use]
 pub fn is_planted(mutant: Mutant) -> bool {
     static PLANTED: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
     let planted = PLANTED.get_or_init(|| std::env::var(MUTANT_ENV_VAR).ok());
@@ -160,7 +158,6 @@ pub const MUTANTS_ENABLED: bool = cfg!(any(feature = "mutants", debug_assertions
 
 /// Returns `false`, since this build can't plant bugs.
 #[cfg(not(any(feature = "mutants", debug_assertions)))]
-#[must_use]
 pub const fn is_planted(_: Mutant) -> bool {
     false
 }

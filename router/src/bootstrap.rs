@@ -39,7 +39,6 @@ pub enum StartError {
     PublicTls {
         /// The file.
         path: PathBuf,
-        /// The reason.
         reason: String,
     },
     /// The certificate belongs to another kind of process.
@@ -65,8 +64,6 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::File(error) => error.kind(),

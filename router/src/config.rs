@@ -45,7 +45,6 @@ pub struct ConfigErrors(pub Vec<ConfigFault>);
 
 impl ConfigErrors {
     /// Always [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }

@@ -77,9 +77,6 @@ impl Router {
     }
 
     /// Starts a router that also serves the shop of `bailiwick dev`.
-    ///
-    /// # Errors
-    /// As [`Router::start`].
     pub fn start_with_shop(
         parts: RouterResources,
         shop: Option<axum::Router>,
@@ -165,25 +162,21 @@ impl Router {
     }
 
     /// The address of the public port.
-    #[must_use]
     pub fn public_address(&self) -> std::net::SocketAddr {
         self.public.address
     }
 
     /// The address of the admin port.
-    #[must_use]
     pub fn admin_address(&self) -> std::net::SocketAddr {
         self.admin.address
     }
 
     /// The domain that this router belongs to.
-    #[must_use]
     pub fn domain(&self) -> &DomainId {
         &self.state.local_domain
     }
 
     /// The reasons why the router is not ready. Empty if it is ready.
-    #[must_use]
     pub fn unready_reasons(&self) -> Vec<&'static str> {
         self.state.unready_reasons()
     }

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 const DATA_SETS_VARIABLE: &str = "BAILIWICK_DATA_SETS";
 
 /// Returns the folder of the data sets. Without one, says on standard error that `test` is skipped.
-#[must_use]
 pub fn find_data_sets(test: &str) -> Option<PathBuf> {
     let folder = std::env::var_os(DATA_SETS_VARIABLE).map(PathBuf::from);
     if folder.is_none() {

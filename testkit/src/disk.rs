@@ -73,7 +73,6 @@ pub struct SimDisk {
 
 impl SimDisk {
     /// Returns the number of calls so far that change or sync something.
-    #[must_use]
     pub fn call_count(&self) -> u64 {
         self.state.lock().calls
     }
@@ -121,7 +120,6 @@ impl SimDisk {
 
     /// Returns the disk as it is after a power cut. Everything that was synced is there. Of the rest, `seed` decides
     /// which sectors have reached the device.
-    #[must_use]
     pub fn after_power_cut(&self, seed: u64) -> Self {
         let mut rng = SplitMix64::new(seed);
         let mut state = self.state.lock();
@@ -153,7 +151,6 @@ impl SimDisk {
     }
 
     /// Returns a disk with the same files, all of them durable.
-    #[must_use]
     pub fn durable_copy(&self) -> Self {
         let state = self.state.lock();
         let settled = |file: &SharedFileContent| {
@@ -172,13 +169,11 @@ impl SimDisk {
     }
 
     /// Returns the bytes of a file, or `None` if there is no such file.
-    #[must_use]
     pub fn file_bytes(&self, path: &Path) -> Option<Vec<u8>> {
         Some(self.state.lock().files.get(path)?.lock().visible.clone())
     }
 
     /// Returns all files as a reader sees them.
-    #[must_use]
     pub fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let state = self.state.lock();
         state.files.iter().map(|(path, file)| (path.clone(), file.lock().visible.clone())).collect()

@@ -22,7 +22,6 @@ pub struct BareReplica {
 
 impl BareReplica {
     /// Opens an empty replica in a scratch folder.
-    #[must_use]
     pub fn new(group: &GroupId) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let cluster = "test".parse().unwrap();
@@ -34,13 +33,11 @@ impl BareReplica {
     }
 
     /// Returns the reader of the rows.
-    #[must_use]
     pub fn reader(&self) -> StateReader {
         self.group.reader()
     }
 
     /// Removes the group, and returns a reader whose rows can't be read any more.
-    #[must_use]
     pub fn into_broken_reader(self) -> StateReader {
         let reader = self.reader();
         self.store.remove_group(self.group.id()).unwrap();

@@ -26,13 +26,11 @@ pub const UNAVAILABLE: &str = "unavailable";
 pub const EXPIRED: &str = "expired";
 
 /// Returns the id of the item with number `at` in a genre.
-#[must_use]
 pub fn item_id(genre: &str, at: usize) -> String {
     format!("{genre}-{at}")
 }
 
 /// Returns a vector along the axis of a genre. The vectors of one genre differ a little.
-#[must_use]
 pub fn item_vector(genre: usize, at: usize) -> Vec<f32> {
     let mut vector = vec![0.0_f32; DIMENSIONS];
     vector[genre] = 1.0;
@@ -65,7 +63,6 @@ fn build_special_item(name: &str, rank: u32) -> v1::Item {
 }
 
 /// Returns all items.
-#[must_use]
 pub fn items() -> Vec<v1::Item> {
     let plain = (0..GENRES.len())
         .flat_map(|genre| (0..ITEMS_PER_GENRE).map(move |at| build_item(genre, at)));

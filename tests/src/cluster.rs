@@ -65,13 +65,11 @@ impl Cluster {
     ///
     /// # Panics
     /// If the cluster does not become ready.
-    #[must_use]
     pub fn start(binary: &str, mode: ClusterMode) -> Self {
         Self::start_with_settings(binary, mode, &[PATIENT_ROUTERS])
     }
 
     /// As [`Cluster::start`], with other environment variables.
-    #[must_use]
     pub fn start_with_settings(binary: &str, mode: ClusterMode, settings: &[(&str, &str)]) -> Self {
         let dir = create_scratch_dir();
         let state = dir.join("state");
@@ -79,7 +77,6 @@ impl Cluster {
     }
 
     /// As [`Cluster::start`] in one process, with further flags of `dev`.
-    #[must_use]
     pub fn start_with_flags(binary: &str, flags: &[&str]) -> Self {
         let dir = create_scratch_dir();
         let mode = ClusterMode::SingleProcess;
@@ -109,7 +106,6 @@ impl Cluster {
     ///
     /// # Panics
     /// As [`Cluster::start`].
-    #[must_use]
     pub fn start_with_state(
         binary: &Path,
         mode: ClusterMode,
@@ -132,7 +128,6 @@ impl Cluster {
     ///
     /// # Panics
     /// As [`Cluster::start`].
-    #[must_use]
     pub fn start_in_namespaces(
         binary: &Path,
         namespaces: Vec<Netns>,
@@ -194,7 +189,6 @@ impl Cluster {
     }
 
     /// Returns the folder of the cluster's state.
-    #[must_use]
     pub fn state_dir(&self) -> PathBuf {
         self.state.clone()
     }
@@ -205,7 +199,6 @@ impl Cluster {
     }
 
     /// Returns the layout of the state.
-    #[must_use]
     pub fn layout(&self) -> StateLayout {
         StateLayout::new(&self.state_dir())
     }
@@ -214,7 +207,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If the router's configuration can't be read.
-    #[must_use]
     pub fn router_url(&self, domain: &str) -> String {
         let config = read_config(&self.layout().router_dir(domain).join("router.toml"));
         format!("http://{}", config["listen"].as_str().unwrap())
@@ -224,7 +216,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If the node's configuration can't be read.
-    #[must_use]
     pub fn admin_url(&self, node: &str) -> String {
         let config = read_config(&self.node_config(node));
         format!("http://{}", config["listen"]["admin"].as_str().unwrap())
@@ -238,7 +229,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If the folder can't be read.
-    #[must_use]
     pub fn node_names(&self) -> Vec<String> {
         let entries = fs::read_dir(self.state_dir().join("nodes")).unwrap();
         let mut names: Vec<String> =
@@ -248,7 +238,6 @@ impl Cluster {
     }
 
     /// Returns the names of a domain's nodes.
-    #[must_use]
     pub fn node_names_in(&self, domain: &str) -> Vec<String> {
         let mut nodes = self.node_names();
         nodes.retain(|name| name.starts_with(&format!("{domain}-")));
@@ -259,7 +248,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If the router's address is not valid.
-    #[must_use]
     pub fn anonymous_client(&self, domain: &str) -> ApiClient {
         ApiClient::new(&self.router_url(domain)).unwrap()
     }
@@ -268,7 +256,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If no token can be made.
-    #[must_use]
     pub fn operator_client(&self, domain: &str) -> ApiClient {
         let scope = "items:write policy:read cluster:admin recommend";
         let args = self.token_args("operator", &domain.to_uppercase());
@@ -280,7 +267,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If the subject or the home is not valid.
-    #[must_use]
     pub fn token_args(&self, subject: &str, home: &str) -> TokenArgs {
         TokenArgs {
             age_assurance: None,
@@ -299,7 +285,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If the token can't be signed.
-    #[must_use]
     pub fn mint_token(&self, args: &TokenArgs) -> String {
         DevTokenMinter::open(&self.layout()).unwrap().mint_from_args(args).unwrap()
     }
@@ -384,13 +369,11 @@ pub struct MetricsText(String);
 
 impl MetricsText {
     /// Returns a gauge of a group. `None` if the text does not contain it.
-    #[must_use]
     pub fn group_value(&self, name: &str, group: &str) -> Option<u64> {
         self.labeled_value(name, "group", group)
     }
 
     /// Returns a number with one label. `None` if the text does not contain it.
-    #[must_use]
     pub fn labeled_value(&self, name: &str, label: &str, value: &str) -> Option<u64> {
         let start = format!("bailiwick_{name}{{{label}=\"{value}\"}} ");
         self.0.lines().find_map(|line| line.strip_prefix(&start))?.parse().ok()

@@ -194,7 +194,6 @@ impl Cluster {
 
     /// Returns whether a node's process exists. A process that has ended still counts until its parent has waited for
     /// it, because some of its threads may hold its ports.
-    #[must_use]
     pub fn is_node_running(&self, node: &str) -> bool {
         Path::new("/proc").join(self.node_pid(node)).exists()
     }
@@ -338,7 +337,6 @@ impl Cluster {
     }
 
     /// Returns the last lines of a node's log, for the message of a failed test.
-    #[must_use]
     pub fn last_log_lines(&self, node: &str) -> String {
         let log =
             fs::read_to_string(self.layout().node_dir(node).join("log.txt")).unwrap_or_default();

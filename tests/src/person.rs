@@ -36,7 +36,6 @@ pub struct TestUser<'a> {
 
 impl<'a> TestUser<'a> {
     /// Creates an adult with the home `home`, who uses a general app.
-    #[must_use]
     pub fn new(cluster: &'a Cluster, subject: &str, home: &str) -> Self {
         Self {
             cluster,
@@ -82,13 +81,11 @@ impl<'a> TestUser<'a> {
     }
 
     /// Mints a token of the user.
-    #[must_use]
     pub fn mint_token(&self) -> String {
         self.cluster.mint_token(&self.args)
     }
 
     /// Returns the domain of the user's home.
-    #[must_use]
     pub fn home_domain(&self) -> String {
         self.args.home.as_str().split('-').next().unwrap_or_default().to_lowercase()
     }
@@ -97,7 +94,6 @@ impl<'a> TestUser<'a> {
     ///
     /// # Panics
     /// If the token is not valid.
-    #[must_use]
     pub fn client_at(&self, at: &str) -> ApiClient {
         let client = self.cluster.anonymous_client(at).with_token(&self.mint_token()).unwrap();
         match self.gpc {
@@ -249,7 +245,6 @@ where
 
 /// Writes a decision as one line, in the format of the case tables:
 /// `variant,profile_read,event_store,third_party_data,reason_codes`.
-#[must_use]
 pub fn decision_to_line(answer: &v1::RecommendResponse) -> String {
     let decision = answer.decision.clone().unwrap_or_default();
     let v1::Decision { variant, profile_read, event_store, third_party_data, .. } = &decision;
@@ -258,13 +253,11 @@ pub fn decision_to_line(answer: &v1::RecommendResponse) -> String {
 }
 
 /// Returns the item ids of a slate, in order.
-#[must_use]
 pub fn item_ids(answer: &v1::RecommendResponse) -> Vec<&str> {
     answer.items.iter().map(|item| item.item.as_str()).collect()
 }
 
 /// Creates a request for `limit` items.
-#[must_use]
 pub fn recommend_request(limit: u32) -> v1::RecommendRequest {
     v1::RecommendRequest { limit: Some(limit), ..v1::RecommendRequest::default() }
 }

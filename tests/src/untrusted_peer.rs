@@ -83,7 +83,6 @@ impl UntrustedPeer {
     ///
     /// # Panics
     /// If the certificate can't be read.
-    #[must_use]
     pub fn new(credentials: &Path, trust: &Path) -> Self {
         let own = Arc::new(TlsCredentials::load(credentials).unwrap());
         let verifier = PeerVerifier::new(&TrustBundle::load(trust).unwrap()).unwrap();
@@ -102,13 +101,11 @@ impl UntrustedPeer {
     ///
     /// # Panics
     /// If the system does not know the address.
-    #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.transport.local_addr().unwrap()
     }
 
     /// Returns the number of calls and streams that honest nodes have sent to this peer.
-    #[must_use]
     pub fn received_count(&self) -> usize {
         self.handler.0.load(Ordering::SeqCst)
     }

@@ -35,7 +35,6 @@ where
 ///
 /// # Panics
 /// If `times` is empty.
-#[must_use]
 pub fn percentile(times: &[Duration], percent: usize) -> Duration {
     let mut sorted = times.to_vec();
     sorted.sort();

@@ -3,7 +3,6 @@
 use bailiwick_proto::v1;
 
 /// Returns how an answer ignores the user's last choice. The user made this `choice` long enough ago.
-#[must_use]
 pub fn check(choice: &str, answer: &v1::RecommendResponse) -> Option<String> {
     let decision = answer.decision.as_ref()?;
     let has_code = |code: &str| decision.reason_codes.iter().any(|found| found == code);

@@ -24,7 +24,6 @@ pub async fn check(cluster: &Cluster, entries: &HistoryEntries) -> Vec<String> {
 }
 
 /// Finds events of a user that are stored twice or were never sent. `ids` are the stored events.
-#[must_use]
 pub fn find_miscounted(
     name: &str,
     writes: &UserWrites,

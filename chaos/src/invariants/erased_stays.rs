@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 /// Returns the erased events that are stored again.
-#[must_use]
 pub fn check(
     name: &str,
     erased: &BTreeSet<String>,

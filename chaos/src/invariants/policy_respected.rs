@@ -4,7 +4,6 @@
 use bailiwick_proto::v1;
 
 /// Returns how a slate breaks the packs.
-#[must_use]
 pub fn check(at: &str, answer: &v1::RecommendResponse) -> Option<String> {
     let decision = answer.decision.as_ref()?;
     let has_code = |code: &str| decision.reason_codes.iter().any(|found| found == code);

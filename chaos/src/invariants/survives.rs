@@ -44,7 +44,6 @@ async fn check_events(user: &TestUser<'_>, name: &str, writes: &UserWrites) -> O
 }
 
 /// Returns the acknowledged events that are not stored.
-#[must_use]
 pub fn find_lost_events(
     name: &str,
     writes: &UserWrites,

@@ -12,28 +12,23 @@ use super::router::EmbeddedRouter;
 /// A response: its status and its body.
 #[derive(Debug, Clone)]
 pub struct SimResponse {
-    /// The status.
     pub status: StatusCode,
-    /// The body.
     pub body: Bytes,
 }
 
 impl SimResponse {
     /// Returns the response of a router that can't be reached.
-    #[must_use]
     pub fn unreachable() -> Self {
         Self { status: StatusCode::BAD_GATEWAY, body: Bytes::new() }
     }
 
     /// Returns the message in the body, if the request succeeded.
-    #[must_use]
     pub fn parse_body<T: DeserializeOwned>(&self) -> Option<T> {
         let succeeded = self.status.is_success();
         succeeded.then(|| serde_json::from_slice(&self.body).ok()).flatten()
     }
 
     /// Returns the error kind in the body, or an empty text if the body names none.
-    #[must_use]
     pub fn error_kind(&self) -> String {
         let value: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let kind = value.pointer("/error/kind").and_then(Value::as_str);
@@ -41,14 +36,12 @@ impl SimResponse {
     }
 
     /// Returns whether the response proves that the request changed nothing.
-    #[must_use]
     pub fn has_no_effect(&self) -> bool {
         !self.status.is_success()
             && !matches!(self.error_kind().as_str(), "uncertain" | "broken" | "")
     }
 
     /// Returns the status and the error message.
-    #[must_use]
     pub fn summarize(&self) -> String {
         let value: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let words = value.pointer("/error/message").and_then(Value::as_str);
@@ -65,7 +58,6 @@ pub struct SimClient {
 
 impl SimClient {
     /// Creates a client with this token.
-    #[must_use]
     pub fn new(router: &Arc<EmbeddedRouter>, token: &str) -> Self {
         Self { router: Arc::clone(router), bearer: format!("Bearer {token}") }
     }

@@ -347,7 +347,6 @@ impl SimWorkload {
     }
 
     /// Returns the events that were sent before an acknowledged erasure.
-    #[must_use]
     pub fn erased_event_ids(&self) -> BTreeSet<String> {
         self.erased_event_ids.lock().clone()
     }

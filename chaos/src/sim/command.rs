@@ -47,7 +47,6 @@ fn list_scenarios() -> PossibleValuesParser {
 
 impl SimArgs {
     /// Creates arguments for this number of seeds, beginning with `from`. Each seed chooses its scenario.
-    #[must_use]
     pub fn with_seeds(seeds: u64, from: u64) -> Self {
         let scenario = ALL.to_owned();
         Self { scenario, seed: None, seeds, from, trace: None, here: false }
@@ -68,7 +67,6 @@ impl SimArgs {
 }
 
 /// Runs one seed in this process and prints its outcome.
-#[must_use]
 #[allow(clippy::print_stdout)] // the parent process reads the output
 pub fn run_in_process(args: &SimArgs) -> ExitCode {
     let Some((scenario, seed)) = args.list_runs().pop() else { return ExitCode::FAILURE };

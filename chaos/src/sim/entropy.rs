@@ -128,7 +128,6 @@ pub struct SeededEntropy(Mutex<ChaCha8Rng>);
 
 impl SeededEntropy {
     /// Creates a stream of random bytes from a seed.
-    #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(Mutex::new(ChaCha8Rng::seed_from_u64(seed)))
     }

@@ -59,14 +59,12 @@ pub struct FaultInjector {
 
 impl FaultInjector {
     /// Creates the fault injector of a scenario, with its own seeded randomness.
-    #[must_use]
     pub fn new(scenario: Scenario, seed: u64, observer: GroupObserver) -> Self {
         let dice = ChaCha8Rng::seed_from_u64(seed ^ 0x6661_756c);
         Self { dice, scenario, observer, wiped: false, count: 0 }
     }
 
     /// Returns the scenario that it draws faults for.
-    #[must_use]
     pub fn scenario(&self) -> Scenario {
         self.scenario
     }
@@ -334,7 +332,6 @@ impl FaultInjector {
 
 impl SimCluster {
     /// Returns all processes, with their domains.
-    #[must_use]
     pub fn list_processes(&self) -> Vec<(NodeName, String)> {
         let nodes = self.nodes.values().map(|node| (node.name().clone(), node.domain().to_owned()));
         let routers = ROUTERS

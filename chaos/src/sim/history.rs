@@ -39,13 +39,11 @@ impl RegisterHistories {
     }
 
     /// Returns whether the register's history is full.
-    #[must_use]
     pub fn is_full(&self, register: &str) -> bool {
         self.0.lock().get(register).is_some_and(|history| history.len() >= OPERATIONS_MAX)
     }
 
     /// Returns all histories.
-    #[must_use]
     pub fn to_map(&self) -> BTreeMap<String, Vec<RegisterOperation>> {
         self.0.lock().clone()
     }

@@ -42,7 +42,6 @@ pub enum SimError {
 
 impl SimError {
     /// Converts the error of a part of the cluster.
-    #[must_use]
     pub fn from_error(error: impl std::fmt::Display) -> Self {
         Self::Component(error.to_string())
     }

@@ -86,7 +86,6 @@ struct RunningNode {
 
 impl SimNode {
     /// Creates a node that does not run yet. The clocks of all nodes count from `began`.
-    #[must_use]
     pub fn new(
         plan: NodePlan,
         first_log_version: LogVersion,
@@ -113,44 +112,34 @@ impl SimNode {
         }
     }
 
-    /// Returns its name.
-    #[must_use]
     pub fn name(&self) -> &NodeName {
         &self.plan.identity.name
     }
 
-    /// Returns its domain.
-    #[must_use]
     pub fn domain(&self) -> &str {
         self.plan.identity.domain.as_str()
     }
 
     /// Returns its identity, addresses and settings.
-    #[must_use]
     pub fn setup(&self) -> &NodePlan {
         &self.plan
     }
 
     /// Returns the running node. `None` if it does not run.
-    #[must_use]
     pub fn core(&self) -> Option<&Arc<NodeCore>> {
         self.running.as_ref().map(|running| &running.core)
     }
 
     /// Returns how many times it was started.
-    #[must_use]
     pub fn start_count(&self) -> u64 {
         self.start_count
     }
 
-    /// Returns its disk.
-    #[must_use]
     pub fn disk(&self) -> &SimDisk {
         &self.disk
     }
 
     /// Returns the folder of its applied state.
-    #[must_use]
     pub fn data_dir(&self) -> &PathBuf {
         &self.plan.config.data_dir
     }
@@ -193,7 +182,6 @@ impl SimNode {
     }
 
     /// Returns the newest log version that it applies. A restart upgrades a node of an earlier release.
-    #[must_use]
     pub fn log_version(&self) -> LogVersion {
         if self.start_count <= 1 { self.first_log_version } else { LogVersion::NEWEST }
     }
@@ -288,7 +276,6 @@ impl SimNode {
     ///
     /// # Panics
     /// If it does not run.
-    #[must_use]
     pub fn tasks(&self) -> &TaskSupervisor {
         // INVARIANT: an observer has just started the node.
         self.running
@@ -304,7 +291,6 @@ impl SimNode {
     }
 
     /// Returns whether acknowledged events wait on its disk alone, because their group has no quorum.
-    #[must_use]
     pub fn has_events_waiting(&self) -> bool {
         let waiting = std::fs::read_dir(self.plan.config.data_dir.join("buffer"));
         waiting.is_ok_and(|mut files| files.next().is_some())

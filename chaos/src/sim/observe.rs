@@ -42,7 +42,6 @@ pub struct GroupObserver {
 
 impl GroupObserver {
     /// Creates an observer that has seen nothing.
-    #[must_use]
     pub fn new(trace: SimTrace) -> Self {
         Self { trace, seen: Arc::default() }
     }
@@ -181,8 +180,6 @@ impl GroupObserver {
         self.seen.lock().found.push((promise, words));
     }
 
-    /// Returns the violations.
-    #[must_use]
     pub fn violations(&self) -> Vec<PromiseViolation> {
         self.seen.lock().found.clone()
     }

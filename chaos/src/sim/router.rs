@@ -17,7 +17,6 @@ pub struct EmbeddedRouter {
 
 impl EmbeddedRouter {
     /// Creates a router, and starts its background work under `tasks`: lease renewal and probes.
-    #[must_use]
     pub fn open(parts: RouterParts, tasks: &TaskSupervisor) -> Self {
         let (routes, readiness) = Router::start_without_ports(parts, tasks);
         Self { routes, readiness }
@@ -32,7 +31,6 @@ impl EmbeddedRouter {
     }
 
     /// The reasons why the router is not ready. Empty if it is ready.
-    #[must_use]
     pub fn unready_reasons(&self) -> Vec<&'static str> {
         (self.readiness)()
     }

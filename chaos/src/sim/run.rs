@@ -38,7 +38,6 @@ const READ_STALENESS_MAX: Duration = Duration::from_millis(1500);
 /// The outcome of a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SimOutcome {
-    /// The scenario.
     pub scenario: String,
     /// The seed of all random choices.
     pub seed: u64,

@@ -35,13 +35,11 @@ pub enum FaultKind {
     Storm,
     /// Leaders are cut off while links are slow, so that several candidates stand for election at once.
     StormyElection,
-    /// A disk is slow.
     SlowDisk,
     /// A disk's syncs fail.
     FailingDisk,
     /// One sync of a disk fails, and later ones succeed.
     FailingSync,
-    /// A disk is full.
     FullDisk,
     /// A disk has room for the log alone, also while a snapshot is written.
     NoRoomForSnapshots,
@@ -138,7 +136,6 @@ impl Scenario {
     ];
 
     /// Returns the scenario's name.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Calm => "calm",
@@ -163,20 +160,17 @@ impl Scenario {
     }
 
     /// Returns the scenario with this name.
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().chain(Self::LONG).find(|scenario| scenario.name() == name)
     }
 
     /// Returns the scenario that a seed chooses if all are requested.
-    #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let at = usize::try_from(seed % Self::ALL.len() as u64).unwrap_or_default();
         Self::ALL.get(at).copied().unwrap_or(Self::Everything)
     }
 
     /// Returns the log version with which every second node begins.
-    #[must_use]
     pub fn first_log_version(self) -> LogVersion {
         match self {
             Self::Upgrade => LogVersion::FIRST,

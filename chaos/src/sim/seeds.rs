@@ -9,14 +9,12 @@ const KEPT: &str = include_str!("../../seeds.txt");
 pub struct RegressionSeed {
     /// The scenario in which it failed.
     pub scenario: Scenario,
-    /// The seed.
     pub seed: u64,
     /// The cause of the failure.
     pub story: String,
 }
 
 /// Loads all seeds that failed once. A line is `SCENARIO SEED STORY`, and a line that begins with `#` is a comment.
-#[must_use]
 pub fn load_regression_seeds() -> Vec<RegressionSeed> {
     KEPT.lines().filter_map(parse_line).collect()
 }

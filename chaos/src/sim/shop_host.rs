@@ -34,7 +34,6 @@ pub struct SimShopHost {
 
 impl SimShopHost {
     /// Creates the host on a cluster.
-    #[must_use]
     pub fn new(cluster: &SimCluster) -> Self {
         Self {
             routers: cluster.routers.clone(),

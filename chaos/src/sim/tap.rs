@@ -48,7 +48,6 @@ pub struct LeakDetector {
 
 impl LeakDetector {
     /// Creates a tap that knows the domain of each process.
-    #[must_use]
     pub fn new(domains: BTreeMap<NodeName, String>, root: &Path) -> Self {
         Self { domains, root: root.as_os_str().as_encoded_bytes().into(), seen: Mutex::default() }
     }
@@ -93,7 +92,6 @@ impl LeakDetector {
     }
 
     /// Returns the keys that were never seen at home, and the leaks.
-    #[must_use]
     pub fn unseen_keys_and_leaks(&self) -> (Vec<String>, Vec<String>) {
         let record = self.seen.lock();
         let unseen = record.keys.keys().filter(|key| !record.at_home.contains(*key));
@@ -106,7 +104,6 @@ impl LeakDetector {
     }
 
     /// Returns the number of frames, the number of bytes, and a digest of both links and contents.
-    #[must_use]
     pub fn summarize_traffic(&self) -> (u64, u64, String) {
         let record = self.seen.lock();
         (record.frames, record.bytes, format!("{:016x}", record.digest))

@@ -26,7 +26,6 @@ struct TraceInner {
 impl SimTrace {
     /// Creates a trace that begins now. It omits `root` from its lines, because the folder has another name in every
     /// run.
-    #[must_use]
     pub fn new(root: &Path) -> Self {
         let began = Instant::now();
         let root = root.display().to_string();
@@ -43,19 +42,16 @@ impl SimTrace {
     }
 
     /// Returns the virtual time since the start, in microseconds.
-    #[must_use]
     pub fn now_us(&self) -> u64 {
         u64::try_from(self.0.lock().began.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Returns the whole trace.
-    #[must_use]
     pub fn text(&self) -> String {
         self.0.lock().text.clone()
     }
 
     /// Returns the last lines. They help to find out why a run did not finish.
-    #[must_use]
     pub fn last_lines(&self) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();
@@ -63,14 +59,12 @@ impl SimTrace {
     }
 
     /// Returns the first eight bytes of the trace's SHA-256, in hexadecimal.
-    #[must_use]
     pub fn digest(&self) -> String {
         short_hex(&Sha256::digest(self.0.lock().text.as_bytes()))
     }
 }
 
 /// Returns the first eight bytes, in hexadecimal.
-#[must_use]
 pub fn short_hex(bytes: &[u8]) -> String {
     HEXLOWER.encode(bytes.get(..8).unwrap_or(bytes))
 }

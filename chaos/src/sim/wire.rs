@@ -58,7 +58,6 @@ pub struct SimLinks(Arc<SimLinksInner>);
 
 impl SimLinks {
     /// Creates the links beside the nodes' own network `net`.
-    #[must_use]
     pub fn new(seed: u64, net: SimNetwork, tap: Arc<LeakDetector>) -> Self {
         let listeners = Mutex::default();
         let cuts = watch::Sender::default();
@@ -68,7 +67,6 @@ impl SimLinks {
     }
 
     /// Returns the nodes' own network.
-    #[must_use]
     pub fn node_network(&self) -> &SimNetwork {
         &self.0.net
     }

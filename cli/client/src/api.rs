@@ -79,9 +79,6 @@ impl ApiClient {
     }
 
     /// Returns the same client with `token` as its bearer token.
-    ///
-    /// # Errors
-    /// [`ClientError::InvalidHeader`].
     pub fn with_token(&self, token: &str) -> Result<Self, ClientError> {
         Ok(Self { token: None, ..self.with_header(header::AUTHORIZATION, token_to_header(token)?) })
     }
@@ -111,35 +108,26 @@ impl ApiClient {
     }
 
     /// The router's address.
-    #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }
 
     /// Returns true if the router is called over HTTPS.
-    #[must_use]
     pub fn has_tls(&self) -> bool {
         self.address.starts_with("https:")
     }
 
     /// The CAs that the client trusts beside those of the system.
-    #[must_use]
     pub fn ca_pem(&self) -> Option<&[u8]> {
         self.ca_pem.as_deref()
     }
 
     /// Sends `GET path`.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn get<A: DeserializeOwned>(&self, path: &str) -> Result<A, ClientError> {
         parse_response(&self.send(Method::GET, path, Bytes::new()).await?)
     }
 
     /// Sends `POST path` with a message.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn post<Q, A>(&self, path: &str, message: &Q) -> Result<A, ClientError>
     where
         Q: Serialize + Sync,
@@ -149,9 +137,6 @@ impl ApiClient {
     }
 
     /// Sends `PUT path` with a message.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn put<Q, A>(&self, path: &str, message: &Q) -> Result<A, ClientError>
     where
         Q: Serialize + Sync,
@@ -259,9 +244,6 @@ fn token_to_header(token: &str) -> Result<HeaderValue, ClientError> {
 }
 
 /// Encodes messages as JSON, one a line.
-///
-/// # Errors
-/// [`ClientError::InvalidJson`].
 pub fn encode_lines(messages: impl IntoIterator<Item: Serialize>) -> Result<Bytes, ClientError> {
     let mut lines = Vec::new();
     for message in messages {

@@ -40,21 +40,18 @@ impl std::fmt::Debug for RouterArgs {
 
 impl RouterArgs {
     /// Returns the flags that name the cluster of `bailiwick dev` in a folder.
-    #[must_use]
     pub fn from_layout(layout: &StateLayout) -> Self {
         let dir = layout.root().to_owned();
         Self { router: None, token: Vec::new(), token_file: Vec::new(), ca_file: None, dir }
     }
 
     /// Returns the layout of the development cluster in `--dir`.
-    #[must_use]
     pub fn layout(&self) -> StateLayout {
         StateLayout::new(&self.dir)
     }
 
     /// Returns the development router to call. Returns `None` if there is none, or if `--router` names another
     /// cluster. That one must not get a token of the development cluster.
-    #[must_use]
     pub fn find_dev_router(&self) -> Option<DevRouter> {
         let named = self.router.as_ref().map(|address| address.trim_end_matches('/'));
         let mut routers = DevRouter::list_all(&self.layout()).into_iter();
@@ -92,9 +89,6 @@ impl RouterArgs {
 
     /// Creates a client for each token of the flags, and at least one. Without tokens, each domain of the development
     /// cluster gives one for `name` and `scopes`.
-    ///
-    /// # Errors
-    /// As [`RouterArgs::connect`].
     pub fn connect_each(
         &self,
         name: &'static str,
@@ -114,9 +108,6 @@ impl RouterArgs {
 
     /// Creates a client for each token of the flags, and at least one. Without tokens, a member of staff of each domain
     /// of the development cluster calls that domain's router.
-    ///
-    /// # Errors
-    /// As [`RouterArgs::connect`].
     pub fn connect_as_staff(&self) -> Result<Vec<ApiClient>, ClientError> {
         let client = self.connect_without_token()?;
         if !self.token.is_empty() || !self.token_file.is_empty() {

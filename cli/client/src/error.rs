@@ -26,7 +26,6 @@ pub enum ClientError {
     /// A file with a token, a key or CAs can't be used.
     #[error("{} can't be used: {problem}", file.display())]
     File {
-        /// The file.
         file: PathBuf,
         /// The cause.
         problem: String,
@@ -103,8 +102,6 @@ impl ClientError {
         move |error| Self::File { file: file.to_owned(), problem: error.to_string() }
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Usage(_)

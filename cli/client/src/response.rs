@@ -15,16 +15,11 @@ use crate::error::ClientError;
 pub struct RawResponse {
     /// The HTTP status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body.
     pub body: Bytes,
 }
 
 /// Parses the message in a response, or the error in it.
-///
-/// # Errors
-/// [`ClientError`].
 pub fn parse_response<A: DeserializeOwned>(raw: &RawResponse) -> Result<A, ClientError> {
     if raw.status.is_success() {
         return serde_json::from_slice(&raw.body).map_err(|error| ClientError::InvalidJson {

@@ -12,10 +12,7 @@ use bailiwick_core::ids::IdError;
 pub enum BenchError {
     /// The target is another machine.
     #[error("{target} is not this machine: add --yes-remote if it is yours to load")]
-    RemoteTarget {
-        /// The target.
-        target: String,
-    },
+    RemoteTarget { target: String },
     /// The flags name no usable router or token.
     #[error(transparent)]
     Client(#[from] ClientError),
@@ -30,10 +27,7 @@ pub enum BenchError {
     Key(#[from] TokenSetupError),
     /// The key file does not exist. The bench creates none, because no cluster would accept its tokens.
     #[error("there is no key file {}: take the cluster's own", file.display())]
-    NoKey {
-        /// The file.
-        file: PathBuf,
-    },
+    NoKey { file: PathBuf },
     /// A token could not be signed.
     #[error("a token could not be signed: {problem}")]
     Signing {
@@ -46,24 +40,19 @@ pub enum BenchError {
     /// A file of tokens can't be read.
     #[error("{} can't be read: {source}", file.display())]
     File {
-        /// The file.
         file: PathBuf,
         /// The system's error.
         source: std::io::Error,
     },
     /// A token file is empty.
     #[error("{} has no token: write one per line", file.display())]
-    NoTokens {
-        /// The file.
-        file: PathBuf,
-    },
+    NoTokens { file: PathBuf },
     /// The users' tokens come from a file, but a token for the baseline's echo requests is missing.
     #[error("the baseline needs a token of scope cluster:admin: add --token-file FILE")]
     NoAdminToken,
     /// The cluster refused a step of the preparation, or did not answer.
     #[error("{step}: {source}")]
     PreparationFailed {
-        /// The step.
         step: &'static str,
         /// The client's error.
         source: ClientError,
@@ -95,7 +84,6 @@ pub enum BenchError {
     /// The gRPC interface can't be reached.
     #[error("no gRPC connection to {target}: {problem}")]
     Grpc {
-        /// The target.
         target: String,
         /// The cause.
         problem: String,
@@ -103,8 +91,6 @@ pub enum BenchError {
 }
 
 impl BenchError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::RemoteTarget { .. } => ErrorKind::Refused,

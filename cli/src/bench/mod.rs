@@ -46,9 +46,6 @@ pub async fn run(args: &BenchArgs, mut say: impl FnMut(&str)) -> Result<BenchRep
 }
 
 /// Runs the bench and prints its report.
-///
-/// # Errors
-/// As [`run`].
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub async fn run_and_report(args: BenchArgs) -> Result<(), BenchError> {
     let say = |line: &str| eprintln!("{line}");

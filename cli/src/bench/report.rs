@@ -58,7 +58,6 @@ pub struct BenchReport {
     pub people: usize,
     /// The number of generated items that the run added. With 0 the cluster had only its own items.
     pub items_put: u32,
-    /// The load.
     pub load: LatencySummary,
     /// The baseline: echo requests that take the same path with the same number of bytes.
     pub floor: LatencySummary,

@@ -245,7 +245,6 @@ const COUNTRY_CODES: [(&str, &str); 239] = [
 ];
 
 /// Returns the code of a country, or nothing if its name is unknown. Case does not matter.
-#[must_use]
 pub fn find_country_code(name: &str) -> Option<&'static str> {
     let name = name.to_lowercase();
     let found = COUNTRY_CODES.binary_search_by_key(&name.as_str(), |&(known, _)| known).ok()?;
@@ -258,7 +257,6 @@ const USUAL_NAMES: &str = "argentina,austria,bahamas,belgium,brazil,czechia,eswa
     united arab emirates,united kingdom,united states,uruguay,vietnam";
 
 /// Returns the English name of a country, by its two letters. `EU` and `UK` count too.
-#[must_use]
 pub fn name_country(code: &str) -> Option<String> {
     let code = match code.to_ascii_uppercase() {
         code if code == "EU" => return Some("European Union".to_owned()),
@@ -280,7 +278,6 @@ pub(super) fn capitalize_name(name: &str) -> String {
 
 /// Returns the country that a domain is named after, as a sentence has it: `Canada`, `the United States`. Any other
 /// domain is `domain apac`.
-#[must_use]
 pub fn name_domain(domain: &str) -> String {
     let has_article = |name: &str| {
         ["United", "European", "Netherlands"].iter().any(|word| name.starts_with(word))

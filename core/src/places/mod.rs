@@ -17,7 +17,6 @@ const EU_MEMBERS: [&str; 27] = [
 ];
 
 /// Returns whether a country (ISO 3166-1 alpha-2) is a member of the European Union.
-#[must_use]
 pub fn is_eu_member(country: &str) -> bool {
     EU_MEMBERS.contains(&country)
 }
@@ -107,14 +106,12 @@ fn list_states(country: &str) -> &'static [(&'static str, &'static str)] {
 }
 
 /// Returns the code of a state of `US` or a province of `CA` by its English name, such as `NY`.
-#[must_use]
 pub fn find_state_code(country: &str, name: &str) -> Option<&'static str> {
     let name = name.trim().to_lowercase();
     list_states(country).iter().find(|(known, _)| *known == name).map(|(_, code)| *code)
 }
 
 /// Returns the English name of a place: Austria for `EU-AT`, and California for `US-CA`.
-#[must_use]
 pub fn name_place_code(code: &str) -> Option<String> {
     let own = code.strip_prefix("EU-").unwrap_or(code);
     let Some((country, part)) = own.split_once('-') else { return name_country(own) };
@@ -124,7 +121,6 @@ pub fn name_place_code(code: &str) -> Option<String> {
 }
 
 /// Returns the codes of the members of `EU`, of the states of `US` or of the provinces of `CA`.
-#[must_use]
 pub fn list_parts(whole: &str) -> BTreeSet<String> {
     let members: &[&str] = if whole == "EU" { &EU_MEMBERS } else { &[] };
     let states = list_states(whole).iter().map(|(_, code)| *code);

@@ -5,7 +5,6 @@ use crate::ids::Jurisdiction;
 use super::{find_country_code, resolve_jurisdiction};
 
 /// Returns the code of a place, or `None` for any other text. `region` counts in the US and in Canada.
-#[must_use]
 pub fn place_to_code(place: &str, region: Option<&str>) -> Option<String> {
     let code = find_country_code(place).unwrap_or(place).replace('_', "-");
     let is_short = code.split('-').all(|part| part.len() <= 3);

@@ -19,7 +19,6 @@ pub struct ParseEnumError {
 
 impl ParseEnumError {
     /// Returns the error class, which is always [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }
@@ -124,7 +123,6 @@ impl<T> EnumSet<T> {
     }
 
     /// Returns whether the set is empty.
-    #[must_use]
     pub const fn is_empty(self) -> bool {
         self.bits == 0
     }
@@ -132,19 +130,16 @@ impl<T> EnumSet<T> {
 
 impl<T: ClosedEnum> EnumSet<T> {
     /// Returns the set of all values.
-    #[must_use]
     pub fn all() -> Self {
         T::ALL.iter().copied().collect()
     }
 
     /// Returns the number of values in the set.
-    #[must_use]
     pub fn len(self) -> usize {
         self.bits.count_ones() as usize
     }
 
     /// Returns whether `value` is in the set.
-    #[must_use]
     pub fn contains(self, value: T) -> bool {
         self.bits & (1 << value.index()) != 0
     }
@@ -173,7 +168,6 @@ impl<T: ClosedEnum> EnumSet<T> {
     }
 
     /// Returns whether all values of this set are in `other`.
-    #[must_use]
     pub fn is_subset(self, other: Self) -> bool {
         self.difference(other).is_empty()
     }
@@ -184,7 +178,6 @@ impl<T: ClosedEnum> EnumSet<T> {
     }
 
     /// Joins the texts of the values.
-    #[must_use]
     pub fn join(self, separator: &str) -> String {
         self.iter().map(ClosedEnum::as_str).collect::<Vec<_>>().join(separator)
     }

@@ -12,14 +12,12 @@ use super::{
 };
 
 /// Decides one request. It never fails, but it can refuse. An unknown place or a missing pack counts as STRICT.
-#[must_use]
 pub fn decide(packs: &PackSet, input: &DecisionInput) -> Decision {
     let law = packs.resolve_law(&input.home, &input.location, input.date);
     decide_with(&law, &input.facts)
 }
 
 /// Decides with a law that the caller has resolved before (step 1).
-#[must_use]
 pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
     let terms = law.policy.combine_terms(facts);
     let is_basis_met = is_basis_met(terms.basis, facts.consent);
@@ -72,7 +70,6 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
 }
 
 /// Returns where the profile may be read with any consent, purpose and hour. Routers know none of these.
-#[must_use]
 pub fn find_possible_profile_read(law: &ApplicableLaw, facts: &RequestFacts) -> ProfileRead {
     let hours = || law.policy.select_distinct_hours(LocalHour::all());
     let others = ListPurpose::ALL.iter().flat_map(|&purpose| {

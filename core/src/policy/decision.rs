@@ -58,7 +58,6 @@ pub struct RequestFacts {
 
 impl RequestFacts {
     /// Returns the facts of a request that says nothing about the user. The other inputs have their defaults.
-    #[must_use]
     pub fn anonymous(service: Service) -> Self {
         Self {
             service,
@@ -172,51 +171,43 @@ pub struct Decision {
 
 impl Decision {
     /// Returns whether third-party data may be used: `xpt` is granted and the profile is read.
-    #[must_use]
     pub fn can_use_third_party_data(&self) -> bool {
         self.granted_signals.contains(Signal::ThirdParty)
             && self.profile_read != ProfileRead::Nowhere
     }
 
     /// Returns the fewest users behind a count that may be used.
-    #[must_use]
     pub fn k_min(&self) -> u32 {
         self.policy.limits.get(LimitKind::KMin)
     }
 
     /// Returns the fewest users behind an item or a pair that was learned.
-    #[must_use]
     pub fn support_floor(&self) -> SupportFloor {
         self.policy.limits.support_floor()
     }
 
     /// Returns the minimum diversity of the slate, from 0 to 1.
-    #[must_use]
     pub fn diversity_floor(&self) -> f32 {
         self.policy.diversity_floor(&self.facts).get()
     }
 
     /// Returns the minimum shares of local items in the slate.
-    #[must_use]
     pub fn local_share(&self) -> OriginQuotas {
         self.policy.local_share(&self.facts)
     }
 
     /// Returns the largest privacy budget (epsilon) of learning and other sums over users. `None` means that no pack
     /// sets a limit.
-    #[must_use]
     pub fn epsilon_max(&self) -> Option<f64> {
         self.policy.limits.dp_epsilon_max.map(PrivacyEpsilon::get)
     }
 
     /// Returns the operator's further duties for this request.
-    #[must_use]
     pub fn duties(&self) -> BTreeSet<&str> {
         self.policy.duties(&self.facts)
     }
 
     /// Step 8: returns the place of an event that needs these stored signals to be linked.
-    #[must_use]
     pub fn place_event(&self, needed: SignalSet) -> EventPlacement {
         super::decide::place_event(needed, self.trace.storable_signals, &self.linked_placement)
     }

@@ -18,19 +18,16 @@ use DomainSet::{AllExcept, Only};
 
 impl DomainSet {
     /// Returns the set of all domains.
-    #[must_use]
     pub const fn all() -> Self {
         AllExcept(BTreeSet::new())
     }
 
     /// Returns the empty set.
-    #[must_use]
     pub const fn none() -> Self {
         Only(BTreeSet::new())
     }
 
     /// Returns whether `domain` is in the set.
-    #[must_use]
     pub fn contains(&self, domain: &DomainId) -> bool {
         match self {
             Only(named) => named.contains(domain),
@@ -39,13 +36,11 @@ impl DomainSet {
     }
 
     /// Returns whether the set is empty.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::none()
     }
 
     /// Returns the domains that are in both sets.
-    #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
         match (self, other) {
             (Only(a), Only(b)) => Only(a & b),
@@ -55,13 +50,11 @@ impl DomainSet {
     }
 
     /// Returns the domains that are in at least one of the sets.
-    #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         self.complement().intersection(&other.complement()).complement()
     }
 
     /// Returns the domains that are not in the set.
-    #[must_use]
     pub fn complement(&self) -> Self {
         match self {
             Only(named) => AllExcept(named.clone()),
@@ -70,7 +63,6 @@ impl DomainSet {
     }
 
     /// Returns whether all domains of this set are in `other`, including domains founded later.
-    #[must_use]
     pub fn is_subset(&self, other: &Self) -> bool {
         self.intersection(&other.complement()).is_empty()
     }

@@ -20,7 +20,6 @@ pub struct ResolvedRule {
     position: usize,
     /// The value of `below`, in years.
     pub below: Option<u8>,
-    /// The rule.
     pub rule: Arc<PackRule>,
 }
 
@@ -90,7 +89,6 @@ static STRICT: LazyLock<EffectivePolicy> = LazyLock::new(|| {
 
 impl EffectivePolicy {
     /// Returns STRICT. It holds for a place whose pack is unknown, unreadable or expired.
-    #[must_use]
     pub fn strict() -> Self {
         STRICT.clone()
     }
@@ -131,7 +129,6 @@ impl EffectivePolicy {
     }
 
     /// Returns all rules, by pack and in the order of their files.
-    #[must_use]
     pub fn rules(&self) -> &[ResolvedRule] {
         &self.rules
     }
@@ -170,7 +167,6 @@ impl EffectivePolicy {
     }
 
     /// Step 3: puts the terms about signals together.
-    #[must_use]
     pub fn combine_terms(&self, facts: &RequestFacts) -> CombinedTerms {
         let all = SignalSet::all();
         let mut met = CombinedTerms {

@@ -14,7 +14,6 @@ use crate::policy::terms::ProcessingBasis;
 /// A value that can be compared and combined by strictness. Mathematically it is a meet-semilattice.
 pub trait Strictness: Clone + PartialEq {
     /// Returns the laxest value that is at least as strict as both.
-    #[must_use]
     fn meet(&self, other: &Self) -> Self;
 
     /// Returns whether this is at least as strict as `other`.
@@ -92,26 +91,22 @@ impl Ratio {
     pub const ONE: Self = Self(1_000_000);
 
     /// Rounds to the nearest millionth. Returns `None` outside 0..=1.
-    #[must_use]
     pub fn new(value: f64) -> Option<Self> {
         (0.0..=1.0).contains(&value).then(|| Self((value * 1e6).round() as u32))
     }
 
     /// Returns the share as a float.
-    #[must_use]
     pub fn get(self) -> f32 {
         (f64::from(self.0) / 1e6) as f32
     }
 
     /// Returns the smallest number that is at least this share of `count`.
-    #[must_use]
     pub fn ceil_count(self, count: usize) -> usize {
         let parts = (count as u64).saturating_mul(self.0.into());
         usize::try_from(parts.div_ceil(Self::ONE.0.into())).unwrap_or(usize::MAX)
     }
 
     /// Returns the largest number that is at most this share of `count`.
-    #[must_use]
     pub fn floor_count(self, count: usize) -> usize {
         let parts = (count as u64).saturating_mul(self.0.into());
         usize::try_from(parts / u64::from(Self::ONE.0)).unwrap_or(usize::MAX)
@@ -136,13 +131,11 @@ pub struct PrivacyEpsilon(u64);
 
 impl PrivacyEpsilon {
     /// Rounds to the nearest millionth. Returns `None` unless the value is above 0 and at most 1000.
-    #[must_use]
     pub fn new(value: f64) -> Option<Self> {
         (value > 0.0 && value <= 1000.0).then(|| Self(((value * 1e6).round() as u64).max(1)))
     }
 
     /// Returns epsilon as a float.
-    #[must_use]
     pub fn get(self) -> f64 {
         self.0 as f64 / 1e6
     }
@@ -161,7 +154,6 @@ pub struct OriginQuotas(pub BTreeMap<Box<str>, Ratio>);
 
 impl OriginQuotas {
     /// Returns the quotas with their places spelled as the catalog spells origins.
-    #[must_use]
     pub fn to_canonical(&self) -> Self {
         let mut quotas = Self::default();
         for (name, share) in &self.0 {
@@ -178,7 +170,6 @@ impl OriginQuotas {
 
     /// Returns the smallest part of a slate that satisfies all shares. An item from `EU-FR` counts for both `EU-FR`
     /// and `EU`. So shares of nested places overlap, and shares of separate places add up.
-    #[must_use]
     pub fn required_total(&self) -> Ratio {
         let roots = self.0.keys().filter(|name| self.find_enclosing_origin(name).is_none());
         roots.fold(Ratio::default(), |sum, name| sum.saturating_add(self.required_within(name)))
@@ -198,7 +189,6 @@ impl OriginQuotas {
     }
 
     /// Returns whether no slate can satisfy all shares.
-    #[must_use]
     pub fn is_infeasible(&self) -> bool {
         self.required_total() > Ratio::ONE
     }
@@ -241,7 +231,6 @@ words! {
 
 impl StrictnessChange {
     /// Returns the change from the two halves of a comparison.
-    #[must_use]
     pub fn from_comparison(new_le_old: bool, old_le_new: bool) -> Self {
         match (new_le_old, old_le_new) {
             (true, true) => Self::Same,

@@ -32,7 +32,6 @@ words! {
 
 impl LimitKind {
     /// Returns the number that holds unless a pack names a stricter one.
-    #[must_use]
     pub fn built_in(self) -> u32 {
         match self {
             Self::AccessDays | Self::ErasureDays => 30,
@@ -45,7 +44,6 @@ impl LimitKind {
     }
 
     /// Returns the smallest and the largest number that a pack may name.
-    #[must_use]
     pub fn bounds(self) -> (u32, u32) {
         match self {
             Self::AccessDays | Self::ErasureDays => (1, DAYS_MAX),
@@ -102,13 +100,11 @@ impl LimitValues {
     }
 
     /// Returns the named number, or else the built-in one.
-    #[must_use]
     pub fn get(&self, kind: LimitKind) -> u32 {
         self.numbers.get(&kind).copied().unwrap_or(kind.built_in())
     }
 
     /// Returns the two supports that hold.
-    #[must_use]
     pub fn support_floor(&self) -> SupportFloor {
         SupportFloor {
             item_min: self.get(LimitKind::ItemSupportMin),
@@ -117,7 +113,6 @@ impl LimitValues {
     }
 
     /// Returns whether a pack names this number itself.
-    #[must_use]
     pub fn has_named(&self, kind: LimitKind) -> bool {
         self.numbers.contains_key(&kind)
     }

@@ -84,7 +84,6 @@ pub struct HourRange {
 
 impl HourRange {
     /// Returns whether the hour is inside. An unknown hour is.
-    #[must_use]
     pub fn contains(self, hour: LocalHour) -> bool {
         hour.get().is_none_or(|hour| {
             if self.from < self.before {
@@ -107,7 +106,6 @@ pub enum SignalCap {
 
 impl SignalCap {
     /// Returns the allowed signals.
-    #[must_use]
     pub fn signals(self) -> SignalSet {
         match self {
             Self::All => SignalSet::all(),

@@ -69,7 +69,6 @@ words! {
 
 impl AlgorithmVariant {
     /// Returns the signals that the variant needs.
-    #[must_use]
     pub const fn required_signals(self) -> SignalSet {
         SignalSet::from_bits(match self {
             Self::ProfileFull => 0b1_0111_1111,
@@ -85,13 +84,11 @@ impl AlgorithmVariant {
     }
 
     /// Returns whether the variant reads the stored profile, or a part of it.
-    #[must_use]
     pub fn reads_profile(self) -> bool {
         !self.required_signals().intersection(SignalSet::STORED).is_empty()
     }
 
     /// Returns the first variant whose signals are all granted.
-    #[must_use]
     pub fn from_granted_signals(granted: SignalSet) -> Self {
         Self::ALL
             .iter()

@@ -149,13 +149,11 @@ impl LocalHour {
     pub const UNKNOWN: Self = Self(None);
 
     /// Returns the hour, or `None` above 23.
-    #[must_use]
     pub fn new(hour: u32) -> Option<Self> {
         u8::try_from(hour).ok().filter(|hour| *hour < 24).map(|hour| Self(Some(hour)))
     }
 
     /// Returns the number, if it is known.
-    #[must_use]
     pub fn get(self) -> Option<u8> {
         self.0
     }
@@ -190,7 +188,6 @@ impl std::fmt::Display for LocalHour {
 
 impl AgeBand {
     /// Returns the band's lower bound in years, or `None` if the age is unknown.
-    #[must_use]
     pub fn lower_bound(self) -> Option<u8> {
         match self {
             Self::UpTo11 => Some(0),

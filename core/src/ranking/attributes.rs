@@ -7,7 +7,6 @@ use super::{CandidateFilter, ItemMetadata, RowId};
 /// The value of an attribute.
 #[derive(Debug, Clone, PartialEq)]
 pub enum AttributeValue {
-    /// A text.
     Text(String),
     /// A finite number.
     Number(f64),
@@ -18,7 +17,6 @@ pub enum AttributeValue {
 /// The value of an attribute or of a field, as a filter reads it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum AttributeRef<'a> {
-    /// A text.
     Text(&'a String),
     /// A finite number.
     Number(f64),
@@ -28,7 +26,6 @@ pub enum AttributeRef<'a> {
 
 impl AttributeValue {
     /// Borrows the value.
-    #[must_use]
     pub fn borrowed(&self) -> AttributeRef<'_> {
         match self {
             Self::Text(text) => AttributeRef::Text(text),
@@ -40,7 +37,6 @@ impl AttributeValue {
 
 impl<'a> AttributeRef<'a> {
     /// Returns the number that ranges compare. The text `19.90` has one, and `19,90 €` has none. A list has its lowest.
-    #[must_use]
     pub fn to_number(self) -> Option<f64> {
         match self {
             Self::Text(text) => text.trim().parse().ok().filter(|number: &f64| number.is_finite()),
@@ -67,7 +63,6 @@ impl ItemMetadata {
     pub const FIELD_NAMES: [&'static str; 3] = ["category", "creator", "language"];
 
     /// Returns the value that a filter reads under a name. A field comes before an attribute of its name.
-    #[must_use]
     pub fn find_value(&self, name: &str) -> Option<AttributeRef<'_>> {
         match name {
             "category" => Some(AttributeRef::Texts(&self.category)),
@@ -78,7 +73,6 @@ impl ItemMetadata {
     }
 
     /// Returns the value of an attribute.
-    #[must_use]
     pub fn find_attribute(&self, name: &str) -> Option<AttributeRef<'_>> {
         let place = self.attributes.binary_search_by(|(own, _)| own.as_str().cmp(name)).ok()?;
         self.attributes.get(place).map(|(_, value)| value.borrowed())
@@ -109,13 +103,11 @@ pub struct AttributeCondition {
 
 impl AttributeCondition {
     /// Creates the condition that an attribute has one of these texts.
-    #[must_use]
     pub fn from_any(name: &str, any: Vec<String>) -> Self {
         Self { name: name.to_owned(), any, ..Self::default() }
     }
 
     /// Returns whether one SKU must meet the condition. `all` and `not` are about the whole item.
-    #[must_use]
     pub fn is_about_sku(&self) -> bool {
         self.range.is_some() || !self.any.is_empty()
     }
@@ -141,7 +133,6 @@ impl AttributeCondition {
 /// Keeps the items of which one SKU meets all conditions.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct AttributeFilter {
-    /// The conditions.
     pub conditions: Vec<AttributeCondition>,
 }
 

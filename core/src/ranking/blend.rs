@@ -49,13 +49,11 @@ impl BlendPart {
     ];
 
     /// Returns the weights of a blend. A part that is not named weighs 0.
-    #[must_use]
     pub fn list_weights(named: &[(Self, f32)]) -> [f32; Self::ALL.len()] {
         Self::ALL.map(|part| named.iter().find(|(own, _)| *own == part).map_or(0.0, |(_, it)| *it))
     }
 
     /// Returns the part's name in the status of learning.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Model => "model",
@@ -78,7 +76,6 @@ impl BlendPart {
     }
 
     /// Returns whether the part measures how well an item fits other items. The rest are the same for everybody.
-    #[must_use]
     pub fn is_fit(self) -> bool {
         !matches!(self, Self::Popular | Self::Rising | Self::New)
     }
@@ -102,7 +99,6 @@ impl Occasion {
     pub const ALL: [Self; 4] = [Self::NoSeeds, Self::Profile, Self::Session, Self::InView];
 
     /// Returns the occasion's name in the status of learning.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::NoSeeds => "guest",
@@ -126,7 +122,6 @@ pub struct Blend {
 
 impl Blend {
     /// Returns the blend of a domain that has too few users to learn one.
-    #[must_use]
     pub fn prior(occasion: Occasion) -> Self {
         use BlendPart::*;
         let weights = match occasion {
@@ -173,7 +168,6 @@ impl Blend {
     }
 
     /// Returns the blend for histories whose order says nothing. It has the weights that were learned with the model.
-    #[must_use]
     pub fn for_taste(model: ScoreWeights) -> Self {
         use BlendPart::*;
         let weights = BlendPart::list_weights(&[
@@ -201,14 +195,12 @@ impl Blend {
     }
 
     /// Returns the weight of a part.
-    #[must_use]
     pub fn weight(&self, part: BlendPart) -> f32 {
         self.weights.get(part as usize).copied().unwrap_or_default()
     }
 
     /// Returns the factor of an item's fits. `currency` is 1 for an item that is new or taken right now, and 0 for a
     /// stale one.
-    #[must_use]
     #[inline]
     pub fn fit_factor(&self, currency: f32) -> f32 {
         self.stale + (1.0 - self.stale) * currency
@@ -232,7 +224,6 @@ impl Default for Blends {
 
 impl Blends {
     /// Returns the blend of an occasion.
-    #[must_use]
     pub fn get(&self, occasion: Occasion) -> Blend {
         self.0.get(occasion as usize).copied().unwrap_or_else(|| Blend::prior(occasion))
     }

@@ -54,7 +54,6 @@ impl BlendTrial {
     }
 
     /// Returns the best blend near `prior`. It starts at `rival` instead if that is clearly better.
-    #[must_use]
     pub fn search_blend(&self, prior: Blend, rival: Option<Blend>) -> Blend {
         let measure = |blend: &Blend| self.measure(&self.score_all(blend));
         let first = rival.filter(|rival| measure(rival) > measure(&prior) + 1.0).unwrap_or(prior);

@@ -18,7 +18,6 @@ pub(super) type ItemCategories = (usize, f64);
 impl CategoryDistribution {
     /// Returns the distribution of weighted rows. A row counts equally for each of its categories. Rows without a
     /// category don't count, nor do rows whose weight is not above 0.
-    #[must_use]
     pub fn from_rows(
         catalog: &dyn ItemLookup,
         rows: impl IntoIterator<Item = (RowId, f32)>,
@@ -36,7 +35,6 @@ impl CategoryDistribution {
     }
 
     /// Returns whether there is no category.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -66,7 +64,6 @@ fn category_share(categories: &[String]) -> f64 {
 ///
 /// The measure is `C_KL(p, q) = sum_g p(g) ln(p(g) / q~(g))`, with `q~ = (1 - a) q + a p` and a = 0.01. Each place r
 /// of the slate weighs `v(r) = 1 / log2(1 + r)` in `q`. The result is 0 if the history has no category.
-#[must_use]
 pub fn calibration_divergence(
     catalog: &dyn ItemLookup,
     target: &CategoryDistribution,

@@ -64,13 +64,11 @@ impl CandidateTable {
     }
 
     /// Returns the rows, ascending.
-    #[must_use]
     pub fn rows(&self) -> &[RowId] {
         &self.rows
     }
 
     /// Returns the weighted sum of each row's scores. It adds them in the order of [`Self::list_scores`].
-    #[must_use]
     pub fn sum_scores(&self, weigh_source: impl Fn(&str) -> f32) -> Vec<f32> {
         let mut sums = vec![0.0; self.rows.len()];
         let weighted = self.columns.iter().map(|column| (column, weigh_source(column.source)));

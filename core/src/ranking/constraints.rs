@@ -41,7 +41,6 @@ pub enum UnmetConstraint {
 ///
 /// For unit vectors the sum of the cosines over all pairs is `(|sum v|^2 - sum |v|^2) / 2`, so this costs O(n d). An
 /// item without a vector has distance 1/2 to all others.
-#[must_use]
 pub fn intra_list_diversity(catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
     let n = rows.len();
     if n < 2 {
@@ -59,7 +58,6 @@ pub fn intra_list_diversity(catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
 
 impl SlateConstraints {
     /// Returns the minimums that `rows` miss.
-    #[must_use]
     pub fn find_unmet(&self, catalog: &dyn ItemLookup, rows: &[RowId]) -> Vec<UnmetConstraint> {
         let reached = intra_list_diversity(catalog, rows);
         let diversity = UnmetConstraint::Diversity { wanted: self.diversity, reached };

@@ -109,14 +109,12 @@ pub struct RowSet(Arc<[RowId]>);
 
 impl RowSet {
     /// Returns whether the set has a row.
-    #[must_use]
     #[inline]
     pub fn contains(&self, row: RowId) -> bool {
         self.0.binary_search(&row).is_ok()
     }
 
     /// Returns the rows, ascending.
-    #[must_use]
     pub fn as_slice(&self) -> &[RowId] {
         &self.0
     }
@@ -136,7 +134,6 @@ impl FromIterator<RowId> for RowSet {
 pub struct ExcludedRowsFilter {
     /// The reason why the rows are dropped. It serves as the filter's name.
     pub reason: &'static str,
-    /// The rows.
     pub rows: RowSet,
 }
 

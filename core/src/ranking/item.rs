@@ -47,7 +47,6 @@ pub struct ItemMetadata {
 
 impl ItemMetadata {
     /// Returns an available item without any other attributes.
-    #[must_use]
     pub const fn new(id: ItemId) -> Self {
         Self {
             id,
@@ -71,7 +70,6 @@ impl ItemMetadata {
     }
 
     /// Returns the time of publication, if the item is open: available, and without a limit of age, place or expiry.
-    #[must_use]
     pub fn open_since(&self) -> Option<UnixMillis> {
         let has_limit = self.min_age > 0 || self.expires.is_some() || !self.barred_in.is_empty();
         (self.available && !has_limit).then_some(self.published.unwrap_or(UnixMillis(i64::MIN)))

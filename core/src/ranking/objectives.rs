@@ -48,14 +48,12 @@ impl Default for SlateObjectives {
 
 impl SlateObjectives {
     /// Sets the weights of calibration and freshness. Relevance gets the rest. Returns `None` if the two exceed 1.
-    #[must_use]
     pub fn from_weights(calibration: Ratio, freshness: Ratio) -> Option<Self> {
         let within = calibration.saturating_add(freshness) <= Ratio::ONE;
         within.then(|| Self { calibration, freshness, ..Self::default() })
     }
 
     /// Sets the weights of nearness and of small creators. Returns `None` if all weights together exceed 1.
-    #[must_use]
     pub fn with_fairness(self, nearness: Ratio, small_creators: Ratio) -> Option<Self> {
         let total = [self.freshness, nearness, small_creators]
             .into_iter()
@@ -64,13 +62,11 @@ impl SlateObjectives {
     }
 
     /// Returns whether nearness has a weight.
-    #[must_use]
     pub fn has_nearness(&self) -> bool {
         self.nearness > Ratio::ZERO
     }
 
     /// Returns whether calibration has a weight.
-    #[must_use]
     pub fn has_calibration(&self) -> bool {
         self.calibration > Ratio::ZERO
     }

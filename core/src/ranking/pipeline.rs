@@ -57,7 +57,6 @@ pub struct ScoredItem {
 
 impl ScoredItem {
     /// Returns whether a contribution is a reason for an item with this score. That takes a twentieth of it.
-    #[must_use]
     pub fn is_reason(contribution: f32, score: f32) -> bool {
         contribution >= 0.05 * score
     }

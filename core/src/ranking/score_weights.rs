@@ -24,25 +24,21 @@ impl ScoreWeights {
         Self { embedding: 1.0, spectral: 0.5, co_occurrence: 0.08, filter: 0.04, texts: 0.06 };
 
     /// Creates weights in the order of [`ScoreWeights::to_array`].
-    #[must_use]
     pub fn from_array([embedding, spectral, co_occurrence, filter, texts]: [f32; 5]) -> Self {
         Self { embedding, spectral, co_occurrence, filter, texts }
     }
 
     /// Returns the weights in the order of the fields.
-    #[must_use]
     pub fn to_array(self) -> [f32; 5] {
         [self.embedding, self.spectral, self.co_occurrence, self.filter, self.texts]
     }
 
     /// The weight of both lists that are counted from users.
-    #[must_use]
     pub fn taken_together(&self) -> f32 {
         self.co_occurrence + self.filter
     }
 
     /// Returns whether every weight is from 0 to 100.
-    #[must_use]
     pub fn is_usable(&self) -> bool {
         self.to_array().iter().all(|weight| (0.0..=WEIGHT_MAX).contains(weight))
     }

@@ -9,7 +9,6 @@ pub struct RankingParameter {
     pub source: &'static str,
     /// A short text for `main_parameters` that says what is measured.
     pub description: &'static str,
-    /// The weight.
     pub weight: f32,
 }
 
@@ -44,7 +43,6 @@ pub struct LinearScorer {
 
 impl LinearScorer {
     /// Returns a scorer with these weights. A source without a weight counts 0.
-    #[must_use]
     pub fn new(weights: Vec<RankingParameter>) -> Self {
         Self { weights }
     }

@@ -24,7 +24,6 @@ const BISECTION_STEPS: u32 = 6;
 ///
 /// Without weighted objectives, the items are sorted by score, because the constraints don't depend on the order.
 /// With them, the items stay in the order of their value at each place.
-#[must_use]
 pub fn compose_slate(
     catalog: &dyn ItemLookup,
     ranked: &[(RowId, f32)],

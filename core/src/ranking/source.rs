@@ -30,7 +30,6 @@ pub struct RowFilter<'a> {
 
 impl<'a> RowFilter<'a> {
     /// Creates a filter with a full budget.
-    #[must_use]
     pub fn new(is_allowed: &'a dyn Fn(RowId) -> bool) -> Self {
         Self { is_allowed, rows_left: Cell::new(ROWS_PER_SEARCH_MAX), passing_rows: None }
     }
@@ -41,13 +40,11 @@ impl<'a> RowFilter<'a> {
     }
 
     /// Returns all rows that pass, if an earlier source found that they are few. Search them instead of the catalog.
-    #[must_use]
     pub fn passing_rows(&self) -> Option<&'a BTreeSet<RowId>> {
         self.passing_rows
     }
 
     /// Returns whether a row passes. Once the budget is spent, no row does.
-    #[must_use]
     pub fn allows(&self, row: RowId) -> bool {
         let Some(rest) = self.rows_left.get().checked_sub(1) else { return false };
         self.rows_left.set(rest);

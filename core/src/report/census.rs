@@ -28,7 +28,6 @@ impl ItemSketch {
     }
 
     /// Estimates the number of items.
-    #[must_use]
     pub fn count_items(&self) -> f64 {
         match self.0.last() {
             Some(last) if self.0.len() >= KEPT_HASHES => {
@@ -75,7 +74,6 @@ pub enum CensusPeriod {
 }
 
 /// Returns the days of a day's month.
-#[must_use]
 pub fn day_to_month(day: u32) -> RangeInclusive<u32> {
     let date = UnixMillis(i64::from(day) * DAY_MS).utc_date().unwrap_or_default();
     let first = day - (u32::from(date.day().unsigned_abs()) - 1);
@@ -87,7 +85,6 @@ pub fn day_to_month(day: u32) -> RangeInclusive<u32> {
 ///
 /// A cell's own floor says whether it joins. Otherwise a new `k_min` would move a day into its month or out of it, and
 /// the two sums of that month would give away the rest.
-#[must_use]
 pub fn release_cells<L: Ord>(
     cells: impl IntoIterator<Item = (u32, L, CensusCell)>,
     days: &RangeInclusive<u32>,

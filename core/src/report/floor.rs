@@ -51,7 +51,6 @@ pub(super) fn keep_names<const NAMES: usize>(
 
 /// Joins the cells in which an arm has fewer than `k_min` people. First their last name becomes [`OTHER`], then the one
 /// before. Also returns whether cells were left out, since even all of them together are too small.
-#[must_use]
 pub fn fold_small_cells<C: FlooredCell, const NAMES: usize, const ARMS: usize>(
     mut cells: NamedCells<C, NAMES, ARMS>,
     k_min: u32,

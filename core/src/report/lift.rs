@@ -51,7 +51,6 @@ impl ArmMeasure<'_> {
 }
 
 /// Returns the lift of the first arm over the second. The intervals of `groups` such pairs hold together.
-#[must_use]
 pub fn estimate_lift(arms: &[Tally; 2], kind: TallyKind, groups: usize) -> Option<LiftInterval> {
     let [main, control] = arms.each_ref().map(|arm| ArmMeasure {
         lists: arm,
@@ -62,7 +61,6 @@ pub fn estimate_lift(arms: &[Tally; 2], kind: TallyKind, groups: usize) -> Optio
 }
 
 /// Does the same for the revenue a list.
-#[must_use]
 pub fn estimate_revenue_lift(
     [main_lists, control_lists]: &[Tally; 2],
     [main, control]: &[RevenueTally; 2],

@@ -25,7 +25,6 @@ impl ListMeasure {
     pub const ALL: [Self; 4] = [Self::Diversity, Self::Novelty, Self::SmallCreators, Self::Local];
 
     /// Returns the name in reports.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Diversity => "diversity",
@@ -37,7 +36,6 @@ impl ListMeasure {
 }
 
 /// Measures a list, in the order of [`ListMeasure::ALL`]. Returns `None` for fewer than two items.
-#[must_use]
 pub fn measure_list(
     catalog: &dyn ItemLookup,
     rows: &[RowId],
@@ -80,14 +78,12 @@ impl MeanEstimate {
     }
 
     /// Returns the mean, or `None` without values.
-    #[must_use]
     pub fn mean(&self) -> Option<f64> {
         let [count, sum, _] = self.0;
         (count > 0.0).then(|| sum / count)
     }
 
     /// Returns half the width of the 95 % interval. One person's values are alike, so only the people count.
-    #[must_use]
     pub fn margin(&self, people: u32) -> f64 {
         let [count, _, squares] = self.0;
         let mean = self.mean().unwrap_or_default();
@@ -108,7 +104,6 @@ pub struct WidestGap<G> {
 }
 
 /// Compares groups, each with its values and its number of people. Returns `None` for fewer than two, or only zeros.
-#[must_use]
 pub fn find_widest_gap<G: Copy>(
     groups: impl Iterator<Item = (G, MeanEstimate, u32)>,
 ) -> Option<WidestGap<G>> {

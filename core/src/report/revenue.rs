@@ -51,7 +51,6 @@ impl RevenueTally {
     }
 
     /// Returns the amount of all buckets.
-    #[must_use]
     pub fn sum_amounts(&self) -> f64 {
         self.amounts.iter().map(|amount| *amount as f64).sum::<f64>() / PARTS_PER_UNIT
     }
@@ -94,7 +93,6 @@ fn fold_by_row<const NAMES: usize, const ARMS: usize>(
 
 /// Returns the cells that may be shown: those of each day before `today`, and for each month that has ended, those of
 /// its days that were too thin.
-#[must_use]
 pub fn release_revenue<const NAMES: usize, const ARMS: usize>(
     days: BTreeMap<u32, RevenueCells<NAMES, ARMS>>,
     today: u32,

@@ -22,13 +22,11 @@ pub type TallyCounts = [u64; 4];
 
 impl TallyKind {
     /// Returns the number of this kind.
-    #[must_use]
     pub fn pick_count(self, counts: &TallyCounts) -> u64 {
         counts.get(self as usize).copied().unwrap_or_default()
     }
 
     /// Returns the counts with `count` of this kind, and nothing else.
-    #[must_use]
     pub fn to_counts(self, count: u64) -> TallyCounts {
         std::array::from_fn(|at| if at == self as usize { count } else { 0 })
     }
@@ -52,7 +50,6 @@ impl PeopleSketch {
     }
 
     /// Returns a number that is never above that of the people.
-    #[must_use]
     pub fn count_people(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
     }
@@ -86,7 +83,6 @@ impl Tally {
     }
 
     /// Returns the number of one kind in all buckets.
-    #[must_use]
     pub fn sum_kind(&self, kind: TallyKind) -> u64 {
         self.buckets.iter().map(|counts| kind.pick_count(counts)).sum()
     }

@@ -18,7 +18,6 @@ pub enum UserAttribute {
     Home,
     /// The age band.
     Age,
-    /// The consent.
     Consent,
     /// The personalization toggle.
     Toggle,
@@ -56,7 +55,6 @@ pub struct Dataset {
     pub read_notes: Vec<String>,
     /// The catalog.
     pub items: Vec<v1::Item>,
-    /// The users.
     pub users: Vec<DemoUser>,
     /// The events, each with the index of its user. Their ids are the same at every load.
     pub events: Vec<(usize, v1::Event)>,
@@ -68,7 +66,6 @@ pub(super) const RATINGS: RangeInclusive<f64> = 0.5..=5.0;
 const POSITIVE_RATING_MIN: f64 = 3.0;
 
 /// Returns whether an event says that the user wanted the item.
-#[must_use]
 pub fn is_positive_event(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "rate" => event.value.is_some_and(|value| value >= POSITIVE_RATING_MIN),
@@ -135,7 +132,6 @@ impl Dataset {
     }
 
     /// Returns a hash of the items, the users and their events. It does not depend on the form of the files.
-    #[must_use]
     pub fn compute_fingerprint(&self) -> String {
         let mut hash = Sha256::new();
         let mut add = |text: &str| {

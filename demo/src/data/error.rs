@@ -22,7 +22,6 @@ pub enum DataError {
     /// A file could not be opened.
     #[error("{file} can't be opened ({source}): check the path and the permissions")]
     Open {
-        /// The file.
         file: String,
         /// The system's error.
         source: std::io::Error,
@@ -32,7 +31,6 @@ pub enum DataError {
         "{folder} has none of the files {names}: unpack the data set there, or give its folder with --path"
     )]
     MissingFile {
-        /// The folder.
         folder: String,
         /// The names that the file can have.
         names: String,
@@ -40,7 +38,6 @@ pub enum DataError {
     /// A file is damaged, of another kind, or ambiguous.
     #[error("{file} {source}{}", explain_flags(source))]
     Unreadable {
-        /// The file.
         file: String,
         /// The reader's error.
         source: bailiwick_import::ReadError,
@@ -48,7 +45,6 @@ pub enum DataError {
     /// No row of a file is an event.
     #[error("{file} gives no event: {reason}")]
     NoEvents {
-        /// The file.
         file: String,
         /// The first rows that were left out, and why.
         reason: String,
@@ -56,7 +52,6 @@ pub enum DataError {
     /// A row can't be split into its values.
     #[error("{file}, line {line}: {problem}; {remedy}")]
     InvalidRow {
-        /// The file.
         file: String,
         /// The line, from 1.
         line: u64,
@@ -68,7 +63,6 @@ pub enum DataError {
     /// The header lacks a column.
     #[error("{file}, line 1: no column `{column}` (found: {found}); name it in the header line")]
     MissingColumn {
-        /// The file.
         file: String,
         /// The column that is missing, or its possible names.
         column: String,
@@ -78,11 +72,9 @@ pub enum DataError {
     /// A value is not valid.
     #[error("{file}, line {line}: {column} is `{value}`; {remedy}")]
     InvalidValue {
-        /// The file.
         file: String,
         /// The line, from 1.
         line: u64,
-        /// The column.
         column: &'static str,
         /// The value, shortened.
         value: String,
@@ -92,25 +84,16 @@ pub enum DataError {
     /// A file has more rows than a run can hold.
     #[error("{file} has more than {max} rows: cut it")]
     TooManyRows {
-        /// The file.
         file: String,
         /// The largest number of rows.
         max: usize,
     },
     /// A file has no rows.
     #[error("{file} has no rows below its header: nothing to load")]
-    NoRows {
-        /// The file.
-        file: String,
-    },
+    NoRows { file: String },
     /// The rule that generates users' attributes is wrong.
     #[error("{file}: {problem}")]
-    InvalidUserRule {
-        /// The file.
-        file: &'static str,
-        /// The problem.
-        problem: String,
-    },
+    InvalidUserRule { file: &'static str, problem: String },
 }
 
 /// The reader's advice can name flags that `dev` does not have.
@@ -123,8 +106,6 @@ fn explain_flags(error: &bailiwick_import::ReadError) -> &'static str {
 }
 
 impl DataError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Open { .. } | Self::MissingFile { .. } => ErrorKind::NotFound,

@@ -34,7 +34,6 @@ pub enum DatasetSource {
 
 impl DatasetSource {
     /// Returns the data set for somebody who names none: MovieLens in a checkout or with a `path`, else the posters.
-    #[must_use]
     pub fn choose_default(path: Option<&Path>) -> Self {
         let has_films = path.is_some() || movielens::find_checkout_dir().is_some();
         if has_films { Self::MovieLens } else { Self::Posters }

@@ -77,7 +77,6 @@ pub enum DevError {
         "cannot listen on {address}: {source}; choose another --base-port, or 0 for free ports"
     )]
     PortUnusable {
-        /// The address.
         address: std::net::SocketAddr,
         /// The system's error.
         source: std::io::Error,

@@ -9,7 +9,6 @@ use std::str::FromStr;
 /// A domain with its own address, and the network namespace that has this address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Netns {
-    /// The domain.
     pub domain: String,
     /// The address on which the domain's processes listen.
     pub address: IpAddr,
@@ -19,7 +18,6 @@ pub struct Netns {
 
 impl Netns {
     /// Returns a command that runs `binary` in the namespace. Without one, `binary` runs where its parent does.
-    #[must_use]
     pub fn build_command(netns: Option<&Self>, binary: &Path) -> Command {
         let Some(netns) = netns else { return Command::new(binary) };
         let mut command = Command::new("nsenter");
@@ -30,7 +28,6 @@ impl Netns {
     }
 
     /// Returns the entry of a domain.
-    #[must_use]
     pub fn find_by_domain<'a>(netns_list: &'a [Self], domain: &str) -> Option<&'a Self> {
         netns_list.iter().find(|netns| netns.domain == domain)
     }

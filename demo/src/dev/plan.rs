@@ -32,11 +32,8 @@ pub(super) const DOMAINS: [(&str, &str, [&str; 3]); 3] = [
 /// A node to run.
 #[derive(Debug, Clone)]
 pub struct NodePlan {
-    /// Its name.
     pub name: String,
-    /// Its domain.
     pub domain: String,
-    /// Its region.
     pub region: String,
     /// Its folder.
     pub dir: PathBuf,
@@ -55,9 +52,7 @@ pub struct NodePlan {
 /// A router to run.
 #[derive(Debug, Clone)]
 pub struct RouterPlan {
-    /// Its domain.
     pub domain: String,
-    /// Its location.
     pub location: String,
     /// Its folder.
     pub dir: PathBuf,
@@ -77,7 +72,6 @@ impl RouterPlan {
     }
 
     /// Returns the URL of the public API.
-    #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}", self.listen_address)
     }
@@ -86,16 +80,13 @@ impl RouterPlan {
 /// A domain's router and nodes.
 #[derive(Debug, Clone)]
 pub struct DomainPlan {
-    /// Its router.
     pub router: RouterPlan,
-    /// Its nodes.
     pub nodes: Vec<NodePlan>,
 }
 
 /// All processes of a cluster, by domain.
 #[derive(Debug)]
 pub struct ClusterPlan {
-    /// The domains.
     pub domains: Vec<DomainPlan>,
     /// The address of the shop: the first router's, or with `--processes` one of its own.
     pub shop_address: SocketAddr,
@@ -116,7 +107,6 @@ impl ClusterPlan {
     }
 
     /// The router of a domain.
-    #[must_use]
     pub fn router(&self, domain: &str) -> Option<&RouterPlan> {
         self.routers().find(|router| router.domain == domain)
     }

@@ -24,9 +24,6 @@ pub struct TempCluster {
 
 impl TempCluster {
     /// Starts the nodes and routers of `bailiwick dev`, and waits until they are ready.
-    ///
-    /// # Errors
-    /// [`DevError`].
     pub async fn start() -> Result<Self, DevError> {
         let start = async |plan: &ClusterPlan| {
             in_process::start(plan, None).await.map(ClusterMembers::InProcess)
@@ -35,9 +32,6 @@ impl TempCluster {
     }
 
     /// Does the same with a process for each node and router.
-    ///
-    /// # Errors
-    /// [`DevError`].
     pub async fn start_processes() -> Result<Self, DevError> {
         let start = async |plan: &ClusterPlan| {
             processes::start(plan, false).map(ClusterMembers::ChildProcesses)
@@ -81,19 +75,16 @@ impl TempCluster {
     }
 
     /// Returns the plan, with the address of every process.
-    #[must_use]
     pub fn plan(&self) -> &ClusterPlan {
         &self.plan
     }
 
     /// Returns the folder of the cluster's state.
-    #[must_use]
     pub fn layout(&self) -> &StateLayout {
         &self.layout
     }
 
     /// Returns the minter of tokens that the cluster accepts.
-    #[must_use]
     pub fn tokens(&self) -> &DevTokenMinter {
         &self.tokens
     }

@@ -21,7 +21,6 @@ macro_rules! column_roles {
             const ALL: &[Self] = &[$(Self::$role,)*];
 
             /// Returns the name that `--column` takes.
-            #[must_use]
             pub fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$role => $name,)*

@@ -90,10 +90,8 @@ pub struct EventRow {
     /// The state or province, as it is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// The age band.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub age_band: Option<&'static str>,
-    /// The consent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consent: Option<&'static str>,
 }
@@ -146,25 +144,21 @@ impl EventFile {
     }
 
     /// Returns the way in which the file is read.
-    #[must_use]
     pub fn interpretation(&self) -> Interpretation {
         self.layout.columns.to_interpretation(&self.table, self.notes.clone(), |_| false)
     }
 
     /// Returns the number of rows, good and bad.
-    #[must_use]
     pub fn row_count(&self) -> u64 {
         self.survey.rows
     }
 
     /// Returns whether any row names a home.
-    #[must_use]
     pub fn has_homes(&self) -> bool {
         self.survey.has_homes
     }
 
     /// Returns whether the file names its items by SKU.
-    #[must_use]
     pub fn has_skus(&self) -> bool {
         self.layout.has_skus
     }

@@ -65,7 +65,6 @@ pub struct ItemRow {
     pub barred_in: Vec<String>,
     /// The sensitive attributes that an interest in the item reveals.
     pub sensitive: Vec<String>,
-    /// The vector.
     pub vector: Vec<f32>,
     /// The price, the picture and the like, and the fields below `attributes`. A blank cell gives no value.
     #[serde(serialize_with = "write_present")]
@@ -78,9 +77,7 @@ pub struct ItemRow {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum ItemValue {
-    /// A text.
     Text(String),
-    /// A number.
     Number(f64),
     /// A list of texts.
     Texts(Vec<String>),
@@ -160,7 +157,6 @@ impl ItemFile {
     }
 
     /// Returns the way in which the file is read.
-    #[must_use]
     pub fn interpretation(&self) -> Interpretation {
         let ItemLayout { table, columns, options, .. } = &self.layout;
         let options = options.iter().flat_map(OptionColumns::list_columns);
@@ -171,32 +167,27 @@ impl ItemFile {
     }
 
     /// Returns whether a column has this role.
-    #[must_use]
     pub fn has_column(&self, role: ColumnRole) -> bool {
         self.layout.columns.has_role(role)
     }
 
     /// Returns whether each row has each column, so that a blank cell says "none". A record of JSON or XML may just
     /// lack a field.
-    #[must_use]
     pub fn is_table(&self) -> bool {
         self.layout.table.naming != ColumnNaming::Paths
     }
 
     /// Returns whether the file has no titles, and only changes items, as a list of prices does.
-    #[must_use]
     pub fn is_partial(&self) -> bool {
         self.layout.is_partial
     }
 
     /// Returns whether any row has this id or SKU.
-    #[must_use]
     pub fn has_id(&self, id: &str) -> bool {
         self.groups.has_id(id) || self.unread_ids.contains(id)
     }
 
     /// Returns the number of rows, good and bad.
-    #[must_use]
     pub fn row_count(&self) -> u64 {
         self.row_count
     }

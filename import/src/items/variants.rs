@@ -14,13 +14,11 @@ pub struct VariantIndex {
 
 impl VariantIndex {
     /// Returns whether no item has a further id.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.aliases.is_empty() && self.ambiguous_skus.is_empty()
     }
 
     /// Returns the item that an id stands for. `is_sku` says that the id is known to be a SKU.
-    #[must_use]
     pub fn find_item(&self, id: &str, is_sku: bool) -> Option<&str> {
         if is_sku && let Some(item) = self.ambiguous_skus.get(id) {
             return Some(item);

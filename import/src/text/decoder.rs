@@ -79,7 +79,6 @@ impl TextReader {
     }
 
     /// Returns the first line so far that is not UTF-8. Such text is read as Windows-1252.
-    #[must_use]
     pub fn first_legacy_line(&self) -> Option<u64> {
         self.first_legacy_line
     }
@@ -104,9 +103,6 @@ impl TextReader {
     }
 
     /// Returns the next line that is not blank, or `None` at the end.
-    ///
-    /// # Errors
-    /// [`ReadError::Damaged`].
     pub fn next_text_line(&mut self) -> Result<Option<TextLine>, ReadError> {
         loop {
             match self.next_line()? {

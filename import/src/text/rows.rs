@@ -52,7 +52,6 @@ pub enum RowProblem {
 
 impl RowProblem {
     /// Returns the way to mend the row.
-    #[must_use]
     pub fn advice(self) -> &'static str {
         match self {
             Self::TooLong => "check its quotes",
@@ -76,7 +75,6 @@ pub struct RowSplitter {
 
 impl RowSplitter {
     /// Creates a splitter for the rest of `text`.
-    #[must_use]
     pub fn new(text: TextReader, separator: Separator, header: &StringRecord) -> Self {
         let unnamed = header.iter().rev().take_while(|name| name.trim().is_empty()).count();
         let width_min = header.len() - unnamed;
@@ -92,21 +90,16 @@ impl RowSplitter {
     }
 
     /// Returns the reader below.
-    #[must_use]
     pub fn text_reader(&self) -> &TextReader {
         &self.text
     }
 
     /// Returns the cells of the current row.
-    #[must_use]
     pub fn cells(&self) -> &StringRecord {
         &self.cells
     }
 
     /// Moves to the next row that is not empty. Returns its first line and its problem, or `None` at the end.
-    ///
-    /// # Errors
-    /// [`ReadError::Damaged`].
     pub fn next_row(&mut self) -> Result<Option<(u64, Option<RowProblem>)>, ReadError> {
         while let Some((line, _)) = self.next_line()? {
             let problem = self.parse_row(&line)?;

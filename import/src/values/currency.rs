@@ -27,7 +27,6 @@ const SIGNS: [(&str, &str); 14] = [
 pub(crate) const MILLI_CURRENCIES: &str = "BHD IQD JOD KWD LYD OMR TND";
 
 /// Returns the code of `eur`, `EUR` or `€`.
-#[must_use]
 pub fn parse_currency(text: &str) -> Option<&'static str> {
     let text = text.trim().to_uppercase();
     let by_sign = SIGNS.iter().find(|(sign, _)| *sign == text).map(|(_, code)| *code);

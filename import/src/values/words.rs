@@ -97,7 +97,6 @@ pub(crate) fn parse_consent(text: &str) -> Option<&'static str> {
 }
 
 /// Returns the age band of `34`, `18+` or `25-34`. A range counts as its lowest age.
-#[must_use]
 pub fn parse_age_band(text: &str) -> Option<&'static str> {
     if text == "0" || has_word("unknown na none", &fold_text(text)) {
         return Some("unknown");

@@ -66,7 +66,6 @@ pub enum AnnCommandError {
     /// The curves can't be written.
     #[error("{} can't be written: {source}", file.display())]
     Svg {
-        /// The file.
         file: PathBuf,
         /// The system's error.
         source: std::io::Error,

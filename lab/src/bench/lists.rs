@@ -30,9 +30,6 @@ pub struct ListsArgs {
 
 impl ListsArgs {
     /// Builds the lists, and returns a line with the time and the memory.
-    ///
-    /// # Errors
-    /// As [`DomainLists::build`].
     pub fn run(&self) -> Result<String, LearningError> {
         let users = self.make_users();
         let items = self.items as usize;

@@ -149,9 +149,6 @@ pub fn run(
 }
 
 /// Measures and prints the report.
-///
-/// # Errors
-/// As [`run`].
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub fn run_and_report(args: &RecommendationArgs) -> Result<(), BenchError> {
     let report = run(args, &mut |step| eprintln!("{step}"))?;

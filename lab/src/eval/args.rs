@@ -122,7 +122,6 @@ impl EvalArgs {
         self.in_process || (implied && !self.cluster)
     }
 
-    /// Returns the options of the training.
     pub(super) fn training_options(&self) -> TrainingOptions {
         let default = TrainingOptions::default();
         TrainingOptions {

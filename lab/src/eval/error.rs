@@ -54,7 +54,6 @@ pub enum EvalError {
     /// The curves can't be written.
     #[error("--svg {}: {source}; name a file in a folder that can be written to", file.display())]
     Svg {
-        /// The file.
         file: std::path::PathBuf,
         /// The system's error.
         source: std::io::Error,
@@ -68,8 +67,6 @@ pub enum EvalError {
 }
 
 impl EvalError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Data(error) => error.kind(),

@@ -165,9 +165,6 @@ fn collect_slates(
 }
 
 /// Runs the evaluation and prints its report.
-///
-/// # Errors
-/// As [`run`].
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub fn run_and_report(args: &EvalArgs) -> Result<(), EvalError> {
     if let Some(file) = &args.replay {

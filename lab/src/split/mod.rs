@@ -73,13 +73,11 @@ impl TrainTestSplit {
     }
 
     /// Returns the number of domains. It is 1 if the users were not assigned to domains.
-    #[must_use]
     pub fn domain_count(&self) -> usize {
         self.domain_count
     }
 
     /// Returns the domain of a user, below [`TrainTestSplit::domain_count`].
-    #[must_use]
     pub fn home_domain(&self, user: usize) -> usize {
         self.users.get(user).map_or(0, |user_split| user_split.home_domain)
     }
@@ -140,37 +138,31 @@ impl TrainTestSplit {
     }
 
     /// Returns whether a user may be trained on and evaluated. If the split has ages, only adults may.
-    #[must_use]
     pub fn may_train_on(&self, user: usize) -> bool {
         !self.has_ages || self.age(user).is_some_and(|age| age >= ADULT_AGE)
     }
 
     /// Returns a user's country, or `None` if it is unknown.
-    #[must_use]
     pub fn country(&self, user: usize) -> Option<&str> {
         self.users.get(user)?.country.as_deref()
     }
 
     /// Returns a user's age in years, or `None` if it is unknown.
-    #[must_use]
     pub fn age(&self, user: usize) -> Option<u8> {
         self.users.get(user)?.age
     }
 
     /// Returns the number of items, in training and test together.
-    #[must_use]
     pub fn item_count(&self) -> usize {
         self.item_count
     }
 
     /// Returns the items by number.
-    #[must_use]
     pub fn items(&self) -> &[ItemMetadata] {
         &self.items
     }
 
     /// Returns whether any item has a title, a creator or a category.
-    #[must_use]
     pub fn has_texts(&self) -> bool {
         let is_bare = |item: &ItemMetadata| item.title.is_empty() && item.category.is_empty();
         !self.items.iter().all(|item| is_bare(item) && item.creator.is_none())
@@ -182,13 +174,11 @@ impl TrainTestSplit {
     }
 
     /// Returns a user's training items, in the order of the file.
-    #[must_use]
     pub fn train_items(&self, user: usize) -> &[u32] {
         self.users.get(user).map_or(&[], |user_split| &user_split.train)
     }
 
     /// Returns a user's test items.
-    #[must_use]
     pub fn test_items(&self, user: usize) -> &[u32] {
         self.users.get(user).map_or(&[], |user_split| &user_split.test)
     }

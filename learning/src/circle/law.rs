@@ -24,7 +24,6 @@ pub struct CircleTerms {
 
 impl CircleTerms {
     /// Returns whether only noise allows the circle.
-    #[must_use]
     pub fn is_wide(&self) -> bool {
         self.wide_epsilon.is_some()
     }
@@ -68,15 +67,12 @@ pub struct CirclePlan {
 /// The packs of one day, as far as they concern learning.
 #[derive(Debug, Clone, Copy)]
 pub struct LearningLaw<'a> {
-    /// The packs.
     pub packs: &'a PackSet,
-    /// The day.
     pub day: Date,
 }
 
 impl LearningLaw<'_> {
     /// Puts each domain into a circle: the named one if the law allows it, or else the first that it may join.
-    #[must_use]
     pub fn plan_circles(
         &self,
         domains: &BTreeSet<DomainId>,
@@ -105,7 +101,6 @@ impl LearningLaw<'_> {
     }
 
     /// Returns whether the sums, checkpoints and models of a run may be in `domain` today.
-    #[must_use]
     pub fn may_hold(&self, terms: &CircleTerms, domain: &DomainId) -> bool {
         let epsilon = terms.wide_epsilon;
         // The people of a pack that is newer than the run took part under its parent.
@@ -138,14 +133,12 @@ impl LearningLaw<'_> {
     }
 
     /// Returns whether a run may learn from the people who live in `home`.
-    #[must_use]
     pub fn may_take_part(&self, terms: &CircleTerms, home: &Jurisdiction) -> bool {
         !self.is_excluded(terms, home)
             && self.can_reach_all(home, &terms.circle, terms.wide_epsilon)
     }
 
     /// Returns the strictest limits among the packs of a circle's domains. Their people are those who are learned from.
-    #[must_use]
     pub fn meet_limits(&self, circle: &LearningCircle) -> LimitValues {
         let packs = self.list_packs(circle).into_keys();
         let laws = packs.map(|pack| self.packs.resolve_law(&pack, &pack, self.day));

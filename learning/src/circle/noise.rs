@@ -29,7 +29,6 @@ impl PlannedNoise {
 }
 
 /// Says in one sentence what a run can tell of a person.
-#[must_use]
 pub fn describe_disclosure(terms: &CircleTerms, budget: Option<PrivacyBudget>) -> String {
     let circle = &terms.circle;
     let Some(budget) = budget.filter(|budget| budget.cost_max() <= WIDE_COST_MAX) else {

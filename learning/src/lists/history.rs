@@ -12,7 +12,6 @@ const LONG_HISTORY_ITEMS: usize = 10;
 /// The items of one user, oldest first and each once. They are personal data, so there is no `Debug`.
 #[derive(Clone, Copy)]
 pub struct TimedHistory<'a> {
-    /// The items.
     pub items: &'a [u32],
     /// The time of each item.
     pub times: &'a [UnixMillis],
@@ -37,7 +36,6 @@ impl<'a> TimedHistory<'a> {
 ///
 /// No model learns these items. A later search for weights then tests only items that the served model has not seen:
 /// each is newer than the model, or was a test case when it was learned.
-#[must_use]
 pub fn count_test_items(histories: &[TimedHistory<'_>]) -> Vec<usize> {
     let mut tested: Vec<_> =
         histories.iter().enumerate().filter(|(_, history)| history.items.len() > 1).collect();

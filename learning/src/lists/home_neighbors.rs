@@ -15,7 +15,6 @@ pub struct HomeNeighbors {
 
 impl HomeNeighbors {
     /// Builds the lists of these users. Computes for long.
-    #[must_use]
     pub fn build(users: &InteractionMatrix) -> Self {
         let [together, filter] =
             build_neighbors(users, [NeighborOptions::default(), NeighborOptions::FILTER]);

@@ -72,7 +72,6 @@ impl DomainLists {
 
     /// Returns the fewest users behind an entry that a request with this floor may use. A pair's users took both
     /// items, so their number also proves the support of each.
-    #[must_use]
     pub fn pair_users_min(&self, wanted: SupportFloor) -> u32 {
         if wanted.item_min > self.floor.item_min {
             wanted.pair_min.max(wanted.item_min)
@@ -82,7 +81,6 @@ impl DomainLists {
     }
 
     /// Returns the rough counts, unless a request's pack raises `k_min` or wants coarser ones.
-    #[must_use]
     pub fn find_rough(&self, wanted: SupportFloor, k_min: u32) -> Option<&RoughCounts> {
         let is_allowed = k_min <= LimitKind::KMin.built_in()
             && wanted.item_min <= self.floor.item_min
@@ -91,7 +89,6 @@ impl DomainLists {
     }
 
     /// Returns the number of users of an item, or 0 below the floor.
-    #[must_use]
     pub fn count_users(&self, item: u32) -> u32 {
         self.user_counts.get(item as usize).copied().unwrap_or_default()
     }

@@ -29,7 +29,6 @@ pub struct OrderPair {
 
 /// Returns the number of people who are proven to be different. Linked and counted users may be the same people, so they
 /// add up only as far as one import has seen them together. An erased user leaves that sum.
-#[must_use]
 pub fn count_proven_users(linked: u32, counted: u32, joint: u32) -> u32 {
     linked.max(counted).max(joint.min(linked.saturating_add(counted)))
 }

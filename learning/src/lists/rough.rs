@@ -43,7 +43,6 @@ pub struct RoughCounts {
 
 impl RoughCounts {
     /// Rounds the counts of `items`, and those of the orders by kind.
-    #[must_use]
     pub fn build(items: &[CountedItem], kinds: &OrderCounts, floor: SupportFloor) -> Self {
         let round_item = |item: &CountedItem| {
             let count = round_count(item.users.max(item.weight as u32), floor.item_min);
@@ -68,7 +67,6 @@ impl RoughCounts {
     }
 
     /// Indexes what [`RoughCounts::to_parts`] has returned.
-    #[must_use]
     pub fn from_parts(
         item_users: Vec<u32>,
         kinds: Vec<Option<u32>>,
@@ -91,37 +89,31 @@ impl RoughCounts {
     }
 
     /// Returns the count and the kind of each item, and the pairs of kinds.
-    #[must_use]
     pub fn to_parts(&self) -> (&[u32], &[Option<u32>], &ItemNeighbors) {
         (&self.item_users, &self.kinds, &self.kind_pairs)
     }
 
     /// Returns the rounded count of an item. It is 0 below the floor.
-    #[must_use]
     pub fn count_users(&self, item: u32) -> u32 {
         self.item_users.get(item as usize).copied().unwrap_or_default()
     }
 
     /// Returns the items with a count, the highest first.
-    #[must_use]
     pub fn popular_items(&self) -> &[u32] {
         &self.popular
     }
 
     /// Returns the kind of an item.
-    #[must_use]
     pub fn kind_of(&self, item: u32) -> Option<u32> {
         *self.kinds.get(item as usize)?
     }
 
     /// Returns the items of a kind, the highest count first.
-    #[must_use]
     pub fn items_of(&self, kind: u32) -> &[u32] {
         self.members.get(kind as usize).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the kinds that people buy with a kind, each with its rounded count, the highest first.
-    #[must_use]
     pub fn complements_of(&self, kind: u32) -> &[(u32, f32)] {
         self.kind_pairs.neighbors_of(kind)
     }

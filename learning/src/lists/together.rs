@@ -40,7 +40,6 @@ impl Default for NeighborOptions {
 }
 
 /// Builds the lists of every item by each of the options. They keep the floor of the users' matrix.
-#[must_use]
 pub fn build_neighbors<const N: usize>(
     users: &InteractionMatrix,
     options: [NeighborOptions; N],

@@ -27,7 +27,6 @@ const NEW_AGE_MAX_MS: i64 = 30 * DAY_MS;
 /// The trend of one item.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct ItemTrend {
-    /// The item.
     pub item: u32,
     /// The number of users of the last three days. It is 0 below the floor, and so are the next two fields.
     pub users: u32,
@@ -42,7 +41,6 @@ pub struct ItemTrend {
 /// The latest events of an item that have no link to their users.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct DailyCount {
-    /// The item.
     pub item: u32,
     /// The number of users who are proven to be different.
     pub users: u32,
@@ -67,7 +65,6 @@ pub struct ItemTrends {
 
 impl ItemTrends {
     /// Sorts and indexes trends. Equal ones keep their order.
-    #[must_use]
     pub fn new(mut trends: Vec<ItemTrend>) -> Self {
         trends.sort_by(|a, b| b.rate.total_cmp(&a.rate));
         let item_count = trends.iter().map(|trend| trend.item as usize + 1).max();
@@ -82,13 +79,11 @@ impl ItemTrends {
     }
 
     /// Returns all trends, the highest rate first.
-    #[must_use]
     pub fn as_slice(&self) -> &[ItemTrend] {
         &self.trends
     }
 
     /// Returns the trend of an item, if it has one.
-    #[must_use]
     #[inline]
     pub fn find(&self, item: u32) -> Option<&ItemTrend> {
         self.trends.get(*self.places.get(item as usize)? as usize)
@@ -122,7 +117,6 @@ pub struct EventTimeline {
 
 impl EventTimeline {
     /// Sorts the events of a catalog of `items`. `dates` has the time of each item's appearance, where it is known.
-    #[must_use]
     pub fn new(
         items: usize,
         histories: &[TimedHistory<'_>],
@@ -154,19 +148,16 @@ impl EventTimeline {
     }
 
     /// Returns the time of the newest event.
-    #[must_use]
     pub fn newest_time(&self) -> Option<UnixMillis> {
         self.events.last().map(|(at, _)| *at)
     }
 
     /// Returns whether an item's first event came after `moment`, so that it may not have existed yet.
-    #[must_use]
     pub fn is_later(&self, item: u32, moment: UnixMillis) -> bool {
         self.first_times.get(item as usize).copied().flatten().is_some_and(|first| first > moment)
     }
 
     /// Returns the trends as they were at `moment`. Items that are dated after `dated_until` did not exist.
-    #[must_use]
     pub fn trends_at(
         &self,
         moment: UnixMillis,

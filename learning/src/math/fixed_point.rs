@@ -31,7 +31,6 @@ impl std::fmt::Debug for FixedPointMatrix {
 
 impl FixedPointMatrix {
     /// Creates a matrix of zeros.
-    #[must_use]
     pub fn zeros(rows: usize, columns: usize) -> Self {
         Self { rows, columns, raw_values: vec![0; rows.saturating_mul(columns)] }
     }
@@ -49,13 +48,11 @@ impl FixedPointMatrix {
     }
 
     /// Rows and columns.
-    #[must_use]
     pub fn shape(&self) -> (usize, usize) {
         (self.rows, self.columns)
     }
 
     /// The raw fixed-point values, row after row.
-    #[must_use]
     pub fn raw_values(&self) -> &[i64] {
         &self.raw_values
     }
@@ -143,7 +140,6 @@ impl FixedPointMatrix {
     }
 
     /// Converts the values to floating point and multiplies them by `factor`.
-    #[must_use]
     pub fn to_scaled_matrix(&self, factor: f64) -> Matrix {
         let each = factor / STEPS_PER_UNIT;
         let mut values = vec![0.0; self.raw_values.len()];

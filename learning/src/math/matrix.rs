@@ -14,7 +14,6 @@ pub struct Matrix {
 
 impl Matrix {
     /// Creates a matrix of zeros.
-    #[must_use]
     pub fn zeros(rows: usize, columns: usize) -> Self {
         Self { rows, columns, values: vec![0.0; rows.saturating_mul(columns)] }
     }
@@ -36,7 +35,6 @@ impl Matrix {
     }
 
     /// Creates a matrix of values between -1 and 1. They follow from the seed alone, so every domain can make them.
-    #[must_use]
     pub fn from_seed(rows: usize, columns: usize, seed: u64) -> Self {
         let mut rng = SplitMix64::new(seed);
         let values = (0..rows.saturating_mul(columns)).map(|_| rng.next_centered_f32()).collect();
@@ -44,13 +42,11 @@ impl Matrix {
     }
 
     /// Rows and columns.
-    #[must_use]
     pub fn shape(&self) -> (usize, usize) {
         (self.rows, self.columns)
     }
 
     /// All values, row after row.
-    #[must_use]
     pub fn values(&self) -> &[f32] {
         &self.values
     }
@@ -70,7 +66,6 @@ impl Matrix {
     }
 
     /// One row. `None` outside the matrix.
-    #[must_use]
     pub fn row(&self, row: usize) -> Option<&[f32]> {
         let start = row.checked_mul(self.columns)?;
         self.values.get(start..start.checked_add(self.columns)?)

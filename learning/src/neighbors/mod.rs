@@ -68,7 +68,6 @@ impl ItemNeighbors {
 
     /// Returns the same weights from the neighbor's side: each item gets the items whose lists name it. A list then
     /// keeps what is nearest to each recommendable item, not to each item taken.
-    #[must_use]
     pub(crate) fn reversed(&self) -> Self {
         let mut lists = vec![Vec::new(); self.item_count()];
         for item in 0..self.item_count() as u32 {
@@ -87,7 +86,6 @@ impl ItemNeighbors {
     }
 
     /// Returns the number of pairs, if each stands in the lists of both its items.
-    #[must_use]
     pub fn count_pairs(&self) -> usize {
         self.entries.len().div_ceil(2)
     }
@@ -98,7 +96,6 @@ impl ItemNeighbors {
     }
 
     /// Returns the neighbors of an item with their weights, heaviest first. An item outside the catalog has none.
-    #[must_use]
     pub fn neighbors_of(&self, item: u32) -> &[(u32, f32)] {
         self.entries.get(self.range_of(item)).unwrap_or_default()
     }
@@ -120,7 +117,6 @@ impl ItemNeighbors {
     }
 
     /// Encodes the lists for another node of the domain: each list's length, and then its entries, little-endian.
-    #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes =
             Vec::with_capacity(LENGTH_BYTES * self.ends.len() + ENTRY_BYTES * self.entries.len());
@@ -136,7 +132,6 @@ impl ItemNeighbors {
     }
 
     /// Decodes what [`ItemNeighbors::to_bytes`] wrote. Returns `None` if the bytes end early.
-    #[must_use]
     pub fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
         let mut lists = Self::default();
         while !bytes.is_empty() {

@@ -71,14 +71,12 @@ impl NeighborScores {
     }
 
     /// Returns the bytes on the heap.
-    #[must_use]
     pub fn count_bytes(&self) -> usize {
         size_of_val(&*self.slots) + self.entries.capacity() * size_of::<ScoreEntry>()
     }
 
     /// Adds up the lists of a weighted history, as far as `users_min` users stand behind an entry. The best item that
     /// `shown` accepts scores 1.
-    #[must_use]
     pub fn from_history(
         neighbors: &ItemNeighbors,
         taken: impl IntoIterator<Item = (u32, f32)>,
@@ -89,7 +87,6 @@ impl NeighborScores {
     }
 
     /// Does the same without scaling. So the sums serve any filter, each with [its own unit](Self::find_unit).
-    #[must_use]
     pub fn sum_lists(
         neighbors: &ItemNeighbors,
         taken: impl IntoIterator<Item = (u32, f32)>,
@@ -154,20 +151,17 @@ impl NeighborScores {
     }
 
     /// Returns the score of an item. It is 0 to 1 for an item that may be shown.
-    #[must_use]
     #[inline]
     pub fn score(&self, item: u32) -> f32 {
         self.find_entry(item).map_or(0.0, |entry| entry.sum / self.unit)
     }
 
     /// Returns the history item that adds most to an item's score, if the item has one.
-    #[must_use]
     pub fn explanation_item(&self, item: u32) -> Option<u32> {
         self.find_entry(item).map(|entry| entry.explanation_item)
     }
 
     /// Returns the `most` best items that `shown` accepts, best first.
-    #[must_use]
     pub fn top_items(&self, most: usize, shown: impl Fn(u32) -> bool) -> Vec<(u32, f32)> {
         select_shown(self.scores(), most, shown)
     }

@@ -20,7 +20,6 @@ pub struct RankingQuality {
 
 impl RankingQuality {
     /// Measures one user's scores. A hidden item is `None` if the model lacks it. Ties get their middle place.
-    #[must_use]
     pub fn from_scores(scores: &[f32], hidden: &[Option<u32>]) -> Self {
         let place = |item: &Option<u32>| {
             let own = item.and_then(|item| scores.get(item as usize)).unwrap_or(&f32::NEG_INFINITY);
@@ -74,7 +73,6 @@ pub struct GroupComparison {
 
 /// Returns the results of all users, and then of each group. Sets of fewer than `users_min` are left out, and
 /// so are groups that lack only so few: the difference to `all` would show them.
-#[must_use]
 pub fn compare_by_group(users: &[UserComparison], users_min: usize) -> Vec<GroupComparison> {
     let mut groups: BTreeMap<&str, Vec<&UserComparison>> = BTreeMap::new();
     for user in users {

@@ -13,7 +13,6 @@ pub struct TasteGroups<'a> {
 
 impl TasteGroups<'_> {
     /// Returns the groups of a user with these items.
-    #[must_use]
     pub fn from_items(items: impl Iterator<Item = Self> + Clone) -> Self {
         Self {
             language: find_most_frequent(items.clone().filter_map(|item| item.language)),

@@ -23,7 +23,6 @@ pub struct HistorySplit {
 
 impl HistorySplit {
     /// Hides the newer half of the last `fresh` items, which the user took after both models were learned.
-    #[must_use]
     pub fn from_fresh_items(items: &[u32], fresh: usize) -> Self {
         let hidden = fresh.div_ceil(2).min(FRESH_ITEMS_MAX).min(items.len().saturating_sub(1));
         let (known, hidden) = items.split_at(items.len() - hidden);
@@ -44,7 +43,6 @@ pub struct ProbeSampler {
 impl ProbeSampler {
     /// Creates the sampler for numbered items and a domain with this many interactions. A run with noise may not
     /// depend on that count, so it passes `None` and gets the largest share.
-    #[must_use]
     pub fn new(items: &[ItemId], interactions: Option<usize>) -> Self {
         let count = interactions.unwrap_or_default().max(1) as f64;
         let share =
@@ -53,7 +51,6 @@ impl ProbeSampler {
     }
 
     /// Hides the probes among the items of the user with this tag.
-    #[must_use]
     pub fn split_history(&self, tag: u64, items: &[u32]) -> HistorySplit {
         let is_probe = |item: &&u32| {
             self.item_draws

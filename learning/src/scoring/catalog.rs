@@ -38,20 +38,17 @@ impl<'a> CatalogScorer<'a> {
     pub const BATCH_USERS: usize = 64;
 
     /// Creates the scorer of a model, with these weights in place of the model's own.
-    #[must_use]
     pub fn new(model: &'a EmbeddingModel, weights: ScoreWeights) -> Self {
         Self { model, weights, targets: RowProducts::new(model.target_vectors()) }
     }
 
     /// Returns the scores of all items for one user.
-    #[must_use]
     pub fn score_user(&self, user: UserItems<'_>) -> Vec<f32> {
         self.score_users(&[user]).pop().unwrap_or_default()
     }
 
     /// Returns the scores of all items for each user. Seen items get negative infinity. The nearest history item is
     /// looked up only where it can change the best items.
-    #[must_use]
     pub fn score_users(&self, users: &[UserItems<'_>]) -> Vec<Vec<f32>> {
         let pool = |user: &UserItems<'_>| {
             if self.weights.embedding > 0.0 {

@@ -18,7 +18,6 @@ pub enum SpectralScale {
 }
 
 /// Converts to bfloat16: the upper 16 bits of the nearest value whose lower 16 bits are 0. Ties round to even.
-#[must_use]
 #[inline]
 pub fn f32_to_bf16(value: f32) -> u16 {
     let bits = value.to_bits();
@@ -28,7 +27,6 @@ pub fn f32_to_bf16(value: f32) -> u16 {
 }
 
 /// Converts from bfloat16.
-#[must_use]
 #[inline]
 pub fn bf16_to_f32(half: u16) -> f32 {
     f32::from_bits(u32::from(half) << 16)
@@ -99,7 +97,6 @@ impl EmbeddingModel {
     }
 
     /// The measure of spectral scores.
-    #[must_use]
     pub fn spectral_scale(&self) -> SpectralScale {
         self.spectral_scale
     }
@@ -137,45 +134,38 @@ impl EmbeddingModel {
     }
 
     /// The weights of the score components.
-    #[must_use]
     pub fn score_weights(&self) -> ScoreWeights {
         self.score_weights
     }
 
     /// Number of dimensions of a vector.
-    #[must_use]
     pub fn dimensions(&self) -> usize {
         self.targets.shape().1
     }
 
     /// Number of dimensions of the contrastive part. These are all dimensions if there is no spectral part.
-    #[must_use]
     pub fn contrastive_dimensions(&self) -> usize {
         self.contrastive_dimensions
     }
 
     /// Number of leading dimensions that an index holds. They are enough to find candidates, which are then scored
     /// by all dimensions.
-    #[must_use]
     pub fn indexed_dimensions(&self) -> usize {
         let spectral = (self.contrastive_dimensions / 2).max(INDEXED_SPECTRAL_MIN);
         self.dimensions().min(self.contrastive_dimensions.saturating_add(spectral))
     }
 
     /// The contrastive part of an item's target vector, by which items are compared. `None` outside the catalog.
-    #[must_use]
     pub fn embedding(&self, item: u32) -> Option<&[f32]> {
         self.targets.row(item as usize)?.get(..self.contrastive_dimensions)
     }
 
     /// The target vectors, items x dimensions.
-    #[must_use]
     pub fn target_vectors(&self) -> &Matrix {
         &self.targets
     }
 
     /// The history vectors, items x dimensions. A user's vector is pooled from them.
-    #[must_use]
     pub fn history_vectors(&self) -> &Matrix {
         &self.history
     }
@@ -204,7 +194,6 @@ impl EmbeddingModel {
     }
 
     /// Returns whether the item has learned vectors, that is, whether any user took it before the model was learned.
-    #[must_use]
     pub fn has_embedding(&self, item: u32) -> bool {
         [&self.targets, &self.history]
             .iter()
@@ -213,7 +202,6 @@ impl EmbeddingModel {
 
     /// Pools weighted items into a user vector, which has length 1 in each part. Unknown items are skipped. `None` if
     /// all are unknown, or if they cancel out.
-    #[must_use]
     pub fn pool_history(&self, taken: impl IntoIterator<Item = (u32, f32)>) -> Option<Vec<f32>> {
         self.pool_history_with_norms(taken).map(|(pooled, _)| pooled)
     }
@@ -237,7 +225,6 @@ impl EmbeddingModel {
     }
 
     /// The cosine of every item with a user vector, in the contrastive part. -1 for unknown items.
-    #[must_use]
     pub fn score_catalog(&self, pooled: &[f32]) -> Vec<f32> {
         let of = |row: &[f32]| {
             row.iter().zip(pooled).take(self.contrastive_dimensions).map(|(a, b)| a * b).sum()

@@ -36,7 +36,6 @@ pub struct PooledHistory {
 
 impl PooledHistory {
     /// Returns the bytes on the heap.
-    #[must_use]
     pub fn count_bytes(&self) -> usize {
         let RecentItems { items, directions } = &self.recent_items;
         size_of::<f32>() * (self.query_vector.capacity() + items.capacity() + directions.capacity())
@@ -53,7 +52,6 @@ struct RecentItems {
 impl<'a> SimilarityScorer<'a> {
     /// Pools a weighted history, newest first. The model's score weights weigh its parts. `None` if the model knows
     /// none of the items, or if they cancel out.
-    #[must_use]
     pub fn from_history(
         model: &'a EmbeddingModel,
         taken: impl IntoIterator<Item = (u32, f32)> + Clone,
@@ -85,13 +83,11 @@ impl<'a> SimilarityScorer<'a> {
     }
 
     /// Returns the user's vectors, to keep them.
-    #[must_use]
     pub fn into_pooled(self) -> PooledHistory {
         self.pooled.into_owned()
     }
 
     /// Creates a scorer from vectors that were pooled in this model.
-    #[must_use]
     pub fn from_pooled(model: &'a EmbeddingModel, pooled: &'a PooledHistory) -> Self {
         Self { model, pooled: Cow::Borrowed(pooled) }
     }
@@ -102,7 +98,6 @@ impl<'a> SimilarityScorer<'a> {
     }
 
     /// The query for an index of greatest inner products, over [`EmbeddingModel::indexed_dimensions`].
-    #[must_use]
     pub fn index_query(&self) -> &[f32] {
         self.pooled.query_vector.get(..self.model.indexed_dimensions()).unwrap_or_default()
     }
@@ -117,7 +112,6 @@ impl<'a> SimilarityScorer<'a> {
 
     /// Similarity of an item to the whole history: the cosine in the contrastive part, plus the weighted spectral
     /// part. Unknown items and items that point away get 0.
-    #[must_use]
     pub fn pooled_similarity(&self, item: u32) -> f32 {
         dot(self.target_vector(item), self.query_vector()).max(0.0)
     }
@@ -130,7 +124,6 @@ impl<'a> SimilarityScorer<'a> {
 
     /// The score of an item, from 0 to about 1. It joins the similarities to the whole history and to the nearest recent
     /// item.
-    #[must_use]
     pub fn score(&self, item: u32) -> f32 {
         (self.pooled_similarity(item) + NEAREST_WEIGHT * self.nearest_similarity(item))
             * self.score_factor()
@@ -143,7 +136,6 @@ impl<'a> SimilarityScorer<'a> {
     }
 
     /// The item of a weighted history that adds most to an item's score. `None` if no item adds to it.
-    #[must_use]
     pub fn explanation_item(
         &self,
         item: u32,

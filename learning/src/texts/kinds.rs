@@ -43,7 +43,6 @@ impl TextIndex {
 
     /// Returns the hash of the one name under which orders count an item. That is its type, unless nearly all items have
     /// it. Else it is the last word of its title, if that names a part of its category. Else it is its smallest category.
-    #[must_use]
     pub fn name_kind(&self, item: u32) -> Option<u64> {
         let own = &self.items.get(item as usize)?.features;
         let find_rarest = |kind| {
@@ -87,14 +86,12 @@ fn scale_to_sum(mut shares: Vec<(TextFeature, f32)>, sum: f32) -> Vec<(TextFeatu
 
 impl ItemKinds<'_> {
     /// Returns how far an item is of one of the kinds, from 0 to that kind's weight.
-    #[must_use]
     pub fn kinship(&self, item: u32) -> f32 {
         self.find_nearest(item).map_or(0.0, |(_, kinship)| kinship)
     }
 
     /// Returns the item whose kind is nearest, with the kinship. The cube keeps a shared department far below a
     /// shared shelf.
-    #[must_use]
     pub fn find_nearest(&self, item: u32) -> Option<(u32, f32)> {
         let own = self.index.items.get(item as usize)?;
         let measure = |kind: &ItemKind| {

@@ -73,7 +73,6 @@ impl TextIndex {
     }
 
     /// Returns whether an item shares a feature with another one.
-    #[must_use]
     pub fn has_kin(&self, item: u32) -> bool {
         let mut features =
             self.items.get(item as usize).into_iter().flat_map(ItemFeatures::list_weighted);

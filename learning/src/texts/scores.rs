@@ -18,7 +18,6 @@ const SIMILARITY_MIN: f32 = 0.3;
 impl TextIndex {
     /// Scores items by a weighted history, newest first. It finds the `wanted` best items that `shown` accepts. The best
     /// one scores 1, unless it has little in common.
-    #[must_use]
     pub fn score_history(
         &self,
         taken: impl IntoIterator<Item = (u32, f32)>,
@@ -29,7 +28,6 @@ impl TextIndex {
     }
 
     /// Returns the first step of [`Self::score_history`], which no filter changes.
-    #[must_use]
     pub fn sum_history(&self, taken: impl IntoIterator<Item = (u32, f32)>) -> TextSums {
         let mut rare = NeighborScores::new(self.items.len());
         let mut common = Vec::new();
@@ -48,7 +46,6 @@ impl TextIndex {
     }
 
     /// Returns its second step.
-    #[must_use]
     pub fn score_sums<'a>(
         &'a self,
         sums: Cow<'a, TextSums>,
@@ -131,7 +128,6 @@ pub struct TextSums {
 
 impl TextSums {
     /// Returns the bytes on the heap.
-    #[must_use]
     pub fn count_bytes(&self) -> usize {
         self.rare.count_bytes() + self.common.capacity() * size_of::<FeatureShare>()
     }
@@ -148,19 +144,16 @@ pub struct TextScores<'a> {
 
 impl TextScores<'_> {
     /// Returns the best items that may be shown, best first.
-    #[must_use]
     pub fn top_items(&self) -> &[(u32, f32)] {
         &self.best
     }
 
     /// Returns the score of an item, from 0 to 1.
-    #[must_use]
     pub fn score(&self, item: u32) -> f32 {
         (self.similarity(item) / self.unit).clamp(0.0, 1.0)
     }
 
     /// Returns the history item that has most in common with an item.
-    #[must_use]
     pub fn explanation_item(&self, item: u32) -> Option<u32> {
         let common = self.list_common(item).filter(|share| share.weight > 0.0);
         let heaviest = common.max_by(|a, b| a.weight.total_cmp(&b.weight));

@@ -20,7 +20,6 @@ const USER_DRAW: u64 = u64::MAX;
 
 impl HoldoutSplit {
     /// Returns whether both fractions are from 0 to 1.
-    #[must_use]
     pub fn is_usable(&self) -> bool {
         [self.user_fraction, self.item_fraction].iter().all(|part| (0.0..=1.0).contains(part))
     }

@@ -93,13 +93,11 @@ impl TrainingRun {
     }
 
     /// The current contrastive part of the model.
-    #[must_use]
     pub fn contrastive_model(&self) -> &EmbeddingModel {
         &self.model
     }
 
     /// The best score weights, with their quality. `None` before the weight search.
-    #[must_use]
     pub fn weight_search_result(&self) -> Option<WeightSearchResult> {
         self.weight_search_result
     }
@@ -134,13 +132,11 @@ impl TrainingRun {
     }
 
     /// Number of finished rounds, and of all rounds.
-    #[must_use]
     pub fn progress(&self) -> (u32, u32) {
         (self.rounds_done, self.options.rounds)
     }
 
     /// The next round to sum. `None` after the last one.
-    #[must_use]
     pub fn next_round(&self) -> Option<TrainingRound> {
         let TrainingOptions { group_examples, contrastive, seed, .. } = self.options;
         let examples = self.round_examples();
@@ -289,7 +285,6 @@ impl TrainingRun {
 
     /// Finishes the training. The model has the best score weights found. Items that no user took get no vectors,
     /// since nothing is known about them. A spectral part of weight 0 is left out.
-    #[must_use]
     pub fn into_model(self) -> EmbeddingModel {
         let noise =
             self.options.noise_deviation(|whole| whole) * f64::from(self.rounds_done).sqrt();

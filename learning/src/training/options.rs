@@ -82,7 +82,6 @@ impl TrainingOptions {
     }
 
     /// The noise of each sum of the run. `None` without a privacy budget.
-    #[must_use]
     pub fn noise_multiplier(&self) -> Option<NoiseMultiplier> {
         self.budget.map(|budget| {
             budget.noise_multiplier(self.sum_count()).added_by_each(self.noise_copies)
@@ -90,20 +89,17 @@ impl TrainingOptions {
     }
 
     /// Returns whether a run has spectral rounds and a weight search.
-    #[must_use]
     pub fn has_weight_search(&self) -> bool {
         self.rounds >= MULTI_TASK_ROUNDS_MIN && self.budget.is_none() && self.dimensions > 1
     }
 
     /// Number of sums of a run: its rounds, and the count of users before them.
-    #[must_use]
     pub fn sum_count(&self) -> u32 {
         self.rounds.saturating_add(1)
     }
 
     /// Standard deviation of the noise in every value of an update. 0 without noise. `part` selects all of the noise,
     /// or one domain's part.
-    #[must_use]
     pub fn noise_deviation(&self, part: impl Fn(NoiseMultiplier) -> NoiseMultiplier) -> f64 {
         let sensitivity = self.contrastive.sensitivity() * self.balance.weight_max();
         self.noise_multiplier().map_or(0.0, |noise| part(noise).standard_deviation(sensitivity))
@@ -111,7 +107,6 @@ impl TrainingOptions {
 
     /// The quantization steps that follow from the noise. No coordinator can change them. `None` without noise, since
     /// the steps then follow from earlier sums.
-    #[must_use]
     pub fn noise_quantization_steps(&self) -> Option<[QuantizationStep; 2]> {
         self.budget.map(|_| {
             [QuantizationStep::from_noise_deviation(self.noise_deviation(|whole| whole)); 2]

@@ -65,7 +65,6 @@ impl ContrastiveParams {
 
     /// The largest change of an update by one user, as the Euclidean length over all its values. These are the sums
     /// over target and history vectors, the number of examples, and that of users.
-    #[must_use]
     pub fn sensitivity(&self) -> f64 {
         let of_example = crate::update::TARGET_CONTRIBUTION_MAX.powi(2)
             + f64::from(self.contribution_max).powi(2)
@@ -110,7 +109,6 @@ const NEGATIVE_STREAM: u64 = 1;
 
 impl TrainingRound {
     /// Shape of the model that domains need for this round, in a training with `items` and `dimensions`.
-    #[must_use]
     pub fn model_shape(&self, items: usize, dimensions: usize) -> (usize, usize) {
         let rank = spectral_rank(items, dimensions);
         match self.task {
@@ -122,7 +120,6 @@ impl TrainingRound {
     }
 
     /// Shape of a domain's update in this round, in a training with `items` and `dimensions`.
-    #[must_use]
     pub fn update_shape(&self, items: usize, dimensions: usize) -> (usize, usize) {
         match self.task {
             RoundTask::Contrastive | RoundTask::Spectral => self.model_shape(items, dimensions),
@@ -145,7 +142,6 @@ impl TrainingRound {
 
     /// Splits the users into groups. A user's draws depend only on seed and tag, so a user gives the same examples in
     /// every domain.
-    #[must_use]
     pub fn split_into_groups(&self, people: &InteractionMatrix) -> Vec<ExampleGroup> {
         let rest = self.training_interactions(people);
         match self.task {

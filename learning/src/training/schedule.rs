@@ -102,7 +102,6 @@ impl TrainingSchedule {
 impl TrainingOptions {
     /// Returns the number of values in all updates of one domain, for a catalog of `items`. The models that the domain
     /// receives have about as many.
-    #[must_use]
     pub fn count_sent_values(&self, items: usize) -> u64 {
         let spectral_rounds = SPECTRAL_ROUNDS_BEFORE_SEARCH + SPECTRAL_ROUNDS_AFTER_SEARCH;
         let (spectral, search) =

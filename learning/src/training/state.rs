@@ -45,7 +45,6 @@ fn incompatible_state(why: &'static str) -> LearningError {
 impl TrainingOptions {
     /// Number of values in each part of a [`TrainingState`] after `done` rounds over `items` items. The population is
     /// the one at the start.
-    #[must_use]
     pub fn state_layout(&self, population: PopulationStats, items: usize, done: u32) -> Vec<usize> {
         let schedule = TrainingSchedule::from_options(self, population);
         let block = items.saturating_mul(self.dimensions);
@@ -60,7 +59,6 @@ impl TrainingOptions {
     }
 
     /// All options as bits. Two builds can resume each other's training if these are equal.
-    #[must_use]
     pub fn option_bits(&self) -> Vec<u64> {
         let Self {
             dimensions,
@@ -98,13 +96,11 @@ impl TrainingOptions {
 
 impl TrainingRun {
     /// Population at the start.
-    #[must_use]
     pub fn population(&self) -> PopulationStats {
         self.population
     }
 
     /// The state that another process needs to resume this training.
-    #[must_use]
     pub fn to_state(&self) -> TrainingState<Cow<'_, [f32]>> {
         let AdamOptimizer { lengths, targets, history, decay_powers } = &self.adam;
         let mut values = vec![

@@ -65,7 +65,6 @@ impl WeightGrid {
     }
 
     /// All points, in the order of an update's columns.
-    #[must_use]
     pub fn list_points() -> Vec<(SpectralDecay, ScoreWeights)> {
         let mut points = Vec::with_capacity(Self::POINT_COUNT);
         for (decay, spectral) in Self::spectral_points() {

@@ -14,14 +14,12 @@ pub struct DomainBalancing(f64);
 
 impl DomainBalancing {
     /// Creates a balancing with this exponent. `None` outside 0 to 1.
-    #[must_use]
     pub fn new(exponent: f64) -> Option<Self> {
         (0.0..=1.0).contains(&exponent).then_some(Self(exponent))
     }
 
     /// The weight of the update of a domain with `own` of `total` users, where `domains` take part. It is
     /// `(total / (domains * own))^balance`, from 1/4 to 4.
-    #[must_use]
     pub fn domain_weight(self, own: u64, total: u64, domains: usize) -> f64 {
         let level = total as f64 / (domains.max(1) as f64 * own.max(1) as f64);
         level.powf(self.0).clamp(1.0 / WEIGHT_MAX, WEIGHT_MAX)
@@ -29,7 +27,6 @@ impl DomainBalancing {
 
     /// The weight of each user inside a domain, from 1/4 to 4. Languages and origins are levelled like domains. They
     /// often go together, so a user gets the geometric mean of the weights that differ between users.
-    #[must_use]
     pub fn user_weights(self, users: &[TasteGroups<'_>]) -> Vec<f32> {
         let by_language = self.level_groups(users.iter().map(|user| user.language));
         let by_origin = self.level_groups(users.iter().map(|user| user.origin));
@@ -59,13 +56,11 @@ impl DomainBalancing {
     }
 
     /// The largest weight that a domain can get.
-    #[must_use]
     pub fn weight_max(self) -> f64 {
         if self.0 > 0.0 { WEIGHT_MAX } else { 1.0 }
     }
 
     /// The exponent, 0 to 1.
-    #[must_use]
     pub fn exponent(self) -> f64 {
         self.0
     }

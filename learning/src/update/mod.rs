@@ -58,7 +58,6 @@ pub(crate) const TARGET_CONTRIBUTION_MAX: f64 = std::f64::consts::SQRT_2;
 
 impl DomainUpdate {
     /// Creates an update of zeros, which a domain without users gives.
-    #[must_use]
     pub fn zeros(items: usize, dimensions: usize) -> Self {
         Self {
             targets: FixedPointMatrix::zeros(items, dimensions),
@@ -83,13 +82,11 @@ impl DomainUpdate {
     }
 
     /// Items and dimensions.
-    #[must_use]
     pub fn shape(&self) -> (usize, usize) {
         self.targets.shape()
     }
 
     /// The matrices by target vectors and by history vectors, and the counts.
-    #[must_use]
     pub fn matrices(&self) -> [&FixedPointMatrix; 3] {
         [&self.targets, &self.history, &self.counts]
     }
@@ -111,7 +108,6 @@ impl DomainUpdate {
     }
 
     /// The counts and the loss.
-    #[must_use]
     pub fn counts(&self) -> UpdateCounts {
         let counts = self.counts.to_scaled_matrix(1.0);
         let mut values = counts.values().iter().map(|&v| f64::from(v));

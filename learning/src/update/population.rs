@@ -13,7 +13,6 @@ pub struct PopulationStats {
 
 impl PopulationStats {
     /// Counts the users of one domain.
-    #[must_use]
     pub fn from_interactions(people: &InteractionMatrix) -> Self {
         let rows = people.rows().filter(|taken| taken.len() > 1);
         let add = |sum: Self, taken: &[u32]| Self {
@@ -55,7 +54,6 @@ impl PopulationStats {
     }
 
     /// Reads the population from a sum of such updates.
-    #[must_use]
     pub fn from_update(total: &DomainUpdate) -> Self {
         let [_, _, counts] = total.matrices();
         let whole = |at: usize| counts.integer_part(at).unwrap_or_default();

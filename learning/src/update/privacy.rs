@@ -55,39 +55,33 @@ impl PrivacyBudget {
     }
 
     /// Limit on what the run reveals. A larger one reveals more.
-    #[must_use]
     pub fn epsilon(self) -> f64 {
         self.epsilon
     }
 
     /// The chance that the run reveals more than `epsilon` says.
-    #[must_use]
     pub fn delta(self) -> f64 {
         self.delta
     }
 
     /// The largest cost that all sums may have together.
-    #[must_use]
     pub fn cost_max(self) -> PrivacyCost {
         let chance = log_inverse(self.delta);
         PrivacyCost(((chance + self.epsilon).sqrt() - chance.sqrt()).powi(2))
     }
 
     /// The cost of `some` sums of a run. All `sums` of the run together cost [`PrivacyBudget::cost_max`].
-    #[must_use]
     pub fn cost_of_sums(self, sums: u32, some: u64) -> PrivacyCost {
         PrivacyCost(self.cost_max().0 * (some as f64 / f64::from(sums.max(1))))
     }
 
     /// The number of sums that `rho` pays for. All `sums` of the run together cost [`PrivacyBudget::cost_max`].
-    #[must_use]
     pub fn affordable_sums(self, sums: u32, rho: PrivacyCost) -> u64 {
         // The tolerance covers rounding errors of a cost that is paid in parts.
         (rho.0 / self.cost_max().0 * f64::from(sums.max(1)) + 1e-6) as u64
     }
 
     /// The noise with which this number of sums costs no more than the budget.
-    #[must_use]
     pub fn noise_multiplier(self, sums: u32) -> NoiseMultiplier {
         NoiseMultiplier { multiplier: (f64::from(sums.max(1)) / (2.0 * self.cost_max().0)).sqrt() }
     }
@@ -95,7 +89,6 @@ impl PrivacyBudget {
 
 impl PrivacyCost {
     /// The epsilon that this cost means, with the chance `delta` of revealing more.
-    #[must_use]
     pub fn to_epsilon(self, delta: f64) -> f64 {
         let epsilon = self.0 + 2.0 * (self.0 * log_inverse(delta)).sqrt();
         // Without rounding, a budget of 3 could come back as 3.0000000000000004 and miss a pack's bound of 3.
@@ -115,7 +108,6 @@ fn log_inverse(delta: f64) -> f64 {
 
 impl NoiseMultiplier {
     /// Standard deviation of the noise in a sum that one user changes by at most `sensitivity`.
-    #[must_use]
     pub fn standard_deviation(self, sensitivity: f64) -> f64 {
         self.multiplier * sensitivity
     }

@@ -49,13 +49,11 @@ impl QuantizationStep {
     const UNDER_NOISE_BITS: i32 = 10;
 
     /// The step 2^-`bits`. `None` outside 4 to 36.
-    #[must_use]
     pub fn new(bits: u8) -> Option<Self> {
         (Self::COARSEST.0..=LOCAL_FRACTION_BITS).contains(&bits).then_some(Self(bits))
     }
 
     /// The `k` of a step 2^-`k`.
-    #[must_use]
     pub fn fraction_bits(self) -> u8 {
         self.0
     }
@@ -124,7 +122,6 @@ impl std::fmt::Debug for QuantizedUpdate {
 
 impl QuantizedUpdate {
     /// Creates an update of zeros, of `items` x `dimensions`.
-    #[must_use]
     pub fn zeros(
         (items, dimensions): (usize, usize),
         quantization_steps: [QuantizationStep; 2],
@@ -160,25 +157,21 @@ impl QuantizedUpdate {
     }
 
     /// Number of 64-bit values in an update.
-    #[must_use]
     pub const fn counts_and_checksums_len() -> usize {
         COUNTS_AND_CHECKSUMS
     }
 
     /// Items and dimensions.
-    #[must_use]
     pub fn shape(&self) -> (usize, usize) {
         self.shape
     }
 
     /// The quantization steps by target and by history vectors.
-    #[must_use]
     pub fn quantization_steps(&self) -> [QuantizationStep; 2] {
         self.quantization_steps
     }
 
     /// The words by target and by history vectors, item after item.
-    #[must_use]
     pub fn words(&self) -> [&[u32]; 2] {
         let [targets, history] = &self.words;
         [targets, history]
@@ -190,8 +183,6 @@ impl QuantizedUpdate {
         [targets, history]
     }
 
-    /// The counts and the checksums.
-    #[must_use]
     pub fn counts_and_checksums(&self) -> &[u64] {
         &self.counts_and_checksums
     }
@@ -244,7 +235,6 @@ impl QuantizedUpdate {
 
 impl DomainUpdate {
     /// Quantizes the update with these steps.
-    #[must_use]
     pub fn quantize(&self, quantization_steps: [QuantizationStep; 2]) -> QuantizedUpdate {
         let [targets, history, counts] = self.matrices();
         let mut words = [targets, history].map(|block| vec![0; block.raw_values().len()]);

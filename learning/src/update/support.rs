@@ -12,7 +12,6 @@ impl ItemSupport {
     pub const QUANTIZATION_STEPS: [QuantizationStep; 2] = [QuantizationStep::COARSEST; 2];
 
     /// Counts the users of these domains.
-    #[must_use]
     pub fn from_domains(domains: &[InteractionMatrix]) -> Self {
         let mut counts = vec![0; domains.first().map_or(0, InteractionMatrix::item_count)];
         let users = domains.iter().flat_map(InteractionMatrix::rows);
@@ -39,7 +38,6 @@ impl ItemSupport {
     }
 
     /// Reads the counts from a sum of such updates.
-    #[must_use]
     pub fn from_update(total: &DomainUpdate) -> Self {
         let [counts, _, _] = total.matrices();
         Self(
@@ -50,7 +48,6 @@ impl ItemSupport {
     }
 
     /// Returns whether at least `users_min` users took an item.
-    #[must_use]
     pub fn is_supported(&self, item: u32, users_min: u32) -> bool {
         self.0.get(item as usize).is_some_and(|users| *users >= users_min)
     }

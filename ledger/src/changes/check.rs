@@ -179,7 +179,6 @@ impl Ledger {
     }
 
     /// Returns the ids of the domain's scheduled drafts whose time has come.
-    #[must_use]
     pub fn due_drafts(&self, domain: &DomainId, now: UnixMillis) -> Vec<String> {
         let due =
             self.drafts.values().filter(|draft| draft.domain == *domain && is_due(draft, now));
@@ -187,7 +186,6 @@ impl Ledger {
     }
 
     /// Returns whether a draft could clash with one of another domain: it claims a place, or has a new local share.
-    #[must_use]
     pub fn concerns_others(&self, draft: &str) -> bool {
         let list_shares = |file: &PackFile| {
             let shares = file.rules().iter().map(|rule| rule.terms.local_share.clone());

@@ -14,7 +14,6 @@ const PAGE_ENTRIES_MAX: usize = 1000;
 
 impl Ledger {
     /// Returns a page of the statements about the law. Those about machines are left out.
-    #[must_use]
     pub fn report_log(&self, after: u64) -> v1::LawLog {
         let later = (1..).zip(&self.entries).filter(|(position, _)| *position > after);
         let mut described =

@@ -21,7 +21,6 @@ const REVIEW_MS: i64 = 72 * 60 * 60 * 1000;
 
 impl Ledger {
     /// Returns the state of the law for the staff of a domain. The caller adds the nodes.
-    #[must_use]
     pub fn report_status(&self, domain: &DomainId, now: UnixMillis) -> v1::LawStatus {
         let staff = self.staff.get(domain);
         let today = now.utc_date().unwrap_or_default();
@@ -44,7 +43,6 @@ impl Ledger {
     }
 
     /// Returns what operators and staff should put right.
-    #[must_use]
     pub fn list_warnings(&self, now: UnixMillis) -> Vec<String> {
         let domains = self.domains().keys().filter_map(|domain| match self.staff.get(domain) {
             None => Some(format!(
@@ -73,7 +71,6 @@ impl Ledger {
     }
 
     /// Returns the number of a domain's tightenings whose second review is overdue.
-    #[must_use]
     pub fn count_overdue_reviews(&self, domain: &DomainId, now: UnixMillis) -> usize {
         self.list_overdue(now).filter(|draft| draft.domain == *domain).count()
     }
@@ -96,7 +93,6 @@ impl Ledger {
     }
 
     /// Returns the drafts of a domain that are open for comment. They name no person.
-    #[must_use]
     pub fn report_public_drafts(&self, domain: &DomainId, today: Date) -> Vec<v1::PolicyDraft> {
         let own = self.drafts.values().filter(|draft| draft.domain == *domain);
         let public = own.filter(|draft| draft.is_public && draft.is_under_way());
@@ -107,7 +103,6 @@ impl Ledger {
     }
 
     /// Returns all suspensions, newest first.
-    #[must_use]
     pub fn report_suspensions(&self) -> Vec<v1::PolicySuspension> {
         let mut all: Vec<_> = self.suspensions.iter().collect();
         all.sort_by_key(|(_, record)| Reverse(record.by.position));
@@ -115,14 +110,12 @@ impl Ledger {
     }
 
     /// Returns the time at which a suspension was lifted.
-    #[must_use]
     pub fn find_lifting(&self, suspension: &str) -> Option<UnixMillis> {
         let mut settled = self.drafts.values().filter(|draft| draft.phase == DraftPhase::Settled);
         settled.find(|it| matches!(&it.change, LawChange::Lift(id) if id == suspension))?.starts_at
     }
 
     /// Returns one key of a domain.
-    #[must_use]
     pub fn report_key(&self, domain: &DomainId, key: &PublicKey) -> Option<v1::PolicyKey> {
         self.staff.get(domain)?.keys.get(key).map(describe_key)
     }

@@ -32,7 +32,6 @@ struct OwnKey {
 
 impl DomainSigner {
     /// Creates the signer of `domain`, with its first key.
-    #[must_use]
     pub fn new(domain: DomainId, key: SigningKey) -> Self {
         let first = Arc::new(OwnKey { public: DomainKey::First(key.public_key()), private: key });
         Self { domain, first, later: RwLock::default(), read_number: Box::new(|| 0) }
@@ -52,14 +51,12 @@ impl DomainSigner {
     }
 
     /// Returns the public halves of all keys, the newest last.
-    #[must_use]
     pub fn list_keys(&self) -> Vec<DomainKey> {
         let later = self.later.read();
         [&self.first].into_iter().chain(later.values()).map(|key| key.public.clone()).collect()
     }
 
     /// Returns the number of the key that signs now.
-    #[must_use]
     pub fn key_number(&self) -> u32 {
         self.current_key().public.number()
     }
@@ -75,19 +72,16 @@ impl DomainSigner {
     }
 
     /// Returns the content of the domain's first statement.
-    #[must_use]
     pub fn joining_content(&self) -> Content {
         Content::Join(self.first.public.to_bytes())
     }
 
     /// Signs a statement for the ledger.
-    #[must_use]
     pub fn sign_statement(&self, content: Content, now: UnixMillis) -> DomainStatement {
         self.sign_with_key((self.read_number)(), content, now)
     }
 
     /// Signs a statement with the key of that number.
-    #[must_use]
     pub fn sign_with_key(&self, number: u32, content: Content, now: UnixMillis) -> DomainStatement {
         let key = self.find_key(number);
         let unsigned = DomainStatement {
@@ -100,19 +94,16 @@ impl DomainSigner {
     }
 
     /// Signs the header and claims of a JWT. They begin with `ey`, as no other signed text does.
-    #[must_use]
     pub fn sign_token(&self, input: &str) -> Vec<u8> {
         self.current_key().private.sign(input.as_bytes())
     }
 
     /// Signs something that an audit relies on. [`Ledger::has_signed`] checks it.
-    #[must_use]
     pub fn sign_for_audit(&self, parts: &[&[u8]]) -> Vec<u8> {
         self.current_key().private.sign(&audit_message(parts))
     }
 
     /// Appends a proof to an encoded command. Releases that know no proofs skip it.
-    #[must_use]
     pub fn add_proof(&self, group: &GroupId, mut command: Vec<u8>, allowed_by: &str) -> Vec<u8> {
         let key = self.current_key();
         let mut proof = CommandProof {
@@ -140,7 +131,6 @@ fn audit_message(parts: &[&[u8]]) -> Vec<u8> {
 impl Ledger {
     /// Returns whether a domain has made a signature with [`DomainSigner::sign_for_audit`]. Former keys count too, since
     /// a decision log outlives them.
-    #[must_use]
     pub fn has_signed(&self, domain: &DomainId, parts: &[&[u8]], signature: &[u8]) -> bool {
         let message = audit_message(parts);
         self.list_domain_keys(domain).any(|key| key.verify(&message, signature).is_ok())

@@ -62,7 +62,6 @@ pub struct SigningKey(Ed25519KeyPair);
 
 impl SigningKey {
     /// Derives the key from 32 random bytes.
-    #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         // INVARIANT: ring refuses only seeds of another length.
         let pair = Ed25519KeyPair::from_seed_unchecked(seed);
@@ -70,13 +69,11 @@ impl SigningKey {
     }
 
     /// Reads a key in the form PKCS #8. Returns `None` for any other content.
-    #[must_use]
     pub fn from_pkcs8(der: &[u8]) -> Option<Self> {
         Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).ok().map(Self)
     }
 
     /// Returns the public half.
-    #[must_use]
     pub fn public_key(&self) -> PublicKey {
         let mut key = [0; 32];
         key.copy_from_slice(self.0.public_key().as_ref());
@@ -89,7 +86,6 @@ impl SigningKey {
 }
 
 /// Returns the SHA-256 of `content`, as `sha256sum` prints it.
-#[must_use]
 pub fn sha256_hex(content: &[u8]) -> String {
     HEXLOWER.encode(&Sha256::digest(content))
 }

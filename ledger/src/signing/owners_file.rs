@@ -64,7 +64,6 @@ impl OwnersFile {
 
 impl DomainOwners {
     /// Returns the form that the ledger keeps.
-    #[must_use]
     pub fn to_statement(&self) -> FirstStaff {
         let first_key = |grant: &KeyGrant| FirstKey {
             key: grant.key.to_string(),

@@ -29,14 +29,12 @@ pub struct StaffStatement {
     pub audience: String,
     /// The time of signing, in RFC 3339. It also tells two statements with the same action apart.
     pub at: String,
-    /// The action.
     pub action: StaffAction,
 }
 
 /// The action of a statement. `draft` is the id of a draft.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-#[allow(missing_docs, reason = "the variants describe their fields")]
 pub enum StaffAction {
     /// Begins a change. All but a tightening need a reason and a citation.
     Draft { change: DraftChange, reason: Option<String>, citation: Option<String> },
@@ -63,7 +61,6 @@ pub enum StaffAction {
 /// The change that a draft proposes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-#[allow(missing_docs, reason = "the variants describe their fields")]
 pub enum DraftChange {
     /// A new version of a pack, by the SHA-256 of its file.
     Pack { sha256: String },
@@ -106,7 +103,6 @@ impl StaffRole {
     pub const ALL: [Self; 3] = [Self::Author, Self::Approver, Self::Keys];
 
     /// Returns the role's word.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Author => "author",
@@ -127,7 +123,6 @@ impl std::str::FromStr for StaffRole {
 
 impl StaffAction {
     /// Returns the draft that the action is about, unless it begins one.
-    #[must_use]
     pub fn draft_id(&self) -> Option<&str> {
         match self {
             Self::Submit { draft, .. }
@@ -139,7 +134,6 @@ impl StaffAction {
     }
 
     /// Returns the HTTP path that takes the action.
-    #[must_use]
     pub fn http_path(&self) -> String {
         let rest = match self {
             Self::Draft { .. } => "drafts".to_owned(),
@@ -156,7 +150,6 @@ impl StaffAction {
 
 impl StaffStatement {
     /// Creates a statement of this moment.
-    #[must_use]
     pub fn new(audience: &str, now: UnixMillis, action: StaffAction) -> Self {
         Self { audience: audience.to_owned(), at: format_time(now), action }
     }
@@ -175,13 +168,11 @@ impl StaffStatement {
 
     /// Returns the id of the draft or suspension that a signed statement begins. It covers the statement and so the
     /// file. An approval that names the id approves exactly that content.
-    #[must_use]
     pub fn derive_id(text: &str, key: &PublicKey) -> String {
         sha256_hex(&[key.0.as_slice(), text.as_bytes()].concat())
     }
 
     /// Signs the statement. `source` is the file, for a draft of a pack.
-    #[must_use]
     pub fn sign(&self, key: &SigningKey, source: Option<String>) -> SignedRequest {
         let statement = serde_json::to_string(self).unwrap_or_default();
         let signature =

@@ -49,13 +49,11 @@ impl NewKey {
     }
 
     /// Returns the private key, as PKCS #8.
-    #[must_use]
     pub fn private_key(&self) -> Vec<u8> {
         self.0.serialize_der()
     }
 
     /// Returns the public key, as a SubjectPublicKeyInfo.
-    #[must_use]
     pub fn public_key(&self) -> Vec<u8> {
         self.0.subject_public_key_info()
     }
@@ -70,14 +68,12 @@ impl NewKey {
 }
 
 /// Returns whether `proof` comes from [`NewKey::prove_possession`] of the holder of `public_key`.
-#[must_use]
 pub fn is_possession_proven(public_key: &[u8], invitation: &[u8], proof: &[u8]) -> bool {
     is_signed_by(public_key, &[PROOF_PREFIX, invitation].concat(), proof)
 }
 
 impl DomainTrust {
     /// Returns whether `signature` comes from [`CertificateAuthority::vouch_for_key`] of one of the domain's roots.
-    #[must_use]
     pub fn has_vouched(&self, description: &[u8], signature: &[u8]) -> bool {
         let message = [VOUCHER_PREFIX, description].concat();
         let mut roots = self

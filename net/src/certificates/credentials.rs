@@ -51,7 +51,6 @@ impl CertificateCell {
     }
 
     /// Returns the facts of each certificate in the chain, the holder's first.
-    #[must_use]
     pub fn details(&self) -> Vec<CertificateDetails> {
         self.current().cert.iter().filter_map(|der| CertificateDetails::from_der(der)).collect()
     }
@@ -110,19 +109,16 @@ impl TlsCredentials {
     }
 
     /// Returns the process's identity.
-    #[must_use]
     pub fn identity(&self) -> &ProcessIdentity {
         &self.identity
     }
 
     /// Returns the process's domain, as its certificate attests.
-    #[must_use]
     pub fn local_domain(&self) -> LocalDomain {
         LocalDomain::from_certificate(self.identity.domain.clone())
     }
 
     /// Returns the facts of each certificate in the chain, the process's own first.
-    #[must_use]
     pub fn details(&self) -> Vec<CertificateDetails> {
         self.cell.details()
     }
@@ -139,9 +135,6 @@ pub(crate) fn read_private_key(path: &Path) -> Result<Vec<u8>, FileError> {
 }
 
 /// Reads `cert.pem` and `key.pem` in `dir`, whatever they are for.
-///
-/// # Errors
-/// As [`TlsCredentials::load`].
 pub fn read_credentials(dir: &Path) -> Result<Credentials, FileError> {
     let chain = read_certificates(&dir.join(CERTIFICATE_FILE))?;
     let key = read_private_key(&dir.join(KEY_FILE))?;

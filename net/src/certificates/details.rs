@@ -23,14 +23,12 @@ pub struct CertificateDetails {
 }
 
 /// Returns the SHA-256 of a public key. The ledger knows keys by it.
-#[must_use]
 pub fn hash_public_key(public_key: &[u8]) -> Vec<u8> {
     digest(&SHA256, public_key).as_ref().to_vec()
 }
 
 impl CertificateDetails {
     /// Reads a certificate in DER. It verifies nothing.
-    #[must_use]
     pub fn from_der(certificate: &[u8]) -> Option<Self> {
         let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
         let [not_before, not_after] = [parsed.validity().not_before, parsed.validity().not_after]
@@ -48,20 +46,17 @@ impl CertificateDetails {
     }
 
     /// Returns the hash of the public key.
-    #[must_use]
     pub fn key_hash(&self) -> Vec<u8> {
         hash_public_key(&self.public_key)
     }
 
     /// Returns the time until the certificate ends. It is negative afterwards.
-    #[must_use]
     pub fn seconds_left(&self, now: UnixMillis) -> i64 {
         self.not_after.0.saturating_sub(now.0) / 1000
     }
 }
 
 /// Returns whether a revocation names `holder`, and came after its certificate.
-#[must_use]
 pub fn is_name_revoked(
     holder: &ProcessIdentity,
     certified_at: UnixMillis,

@@ -13,7 +13,6 @@ pub struct FileStamps(Vec<(PathBuf, u64, u64, i64, i64)>);
 
 impl FileStamps {
     /// Reads the stamps of `paths`. A folder stands for the files in it.
-    #[must_use]
     pub fn read(paths: &[&Path]) -> Self {
         let list = |path: &&Path| match std::fs::read_dir(path) {
             Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),

@@ -31,7 +31,6 @@ impl ProcessRole {
         [Self::Node, Self::Router, Self::Operator, Self::InvitedNode, Self::InvitedRouter];
 
     /// Returns the role that an invitation leads to.
-    #[must_use]
     pub fn invited_as(self) -> Option<Self> {
         match self {
             Self::InvitedNode => Some(Self::Node),
@@ -46,7 +45,6 @@ impl ProcessRole {
     }
 
     /// Returns the word that stands for the role in a certificate.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Node => "node",
@@ -79,9 +77,7 @@ pub struct ProcessIdentity {
     pub cluster: ClusterName,
     /// The residency domain.
     pub domain: DomainId,
-    /// The region.
     pub region: RegionId,
-    /// The role.
     pub role: ProcessRole,
     /// The name, unique in the domain.
     pub name: NodeName,
@@ -111,8 +107,6 @@ pub enum IdentityError {
 }
 
 impl IdentityError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Unauthenticated
     }
@@ -178,13 +172,11 @@ impl ProcessIdentity {
     }
 
     /// Returns the domain and the name.
-    #[must_use]
     pub fn node_id(&self) -> NodeId {
         NodeId { name: self.name.clone(), domain: self.domain.clone() }
     }
 
     /// Returns the name, domain and region, for placement checks.
-    #[must_use]
     pub fn to_node_location(&self) -> NodeLocation {
         NodeLocation {
             name: self.name.clone(),
@@ -194,7 +186,6 @@ impl ProcessIdentity {
     }
 
     /// Returns the domain as a destination that pinned data may be cleared for.
-    #[must_use]
     pub fn to_peer_domain(&self) -> PeerDomain {
         PeerDomain::new(self.domain.clone())
     }

@@ -80,14 +80,11 @@ pub enum PkiError {
     DomainExists {
         /// The bundle's file.
         path: PathBuf,
-        /// The domain.
         domain: DomainId,
     },
 }
 
 impl PkiError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::File(error) => error.kind(),
@@ -154,7 +151,6 @@ pub fn init_domain(
 /// The files that [`issue_certificate`] made. [`crate::TlsCredentials::load`] reads their folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssuedFiles {
-    /// The certificate.
     pub certificate: PathBuf,
     /// The private key, mode 0600.
     pub key: PathBuf,

@@ -60,7 +60,6 @@ pub struct DomainTrust {
 /// The CA of each domain. No two domains share a CA.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustBundle {
-    /// The cluster.
     pub cluster: ClusterName,
     /// The cluster's domains.
     pub domains: BTreeMap<DomainId, DomainTrust>,
@@ -99,7 +98,6 @@ impl TrustBundle {
     }
 
     /// Returns the domains in the form in which they travel.
-    #[must_use]
     pub fn to_entries(&self) -> Vec<TrustedDomain> {
         let entries = self.domains.iter().map(|(domain, trust)| TrustedDomain {
             domain: domain.to_string(),
@@ -207,13 +205,11 @@ pub struct SharedTrust(Arc<RwLock<Arc<TrustBundle>>>);
 
 impl SharedTrust {
     /// Begins with `bundle`.
-    #[must_use]
     pub fn new(bundle: TrustBundle) -> Self {
         Self(Arc::new(RwLock::new(Arc::new(bundle))))
     }
 
     /// Returns the bundle as it is now.
-    #[must_use]
     pub fn current(&self) -> Arc<TrustBundle> {
         Arc::clone(&self.0.read())
     }

@@ -87,8 +87,6 @@ impl VerifiedConnection {
         Ok(Self { stream: GatheredWrites::new(stream), peer, _guard: guard })
     }
 
-    /// Returns the peer.
-    #[must_use]
     pub fn peer(&self) -> &PeerInfo {
         &self.peer
     }
@@ -218,7 +216,6 @@ pub struct ChannelFactory {
 
 impl ChannelFactory {
     /// Creates a factory for the process that `credentials` name.
-    #[must_use]
     pub fn new(
         peer_verifier: Arc<PeerVerifier>,
         credentials: Arc<TlsCredentials>,
@@ -268,7 +265,6 @@ impl ChannelFactory {
 }
 
 /// Returns the failure that a service has sent. For a failure of the transport, it returns the first cause.
-#[must_use]
 pub fn status_to_failure(status: tonic::Status) -> Failure {
     if status.metadata().contains_key("bailiwick-kind") {
         return status.into();

@@ -31,7 +31,6 @@ pub struct ExportedBytes(Bytes);
 
 impl ExportedBytes {
     /// Encodes an exportable message.
-    #[must_use]
     pub fn from_message<M: Exportable>(message: &M) -> Self {
         Self(message.to_frame())
     }
@@ -52,7 +51,6 @@ pub enum RpcPayload {
 
 impl RpcPayload {
     /// Encodes a message that may go to any peer.
-    #[must_use]
     pub fn exported<M: Exportable>(message: &M) -> Self {
         Self::Exported(ExportedBytes::from_message(message))
     }

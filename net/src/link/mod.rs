@@ -143,14 +143,11 @@ impl AnyLink {
         }
     }
 
-    /// Returns the peer.
-    #[must_use]
     pub fn peer(&self) -> &VerifiedPeer {
         &self.core().context.peer
     }
 
     /// Returns the domestic link, or `None` if the peer is foreign.
-    #[must_use]
     pub fn as_domestic(&self) -> Option<&PeerLink<Domestic>> {
         match self {
             Self::Domestic(link) => Some(link),
@@ -159,9 +156,6 @@ impl AnyLink {
     }
 
     /// Sends a message as [`PeerLink::call`] does, whether the peer is domestic or foreign.
-    ///
-    /// # Errors
-    /// As [`PeerLink::call`].
     pub async fn call<M: Exportable>(
         &self,
         target: RpcTarget,
@@ -187,7 +181,6 @@ impl AnyLink {
     }
 
     /// Returns why the connection ended, or `None` while it is open.
-    #[must_use]
     pub fn disconnect_reason(&self) -> Option<Disconnect> {
         self.core().main.disconnect_reason()
     }
@@ -206,8 +199,6 @@ impl AnyLink {
 }
 
 impl<S> PeerLink<S> {
-    /// Returns the peer.
-    #[must_use]
     pub fn peer(&self) -> &VerifiedPeer {
         &self.core.context.peer
     }
@@ -240,9 +231,6 @@ impl<S> PeerLink<S> {
     }
 
     /// Opens a stream on the link's second connection. So a bulk transfer never delays other messages.
-    ///
-    /// # Errors
-    /// As [`Self::open_stream`].
     pub async fn open_bulk_stream(
         &self,
         target: RpcTarget,
@@ -254,7 +242,6 @@ impl<S> PeerLink<S> {
     }
 
     /// Returns why the connection ended, or `None` while it is open.
-    #[must_use]
     pub fn disconnect_reason(&self) -> Option<Disconnect> {
         self.core.main.disconnect_reason()
     }

@@ -34,37 +34,31 @@ impl VerifiedPeer {
     }
 
     /// Returns the peer's identity.
-    #[must_use]
     pub fn identity(&self) -> &ProcessIdentity {
         &self.identity
     }
 
     /// Returns the peer's name.
-    #[must_use]
     pub fn name(&self) -> &NodeName {
         &self.identity.name
     }
 
     /// Returns the peer's domain and name.
-    #[must_use]
     pub fn node_id(&self) -> NodeId {
         self.identity.node_id()
     }
 
     /// Returns the peer's domain.
-    #[must_use]
     pub fn domain(&self) -> &DomainId {
         &self.identity.domain
     }
 
     /// Returns the peer's domain as a destination that pinned data may be cleared for.
-    #[must_use]
     pub fn to_peer_domain(&self) -> PeerDomain {
         self.identity.to_peer_domain()
     }
 
     /// Returns whether the peer is in this process's domain.
-    #[must_use]
     pub fn is_domestic(&self) -> bool {
         self.domestic
     }

@@ -104,7 +104,6 @@ impl<S> FrameSender<S> {
     }
 
     /// Returns the peer that reads the stream.
-    #[must_use]
     pub fn peer(&self) -> &VerifiedPeer {
         &self.writer.context.peer
     }
@@ -166,9 +165,6 @@ impl AnySender {
     }
 
     /// Sends an exportable message.
-    ///
-    /// # Errors
-    /// As [`FrameSender::send`].
     pub async fn send<M: Exportable>(&mut self, message: &M) -> Result<(), StreamError> {
         match self {
             Self::Domestic(sender) => sender.send(message).await,
@@ -207,9 +203,6 @@ impl AnySender {
     }
 
     /// Ends the stream with a failure. The failure must not contain personal data.
-    ///
-    /// # Errors
-    /// As [`FrameSender::fail`].
     pub async fn fail(self, failure: &Failure) -> Result<(), StreamError> {
         match self {
             Self::Domestic(sender) => sender.fail(failure).await,
@@ -230,7 +223,6 @@ impl FrameReceiver {
     }
 
     /// Returns the peer that sends the frames.
-    #[must_use]
     pub fn peer(&self) -> &VerifiedPeer {
         &self.context.peer
     }

@@ -113,7 +113,6 @@ pub struct Mesh(Arc<MeshInner>);
 
 impl Mesh {
     /// Creates the mesh of the process `local_identity`, which must come from the process's certificate.
-    #[must_use]
     pub fn new(
         local_identity: ProcessIdentity,
         transport: Arc<dyn Transport>,
@@ -137,19 +136,15 @@ impl Mesh {
     }
 
     /// Returns the identity of this process.
-    #[must_use]
     pub fn local_identity(&self) -> &ProcessIdentity {
         &self.0.local_identity
     }
 
     /// Returns the directory of the peers' addresses. It may be changed at any time.
-    #[must_use]
     pub fn peer_directory(&self) -> &PeerDirectory {
         &self.0.peer_directory
     }
 
-    /// Returns the metrics.
-    #[must_use]
     pub fn metrics(&self) -> Arc<NetMetrics> {
         self.0.metrics.clone()
     }
@@ -191,7 +186,6 @@ impl Mesh {
     /// Returns whether a connection with the peer is open, whichever side has dialed.
     ///
     /// Keep-alive packets run on it, so a silent peer counts as gone after the transport's idle timeout.
-    #[must_use]
     pub fn is_connected(&self, peer: &NodeId) -> bool {
         self.lock_slots()
             .get(peer)
@@ -199,13 +193,11 @@ impl Mesh {
     }
 
     /// Returns whether this process can call the peer without a dial.
-    #[must_use]
     pub fn has_link(&self, peer: &NodeId) -> bool {
         self.lock_slots().get(peer).is_some_and(PeerSlot::has_link)
     }
 
     /// Returns when a frame of the peer last arrived, whichever side had dialed.
-    #[must_use]
     pub fn last_heard(&self, peer: &NodeId) -> Option<Instant> {
         self.lock_slots().get(peer).and_then(|slot| slot.activity.last_heard())
     }

@@ -42,13 +42,11 @@ impl PeerDirectory {
     }
 
     /// Returns a peer's entry.
-    #[must_use]
     pub fn get(&self, peer: &NodeId) -> Option<PeerEntry> {
         self.0.read().get(peer).cloned()
     }
 
     /// Returns all peers in the directory.
-    #[must_use]
     pub fn node_ids(&self) -> Vec<NodeId> {
         self.0.read().keys().cloned().collect()
     }

@@ -27,8 +27,6 @@ pub enum QuicError {
 }
 
 impl QuicError {
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Bind { .. } => ErrorKind::Unavailable,

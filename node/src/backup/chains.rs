@@ -41,7 +41,6 @@ pub(super) fn continues_chain(
                 .any(|id| manifest.members.contains(&id)))
 }
 
-/// Returns the folder of a chain.
 pub(super) fn chain_folder(group: &GroupId, chain: &BackupChain) -> String {
     format!("{group}/{}-{}", chain.began_ms, chain.snapshot_index)
 }

@@ -35,7 +35,6 @@ pub(crate) use self::writer::{BackupRound, BackupWriter};
 /// The place of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupPlace {
-    /// A folder.
     Folder(PathBuf),
     /// A bucket of S3, and the prefix in it.
     Bucket(String, String),
@@ -67,7 +66,6 @@ impl FromStr for BackupPlace {
 /// The settings of a backup.
 #[derive(Debug, Clone)]
 pub struct BackupSettings {
-    /// Its place.
     pub place: BackupPlace,
     /// The days that a restore can go back.
     pub kept_days: u16,

@@ -98,9 +98,6 @@ impl BackupReader {
     }
 
     /// Describes each group's chains.
-    ///
-    /// # Errors
-    /// [`BackupError`].
     pub async fn describe(&self) -> Result<Vec<String>, BackupError> {
         self.check_groups().await?;
         let mut lines = Vec::new();

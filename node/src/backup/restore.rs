@@ -85,9 +85,6 @@ fn jump_ahead(machine: &GroupStateMachine) -> LogId {
 }
 
 /// Checks that a directory holds no node's data.
-///
-/// # Errors
-/// [`BackupError::Living`].
 pub fn check_empty(data_dir: &Path) -> Result<(), BackupError> {
     if RESTORED_ENTRIES.iter().any(|name| data_dir.join(name).exists()) {
         Err(BackupError::Living(format!(

@@ -23,7 +23,6 @@ impl GenerationEvent {
         [Self::Built, Self::Published, Self::Fetched, Self::Opened, Self::Failed];
 
     /// Returns the event's label in metrics.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Built => "built",
@@ -57,7 +56,6 @@ impl GenerationCounters {
     }
 
     /// Returns the number of events of a kind.
-    #[must_use]
     pub fn get(&self, event: GenerationEvent) -> u64 {
         self.0.get(event.counter_index()).map_or(0, |count| count.load(Ordering::Relaxed))
     }

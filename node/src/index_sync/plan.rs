@@ -36,7 +36,6 @@ pub(super) struct PublishedGeneration {
 /// The status of a node's index, which is the input of the decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct IndexStatus {
-    /// A merge is due.
     pub(super) is_merge_due: bool,
     /// The number of rows that a merge would bring up to date.
     pub(super) unmerged_changes: usize,

@@ -73,8 +73,6 @@ pub enum AggregationError {
 }
 
 impl AggregationError {
-    /// The error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::KeyAgreement { .. } | Self::NoKey { .. } | Self::MissingUpdates { .. } => {

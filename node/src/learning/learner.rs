@@ -74,7 +74,6 @@ pub struct FederatedLearning {
     pub models: ModelStore,
     /// The checkpoints on this node's disk.
     pub checkpoints: CheckpointStore,
-    /// The clock.
     pub clock: Clock,
     /// Runs work that blocks or computes for long.
     pub offload: BlockingExecutor,
@@ -110,7 +109,6 @@ impl Drop for KeyOfferGuard {
 
 impl FederatedLearning {
     /// The domain of this node.
-    #[must_use]
     pub fn domain(&self) -> &DomainId {
         self.local_domain.domain()
     }

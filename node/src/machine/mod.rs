@@ -55,7 +55,6 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     /// Measures the disk of `dir`. Returns `None` for a file system that does not tell.
-    #[must_use]
     pub fn measure(dir: &Path) -> Option<Self> {
         let disk = statvfs(dir).ok().filter(|disk| disk.f_blocks > 0)?;
         Some(Self {
@@ -66,7 +65,6 @@ impl DiskSpace {
     }
 
     /// Returns what is wrong with the disk, and the remedy.
-    #[must_use]
     pub fn find_problem(self) -> Option<NodeProblem> {
         let free = format!("the data disk has {} MiB free", self.free_bytes >> 20);
         if self.is_read_only {

@@ -16,7 +16,6 @@ pub struct NodeProblem {
     pub topic: &'static str,
     /// The problem and its remedy.
     pub text: String,
-    /// The severity.
     pub severity: Severity,
 }
 

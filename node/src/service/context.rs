@@ -69,7 +69,6 @@ pub struct ServiceContext {
     pub(crate) stage_meter: super::stage_meter::StageMeter,
     /// Limits of reads and writes.
     pub time_limits: TimeLimits,
-    /// The clock.
     pub clock: Clock,
     /// The source of random ids.
     pub entropy: Arc<dyn EntropySource>,
@@ -77,7 +76,6 @@ pub struct ServiceContext {
 
 impl ServiceContext {
     /// Returns the domain of this node.
-    #[must_use]
     pub fn domain(&self) -> &DomainId {
         &self.identity.domain
     }

@@ -25,7 +25,6 @@ pub struct RemoteDomainClient {
 
 impl RemoteDomainClient {
     /// A client with a time limit that fits into a recommendation.
-    #[must_use]
     pub fn new(mesh: Arc<Mesh>, control: Arc<ControlState>) -> Self {
         Self { mesh, control, timeout: DEFAULT_TIMEOUT }
     }

@@ -57,26 +57,22 @@ impl GroupAccess {
     }
 
     /// The group's id.
-    #[must_use]
     pub fn id(&self) -> &GroupId {
         &self.holders.group
     }
 
     /// This node's replica, while the rows come from it.
-    #[must_use]
     pub fn replica(&self) -> Option<&Arc<RaftGroup>> {
         self.replica.as_ref().filter(|group| self.reader.is_replica() && group.is_served())
     }
 
     /// The rows. After any call that waits, it has the user's rows except events, complaints and merges.
     /// `read` gets the others.
-    #[must_use]
     pub fn reader(&self) -> &RowReader {
         &self.reader
     }
 
     /// Whether this node leads.
-    #[must_use]
     pub fn is_leader(&self) -> bool {
         self.replica().is_some_and(|group| group.is_leader())
     }

@@ -34,7 +34,6 @@ use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserRecord
 /// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
 #[derive(Clone)]
 pub struct UserShard {
-    /// The group.
     pub group: Arc<GroupAccess>,
     /// The cipher that opens and seals the group's rows.
     pub cipher: Arc<RowCipher>,
@@ -62,19 +61,16 @@ pub struct UserShards {
 
 impl UserShards {
     /// Returns the pseudonymous key of a user in this domain.
-    #[must_use]
     pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
         self.secret.user_key(issuer, subject)
     }
 
     /// Returns the id of the receipt for an erasure that the user requested at `asked`.
-    #[must_use]
     pub fn erasure_id(&self, user: &UserKey, asked: UnixMillis) -> [u8; 16] {
         self.secret.erasure_receipt_id(user, asked)
     }
 
     /// Returns the id of a case about a user.
-    #[must_use]
     pub fn case_id(&self, user: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
         self.secret.case_id(user, parts)
     }
@@ -85,7 +81,6 @@ impl UserShards {
     }
 
     /// Returns the shard that a user belongs to.
-    #[must_use]
     pub fn shard_of(&self, user: &UserKey) -> UserShard {
         self.shard_at(self.secret.slot_of(user).get().into(), Some(*user))
     }
@@ -119,13 +114,11 @@ impl UserShards {
     }
 
     /// Returns the bytes of the users whose rows this node keeps open.
-    #[must_use]
     pub fn count_open_bytes(&self) -> usize {
         self.open_users.count_bytes()
     }
 
     /// Returns all shards.
-    #[must_use]
     pub fn list(&self) -> Vec<UserShard> {
         (0..self.parts.len()).map(|number| self.shard_at(number, None)).collect()
     }

@@ -30,7 +30,6 @@ pub enum StartError {
     Owners {
         /// The file.
         path: PathBuf,
-        /// The problem.
         problem: String,
     },
     /// A restore has made another number of users groups than the settings have.
@@ -91,7 +90,6 @@ pub enum StartError {
     /// Raft does not start.
     #[error("group {group} does not start: {why}")]
     Raft {
-        /// The group.
         group: String,
         /// The error's own text.
         why: String,
@@ -121,7 +119,6 @@ pub enum StartError {
 
 impl StartError {
     /// Returns the error in words. For a refusal of the system, it adds what the operator can do.
-    #[must_use]
     pub fn describe(&self) -> String {
         let mut causes = std::iter::successors(self.source(), |cause| (*cause).source());
         let refusal = causes.find_map(|cause| {
@@ -143,8 +140,6 @@ impl StartError {
         format!("{self}{remedy}")
     }
 
-    /// The kind of failure.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::File(error) => error.kind(),

@@ -184,19 +184,16 @@ impl NodeCore {
     }
 
     /// The parts that services and background tasks share.
-    #[must_use]
     pub fn components(&self) -> &Arc<NodeComponents> {
         &self.components
     }
 
     /// The services for routers.
-    #[must_use]
     pub fn services(&self) -> &Arc<NodeServices> {
         &self.services
     }
 
     /// The groups that run here.
-    #[must_use]
     pub fn groups(&self) -> &RaftGroups {
         &self.running.groups
     }
@@ -302,13 +299,11 @@ impl Node {
     }
 
     /// The address for routers.
-    #[must_use]
     pub fn edge_address(&self) -> SocketAddr {
         self.edge_address
     }
 
     /// The address for operators.
-    #[must_use]
     pub fn admin_address(&self) -> SocketAddr {
         self.admin_address
     }

@@ -53,9 +53,7 @@ const WARM_UP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The services of a node.
 pub struct NodeServices {
-    /// Recommendations.
     pub recommendations: Arc<RecommendService>,
-    /// Events.
     pub events: Arc<EventService>,
     /// Past events.
     pub imports: Arc<ImportService>,
@@ -88,7 +86,6 @@ macro_rules! server {
 
 impl NodeServices {
     /// The public services of `bailiwick.v1`, and those for routers alone.
-    #[must_use]
     pub fn build_routes(&self) -> Routes {
         let mut routes = Routes::builder();
         routes

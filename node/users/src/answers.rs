@@ -35,7 +35,6 @@ impl AnswerTimes {
     }
 
     /// Returns the times as rows and messages hold them.
-    #[must_use]
     pub fn to_stored(self) -> Vec<i64> {
         vec![self.consent.0, self.sensitive.0, self.toggle.0]
     }

@@ -79,20 +79,17 @@ impl KnownUser {
     }
 
     /// Returns whether the user has moved to another domain, and has not come back.
-    #[must_use]
     pub fn has_left(&self) -> bool {
         self.choices.left_at.is_some()
     }
 
     /// Returns whether the user has left or was erased, and has permitted nothing since.
-    #[must_use]
     pub fn is_gone(&self) -> bool {
         self.has_left() || self.erased_at.is_some() && !self.choices.has_permission()
     }
 
     /// Returns the switch for an event whose token was issued by that time. An open tab must not begin a new profile of
     /// a user who was erased.
-    #[must_use]
     pub fn toggle_for_events(&self, issued_by: Option<UnixMillis>) -> Toggle {
         let is_from_before = issued_by.is_some() && issued_by < self.erased_at;
         if is_from_before && self.is_gone() { Toggle::Off } else { self.choices.toggle_in_force() }
@@ -100,14 +97,12 @@ impl KnownUser {
 
     /// Returns whether no merge may take the user as a guest. Facts without a time are from an import, unless the
     /// user has chosen in an app. Releases before 0.3 gave no facts a time.
-    #[must_use]
     pub fn is_account(&self) -> bool {
         let is_imported = self.facts.as_ref().is_some_and(|facts| facts.stated_at.0 == 0);
         self.role == UserRole::Account || is_imported && self.choices.asked_at <= BEFORE_ANY_CHOICE
     }
 
     /// Returns the stored age, if it is a child's.
-    #[must_use]
     pub fn child_age(&self) -> Option<(AgeBand, AgeAssurance)> {
         let facts = self.facts.as_ref().filter(|facts| facts.is_minor());
         facts.map(|facts| (facts.age_band, facts.age_assurance))
@@ -290,7 +285,6 @@ impl KnownUser {
 
 impl StoredRequestFacts {
     /// Returns whether the age is known, and below 18.
-    #[must_use]
     pub fn is_minor(&self) -> bool {
         is_child(self.age_band)
     }
@@ -308,7 +302,6 @@ fn is_child(age: AgeBand) -> bool {
 }
 
 /// Returns whether `age` is a child's, and `other` is higher or unknown.
-#[must_use]
 pub fn is_younger(age: AgeBand, other: AgeBand) -> bool {
     is_child(age) && (!is_child(other) || age.lower_bound() < other.lower_bound())
 }

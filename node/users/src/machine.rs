@@ -39,7 +39,6 @@ pub struct UsersMachine {
 
 impl UsersMachine {
     /// Creates a machine that seals and opens rows with `cipher` and keeps `popularity` up to date.
-    #[must_use]
     pub fn new(cipher: Arc<RowCipher>, popularity: Arc<ItemPopularity>) -> Self {
         Self { cipher, popularity, cache: None, part: AppliedPart::All, restored_logs: None }
     }

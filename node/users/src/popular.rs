@@ -25,7 +25,6 @@ const SHARED_ITEMS_MAX: usize = 10_000;
 
 /// Returns the items that at least `k_min` users of these groups took, heaviest first. Each user is in one group only,
 /// so the groups' counts add up.
-#[must_use]
 pub fn release_popular_items<'a>(
     groups: impl Iterator<Item = &'a ItemPopularity>,
     k_min: u32,

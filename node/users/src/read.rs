@@ -75,8 +75,6 @@ pub enum UserReadError {
 }
 
 impl UserReadError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Store(error) => error.kind(),
@@ -89,7 +87,6 @@ impl UserReadError {
 /// An entry of a profile.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProfileEntry {
-    /// The item.
     pub item: ItemId,
     /// The strength of the user's opinion, -1 to 1.
     pub weight: f32,
@@ -121,7 +118,6 @@ pub struct UserProfile {
 /// An item that must never be shown to the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockedItem {
-    /// The item.
     pub item: ItemId,
     /// The time since which the item is blocked.
     pub at: UnixMillis,
@@ -185,9 +181,6 @@ pub struct DecisionSubjects {
 }
 
 /// Derives the names of a user in the decision log.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_decision_subjects(
     reader: &RowReader,
     cipher: &RowCipher,
@@ -205,9 +198,6 @@ pub fn read_decision_subjects(
 }
 
 /// Reads the time at which the user's rows were last erased, by the leader's clock.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_unlinked_at(
     reader: &RowReader,
     user: &UserKey,
@@ -216,9 +206,6 @@ pub fn read_unlinked_at(
 }
 
 /// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_known_user(
     reader: &RowReader,
     cipher: &RowCipher,
@@ -240,9 +227,6 @@ pub fn read_known_user(
 
 /// Reads the time at which the user last asked for an erasure. A tombstone from before log version 9 does not count,
 /// since a move may have left it.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_erased_at(
     reader: &RowReader,
     user: &UserKey,
@@ -259,17 +243,11 @@ fn read_tombstone(
 }
 
 /// Returns whether the group has rows of the user.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn has_rows(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
     Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.is_some())
 }
 
 /// Returns whether the group has rows of the user, or a tombstone.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
     Ok(has_rows(reader, user)? || reader.get(&tombstone_key(user))?.is_some())
 }
@@ -318,9 +296,6 @@ pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
 
 /// Returns the sealed rows of which [`read_user`] makes its record. Equal rows give an equal record. `None` for a user
 /// from before log version 10, whose record has further rows.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_sealed_rows(
     reader: &RowReader,
     user: &UserKey,
@@ -341,9 +316,6 @@ fn has_no_record(key_row: &[u8]) -> bool {
 }
 
 /// Reads the descent of a group. `None` unless a restore has divided the domain's groups.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_lineage(reader: &RowReader) -> Result<Option<LineageRow>, UserReadError> {
     Ok(reader.get(&UsersRowKind::Lineage.prefix())?.map(|row| decode_row(&row)).transpose()?)
 }

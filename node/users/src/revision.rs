@@ -33,9 +33,7 @@ impl fmt::Display for GroupIncarnation {
 /// A state of a group: the result of all entries up to a log index of one incarnation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupRevision {
-    /// The group.
     pub group: GroupId,
-    /// The log index.
     pub log_index: u64,
     /// The group's incarnation.
     pub incarnation: GroupIncarnation,
@@ -45,7 +43,6 @@ pub struct GroupRevision {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no revision of {group} can be made in domain {home}")]
 pub struct ForeignGroupError {
-    /// The group.
     pub group: GroupId,
     /// The domain of this node.
     pub home: DomainId,
@@ -54,7 +51,6 @@ pub struct ForeignGroupError {
 impl ForeignGroupError {
     /// Returns the error class. It is always [`ErrorKind::Broken`], since a node writes only to groups of its own
     /// domain.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Broken
     }
@@ -71,7 +67,6 @@ pub struct RevisionKeys {
 
 impl RevisionKeys {
     /// Creates the keys of a node in `home`.
-    #[must_use]
     pub fn new(cluster: &SecretKey, home: DomainId, domain: &DomainSecret) -> Self {
         Self {
             global_key: cluster.derive_key("revisions"),
@@ -95,7 +90,6 @@ impl RevisionKeys {
     }
 
     /// Returns true if the revision is of another domain's users. It says nothing about the data of this one.
-    #[must_use]
     pub fn is_foreign(&self, text: &str) -> bool {
         parse_revision(text)
             .is_some_and(|(revision, ..)| self.key_for_group(&revision.group).is_none())

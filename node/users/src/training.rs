@@ -35,8 +35,6 @@ pub enum TrainingDataError {
 }
 
 impl TrainingDataError {
-    /// The error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Read(error) => error.kind(),
@@ -52,7 +50,6 @@ impl TrainingDataError {
 ///
 /// A pack can bound what sums reveal about a user. Then `total_epsilon`, which all sums together reveal, must be
 /// within the bound. `None` means that the sums have no noise and reveal more than any bound allows.
-#[must_use]
 pub fn may_train_on(
     law: &ApplicableLaw,
     person: &TrainingProfile,
@@ -208,7 +205,6 @@ impl DomainHistories {
     }
 
     /// Returns the users, without those who must be missing beside the departed ones.
-    #[must_use]
     pub fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
         if let Some(departed) = departed {
             let others = departed.count_to_exclude(self.gone);

@@ -57,7 +57,6 @@ fn render_group(group: &v1::GroupStatus, nodes: &[(&str, &str)]) -> Markup {
 }
 
 /// Renders the page. Its script loads `#cluster` again every two seconds.
-#[must_use]
 pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
     let located = || {
         status.domains.iter().flat_map(|domain| domain.nodes.iter().map(move |node| (domain, node)))

@@ -7,7 +7,6 @@ use super::text::capitalize;
 use crate::layout::{PageFrame, SiteKind};
 
 /// Renders the ways to log in, each as an address and a label.
-#[must_use]
 pub fn render_login(message: &str, ways: &[(String, &str)]) -> String {
     let content = html! {
         .console.entrance {
@@ -20,7 +19,6 @@ pub fn render_login(message: &str, ways: &[(String, &str)]) -> String {
 }
 
 /// Renders the made-up staff of `bailiwick dev`, each as a domain and a handle.
-#[must_use]
 pub fn render_staff_choice(people: &[(&str, &str)]) -> String {
     let lead = "Each domain has three made-up people, since nobody changes the law alone. \
         Write a draft as one, then approve it as another.";

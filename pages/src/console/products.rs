@@ -19,7 +19,6 @@ const ROW_KINDS: [(&str, &str); 9] = [
 ];
 
 /// Renders the page.
-#[must_use]
 pub fn render_products(view: &StaffView) -> String {
     let lead =
         "Find a product, see its rows with their reasons, and change them. A change holds at once.";

@@ -5,14 +5,12 @@ use bailiwick_core::policy::{AlgorithmVariant, PackFile, Signal, describe_varian
 use bailiwick_proto::v1;
 
 /// Shortens a time of the API to `2027-01-25 09:30 UTC`.
-#[must_use]
 pub fn format_time(at: &str) -> String {
     let time = at.parse::<jiff::Timestamp>();
     time.map_or_else(|_| at.to_owned(), |time| time.strftime("%F %H:%M UTC").to_string())
 }
 
 /// Spells out the characters that move the cursor or turn the direction of a line. They could hide a part of it.
-#[must_use]
 pub fn reveal_controls(line: &str) -> String {
     let mut shown = String::with_capacity(line.len());
     for letter in line.chars() {

@@ -14,7 +14,6 @@ pub type PageQuery = BTreeMap<String, String>;
 pub struct LawView {
     /// The packs, with the suspensions that hold.
     pub packs: PackSet,
-    /// The suspensions.
     pub suspensions: Vec<v1::PolicySuspension>,
     /// The day, in UTC.
     pub today: Date,
@@ -37,7 +36,6 @@ pub struct StaffLogin {
 
 /// The common content of all pages behind the login.
 pub struct StaffView {
-    /// The law.
     pub law: LawView,
     /// The ledger's report.
     pub status: v1::LawStatus,
@@ -47,7 +45,6 @@ pub struct StaffView {
 
 impl LawView {
     /// Returns the version of a pack that counts today, or else the first one to come.
-    #[must_use]
     pub fn find_current(&self, pack: &str) -> Option<&PackFile> {
         let versions = || self.packs.packs().filter(|file| file.pack().as_str() == pack);
         let begun = versions().filter(|file| file.effective_from() <= self.today);
@@ -83,7 +80,6 @@ impl StaffView {
 }
 
 /// Returns the version that `file` replaces on its first day.
-#[must_use]
 pub fn find_base_version(versions: &[v1::PackVersion], file: &PackFile) -> Option<u32> {
     let first_day = file.effective_from().to_string();
     let others = versions

@@ -17,7 +17,6 @@ use crate::layout::{PageFrame, SiteKind};
 pub const DEMO_TOKEN_PATH: &str = "/shop/token";
 
 /// Renders the reference page.
-#[must_use]
 pub fn render_reference(document: &Value, site: SiteKind) -> String {
     let groups = group_operations(document);
     let content = html! {

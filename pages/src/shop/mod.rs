@@ -20,7 +20,6 @@ pub const CONTENT_POLICY: &str = "default-src 'self'; img-src 'self' https: http
                                   form-action 'self'; frame-ancestors 'none'";
 
 /// Renders the shop.
-#[must_use]
 pub fn render_shop(view: &ShopView) -> String {
     let is_home = matches!(view.subject, PageSubject::Home);
     let content = html! {

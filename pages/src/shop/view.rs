@@ -64,7 +64,6 @@ pub enum PageSubject {
 pub struct ProductDetails {
     /// The product.
     pub card: ItemCard,
-    /// Its description.
     pub description: String,
     /// Names and values, such as those of its sizes.
     pub facts: Vec<(String, String)>,
@@ -79,7 +78,6 @@ pub struct ProductDetails {
 pub struct PageLink {
     /// The URL.
     pub address: String,
-    /// The label.
     pub label: String,
     /// True if it leads to this page.
     pub is_current: bool,
@@ -103,7 +101,6 @@ pub struct ChoiceButton {
     pub field: &'static str,
     /// The value that a click sends.
     pub value: String,
-    /// The label.
     pub label: String,
     /// A second line below a person's name.
     pub detail: String,
@@ -116,7 +113,6 @@ pub struct ChoiceButton {
 pub struct ItemCard {
     /// The id.
     pub item: String,
-    /// The title.
     pub title: String,
     /// The URL of its product page.
     pub address: String,
@@ -135,7 +131,6 @@ pub struct ItemCard {
 /// One question that the law answers.
 #[derive(Debug, Clone, Default)]
 pub struct LawStep {
-    /// The question.
     pub question: &'static str,
     /// The answer in a few words.
     pub answer: String,

@@ -72,21 +72,17 @@ fn durability_channel() -> (DurabilityCallback, impl Future<Output = Result<(), 
 
 impl GroupLog {
     /// Creates the part of `group` in the node's log. `membership_check` says which memberships may be written.
-    #[must_use]
     pub fn new(log: WriteAheadLog, group: GroupId, membership_check: MembershipCheck) -> Self {
         let name = group.to_string().into();
         Self { log, group, name, membership_check }
     }
 
-    /// The group.
-    #[must_use]
     pub fn group(&self) -> &GroupId {
         &self.group
     }
 
     /// Whether the log has neither a vote nor an entry of the group, not even a purged one. Returns `false` also if the
     /// log has failed.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         let log = &self.log;
         let name = &self.name;
@@ -95,14 +91,12 @@ impl GroupLog {
     }
 
     /// Returns the last entry that was purged. Returns `None` also if the log has failed.
-    #[must_use]
     pub fn last_purged_log_id(&self) -> Option<LogId> {
         self.log.last_purged(&self.name).ok().flatten().map(position_to_log_id)
     }
 
     /// Returns the last entry, or the last purged one if there is no other. Returns `None` also if the log has
     /// failed.
-    #[must_use]
     pub fn last_log_id(&self) -> Option<LogId> {
         self.log
             .last_position(&self.name)

@@ -18,7 +18,6 @@ pub type MembershipCheck = Arc<dyn Fn(&Membership) -> Result<(), MembershipRefus
 
 /// Builds the check for `group`. Every member, voter or learner, must stand where the group's data may live. The log
 /// must not get a version above `newest`, which is the newest that this build applies.
-#[must_use]
 pub fn build_membership_check(group: GroupId, newest: LogVersion) -> MembershipCheck {
     Arc::new(move |membership| {
         let found = LogVersion::of_membership(membership);

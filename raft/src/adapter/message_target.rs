@@ -19,7 +19,6 @@ struct MessageTargetForm {
 
 /// Appends to an encoded message the member that it is meant for. Protobuf skips unknown fields, so the message need
 /// not be encoded again.
-#[must_use]
 pub fn add_target(member: RaftId, message: &Bytes) -> Bytes {
     let mut addressed = Vec::with_capacity(message.len() + 11);
     addressed.extend_from_slice(message);
@@ -28,7 +27,6 @@ pub fn add_target(member: RaftId, message: &Bytes) -> Bytes {
 }
 
 /// Whether a message is meant for `member`. A message that names no member is meant for none.
-#[must_use]
 pub fn has_target(member: RaftId, message: &Bytes) -> bool {
     let form = message.get(1..).map(MessageTargetForm::decode);
     form.and_then(Result::ok).is_some_and(|form| form.to == member)

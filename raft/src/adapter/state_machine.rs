@@ -81,9 +81,6 @@ impl std::fmt::Debug for GroupStateMachine {
 impl GroupStateMachine {
     /// Opens the state of the log's group, and checks that log and snapshot can bring it up to date.
     /// Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`GroupOpenError`].
     pub fn open(parts: GroupParts, log: &GroupLog) -> Result<Self, GroupOpenError> {
         let group = log.group().clone();
         let state = parts.store.open_group(&group)?;
@@ -123,13 +120,11 @@ impl GroupStateMachine {
     }
 
     /// A handle for reading the applied state.
-    #[must_use]
     pub fn reader(&self) -> StateReader {
         self.inner.state.reader()
     }
 
     /// Returns the executor for the group's blocking work.
-    #[must_use]
     pub fn blocking_executor(&self) -> BlockingExecutor {
         self.inner.parts.blocking_executor
     }
@@ -143,7 +138,6 @@ impl GroupStateMachine {
     }
 
     /// Returns the number of snapshots that were not written since the start, mostly for lack of room.
-    #[must_use]
     pub fn declined_snapshots(&self) -> u64 {
         self.inner.declined_snapshots.load(Ordering::Relaxed)
     }
@@ -158,8 +152,6 @@ impl GroupStateMachine {
         drop(self.inner.snapshot_lock.lock().await);
     }
 
-    /// Returns the current snapshot.
-    #[must_use]
     pub fn current_snapshot(&self) -> Option<Snapshot> {
         let table = self.inner.state.snapshots().current()?;
         Some(Snapshot { meta: table.state.snapshot_meta(), snapshot: table.file.clone() })

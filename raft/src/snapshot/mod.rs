@@ -98,19 +98,16 @@ impl SnapshotFile {
     }
 
     /// Returns the file's path.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
     /// Returns the open file.
-    #[must_use]
     pub fn file(&self) -> &Arc<File> {
         &self.file
     }
 
     /// Returns a reader of the whole file, for sending.
-    #[must_use]
     pub fn reader(&self) -> SharedFileReader {
         SharedFileReader { file: self.file.clone(), at: 0 }
     }

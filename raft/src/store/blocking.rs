@@ -75,7 +75,6 @@ pub enum GroupOpenError {
         "{group} has state up to index {have} and no log before {purged}: it must be fetched from peers"
     )]
     MustFetch {
-        /// The group.
         group: GroupId,
         /// The last entry that the state or the snapshot covers.
         have: u64,
@@ -86,7 +85,6 @@ pub enum GroupOpenError {
     /// one. Otherwise it could vote again in a term in which it has voted.
     #[error("{group} has state up to index {have} and no log: it must be fetched from peers")]
     LogLost {
-        /// The group.
         group: GroupId,
         /// The last entry that the state or the snapshot covers.
         have: u64,
@@ -94,7 +92,6 @@ pub enum GroupOpenError {
     /// The state or the snapshot has a membership that this node can't accept.
     #[error("the members of {group} are not allowed: {why}")]
     Membership {
-        /// The group.
         group: GroupId,
         /// The refusal.
         why: MembershipRefusal,
@@ -106,13 +103,10 @@ pub enum GroupOpenError {
 
 impl GroupOpenError {
     /// Whether this member has lost something that it had acknowledged. The node must join again as a new member.
-    #[must_use]
     pub fn is_member_lost(&self) -> bool {
         matches!(self, Self::MustFetch { .. } | Self::LogLost { .. })
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::MustFetch { .. } | Self::LogLost { .. } => ErrorKind::Stale,

@@ -85,8 +85,6 @@ pub enum DataDirError {
 }
 
 impl DataDirError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NewerVersion { .. } => ErrorKind::Stale,
@@ -148,9 +146,6 @@ impl DataDir {
     }
 
     /// Checks that [`DataDir::open`] would accept the directory's owner and version. It changes nothing.
-    ///
-    /// # Errors
-    /// As [`DataDir::open`].
     pub fn check_owner(
         path: &Path,
         cluster: &ClusterName,
@@ -160,25 +155,21 @@ impl DataDir {
     }
 
     /// Returns the directory's path.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
     /// Returns the id with which the node registers.
-    #[must_use]
     pub fn raft_id(&self) -> RaftId {
         self.raft_id
     }
 
     /// Returns the directory's own random id.
-    #[must_use]
     pub fn id(&self) -> DirectoryId {
         self.id
     }
 
     /// Returns the directory of the write-ahead log.
-    #[must_use]
     pub fn log_path(&self) -> PathBuf {
         self.path.join("log")
     }
@@ -202,7 +193,6 @@ impl DataDir {
     }
 
     /// Lists the copies of rows that nothing reads: former and damaged states, damaged snapshots, and lost members.
-    #[must_use]
     pub fn list_leftovers(&self) -> Vec<PathBuf> {
         let list =
             |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
@@ -215,7 +205,6 @@ impl DataDir {
     }
 
     /// Returns the directory of a group's snapshots.
-    #[must_use]
     pub fn snapshots_path(&self, group: &GroupId) -> PathBuf {
         self.path.join("snapshots").join(group.to_string())
     }
@@ -257,9 +246,6 @@ fn move_member(path: &Path) -> Result<PathBuf, StoreError> {
 }
 
 /// Removes a file or a directory with all in it, if it exists.
-///
-/// # Errors
-/// [`StoreError::Io`].
 pub fn remove_tree(path: &Path) -> Result<(), StoreError> {
     match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

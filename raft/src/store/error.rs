@@ -62,8 +62,6 @@ impl StoreError {
         move |source| Self::Io { what, path, source: Arc::new(source) }
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Io { .. }
@@ -78,7 +76,6 @@ impl StoreError {
 
     /// Whether the environment is to blame: rights, space or another process. Rebuilding the state would not help
     /// then.
-    #[must_use]
     pub fn is_environmental(&self) -> bool {
         use io::ErrorKind as K;
         let Self::Io { source, .. } = self else { return false };

@@ -108,19 +108,16 @@ impl GroupStore {
     }
 
     /// The group.
-    #[must_use]
     pub fn id(&self) -> &GroupId {
         &self.inner.id
     }
 
     /// Returns a handle for reading.
-    #[must_use]
     pub fn reader(&self) -> StateReader {
         StateReader { group: self.inner.clone() }
     }
 
     /// Returns the applied position, membership and hash, all of one moment.
-    #[must_use]
     pub fn applied_state(&self) -> AppliedState {
         self.inner.applied_state()
     }

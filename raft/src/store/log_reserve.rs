@@ -17,13 +17,11 @@ impl Default for LogReserve {
 
 impl LogReserve {
     /// Creates a reserve of `bytes`.
-    #[must_use]
     pub fn new(bytes: u64) -> Self {
         Self(Arc::new(AtomicU64::new(bytes)))
     }
 
     /// Returns the bytes that must stay free.
-    #[must_use]
     pub fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }

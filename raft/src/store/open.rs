@@ -51,7 +51,6 @@ impl StateStore {
     }
 
     /// Returns the data directory.
-    #[must_use]
     pub fn data_dir(&self) -> &DataDir {
         &self.inner.dir
     }

@@ -29,7 +29,6 @@ impl std::fmt::Debug for StateReader {
 
 impl StateReader {
     /// Returns the version of the log after the last entry applied.
-    #[must_use]
     pub fn log_version(&self) -> LogVersion {
         LogVersion::of_membership(self.group.applied_state().membership.membership())
     }
@@ -81,13 +80,11 @@ impl StateReader {
 
     /// Follows the index of the last applied entry, which is 0 before the first. So a read can wait for the index
     /// that its revision names.
-    #[must_use]
     pub fn watch_applied_index(&self) -> watch::Receiver<u64> {
         self.group.applied_index.subscribe()
     }
 
     /// Returns the applied position, membership and hash, all of one moment.
-    #[must_use]
     pub fn applied_state(&self) -> AppliedState {
         self.group.applied_state()
     }

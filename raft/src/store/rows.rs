@@ -19,9 +19,7 @@ pub(crate) const FIRST_KEY: &[u8] = &[RESERVED_KEY_BYTE + 1];
 /// One row.
 #[derive(Clone, PartialEq, Eq)]
 pub struct KeyValue {
-    /// The key.
     pub key: Bytes,
-    /// The value.
     pub value: Bytes,
 }
 
@@ -40,13 +38,11 @@ pub enum RowError {
     /// The key belongs to the store itself.
     #[error("a key begins with the reserved byte 0")]
     KeyReserved,
-    /// The key is too long.
     #[error("a key has {len} bytes, at most {KEY_BYTES_MAX} are allowed")]
     KeyTooLong {
         /// Bytes found.
         len: usize,
     },
-    /// The value is too long.
     #[error("a value has {len} bytes, at most {VALUE_BYTES_MAX} are allowed")]
     ValueTooLong {
         /// Bytes found.
@@ -56,7 +52,6 @@ pub enum RowError {
 
 impl RowError {
     /// Returns the error class, which is always [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }
@@ -82,7 +77,6 @@ pub(crate) fn check_row(key: &[u8], value: &[u8]) -> Result<(), RowError> {
 }
 
 /// Returns the first key after every key that begins with `prefix`, or `None` if there is no such key.
-#[must_use]
 pub fn first_key_after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let keep = prefix.iter().rposition(|b| *b != u8::MAX)?;
     let mut end = prefix.get(..=keep)?.to_vec();

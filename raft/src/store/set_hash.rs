@@ -40,20 +40,17 @@ impl SetHash {
     }
 
     /// Returns 48 bits of the hash. A metric can carry them without rounding.
-    #[must_use]
     pub fn short_hash(&self) -> u64 {
         let [first, ..] = self.0;
         first >> 16
     }
 
     /// Returns the hash as bytes, little-endian.
-    #[must_use]
     pub fn to_bytes(self) -> Vec<u8> {
         self.0.iter().flat_map(|limb| limb.to_le_bytes()).collect()
     }
 
     /// Reads the output of [`Self::to_bytes`]. Returns `None` if there are not 32 bytes.
-    #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (limbs, rest) = bytes.as_chunks::<8>();
         let limbs: [[u8; 8]; 4] = limbs.try_into().ok()?;

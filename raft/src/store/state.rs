@@ -38,13 +38,11 @@ struct AppliedStateForm {
 
 impl AppliedState {
     /// Returns the position and membership that a snapshot of this state covers.
-    #[must_use]
     pub fn snapshot_meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.last_applied, last_membership: self.membership.clone() }
     }
 
     /// Returns the index of the last entry applied, or 0 if there is none.
-    #[must_use]
     pub fn applied_index(&self) -> u64 {
         self.last_applied.map_or(0, |id| id.index)
     }
@@ -72,7 +70,6 @@ impl AppliedState {
     }
 
     /// Encodes the row.
-    #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let form = AppliedStateForm {
             version: VERSION,

@@ -34,7 +34,6 @@ impl<'a> StateView<'a> {
     }
 
     /// The value of `key`.
-    #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Bytes> {
         if let Some(changed) = self.changes.get(key) {
             return changed.clone();
@@ -63,7 +62,6 @@ impl<'a> StateView<'a> {
 
     /// Returns the first `limit` rows whose keys begin with `prefix`. If `after` is given, only rows behind that key
     /// count.
-    #[must_use]
     pub fn scan_prefix(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<KeyValue> {
         let end = rows::first_key_after_prefix(prefix);
         let from = match after {
@@ -75,7 +73,6 @@ impl<'a> StateView<'a> {
     }
 
     /// Returns the first `limit` rows of a range of keys.
-    #[must_use]
     pub fn scan_range(&self, range: KeyRange<'_>, limit: usize) -> Vec<KeyValue> {
         let Some(range) = clamp_to_group_keys(range) else { return Vec::new() };
         let changes = self.changes.range::<[u8], _>(range);

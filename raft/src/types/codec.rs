@@ -49,8 +49,6 @@ pub enum CodecError {
 }
 
 impl CodecError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NewerVersion { .. } => ErrorKind::Stale,

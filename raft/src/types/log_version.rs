@@ -107,19 +107,16 @@ impl LogVersion {
     pub const NEWEST: Self = Self(13);
 
     /// Returns the version with this number. A member that states 0 is of the first version.
-    #[must_use]
     pub fn from_number(number: u32) -> Self {
         Self(number.max(Self::FIRST.0))
     }
 
     /// Returns the version's number.
-    #[must_use]
     pub fn number(self) -> u32 {
         self.0
     }
 
     /// Returns the version that a log has after an entry with this membership.
-    #[must_use]
     pub fn of_membership(membership: &Membership) -> Self {
         membership.nodes().map(|(_, member)| member.log_version).min().unwrap_or(Self::FIRST)
     }

@@ -23,13 +23,11 @@ pub type RaftId = u64;
 pub const NODE_RAFT_ID_BOUND: RaftId = 1 << 53;
 
 /// Returns the id under which a node begins its incarnation in a group, after `earlier_incarnations`.
-#[must_use]
 pub fn incarnation_to_raft_id(node: RaftId, earlier_incarnations: u32) -> RaftId {
     node | NODE_RAFT_ID_BOUND.wrapping_mul(earlier_incarnations.into())
 }
 
 /// Returns the id with which a member's node has registered.
-#[must_use]
 pub fn raft_id_to_node(member: RaftId) -> RaftId {
     member % NODE_RAFT_ID_BOUND
 }
@@ -51,13 +49,11 @@ macro_rules! opaque {
             }
 
             /// The encoded bytes.
-            #[must_use]
             pub fn as_bytes(&self) -> &Bytes {
                 &self.0
             }
 
             /// The encoded bytes, by value.
-            #[must_use]
             pub fn into_bytes(self) -> Bytes {
                 self.0
             }
@@ -86,7 +82,6 @@ pub struct GroupMember {
     pub name: NodeName,
     /// Its residency domain.
     pub domain: DomainId,
-    /// Its region.
     pub region: RegionId,
     /// The newest log version that its build applies.
     pub log_version: LogVersion,
@@ -94,13 +89,11 @@ pub struct GroupMember {
 
 impl GroupMember {
     /// Describes the member at `site`, whose build applies logs up to `log_version`.
-    #[must_use]
     pub fn new(site: NodeLocation, log_version: LogVersion) -> Self {
         Self { name: site.name, domain: site.domain, region: site.region, log_version }
     }
 
     /// Returns the domain and the name.
-    #[must_use]
     pub fn node_id(&self) -> NodeId {
         NodeId { name: self.name.clone(), domain: self.domain.clone() }
     }

@@ -54,7 +54,6 @@ pub enum LogError {
     /// Entries of a group are missing.
     #[error("the log of {group} lacks entry {index}")]
     MissingEntry {
-        /// The group.
         group: String,
         /// The first entry that is missing.
         index: u64,
@@ -62,7 +61,6 @@ pub enum LogError {
     /// An appended entry does not follow the last one.
     #[error("entry {found} of {group} does not follow entry {last}")]
     NotConsecutive {
-        /// The group.
         group: String,
         /// The index of the last entry.
         last: u64,
@@ -72,7 +70,6 @@ pub enum LogError {
     /// An entry is larger than a record may be.
     #[error("an entry of {group} has {bytes} bytes, at most {max} are allowed")]
     TooLarge {
-        /// The group.
         group: String,
         /// Bytes found.
         bytes: usize,
@@ -99,8 +96,6 @@ impl LogError {
         move |source| Self::Io { what, path, source: Arc::new(source) }
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NewerVersion { .. } => ErrorKind::Stale,

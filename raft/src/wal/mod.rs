@@ -22,8 +22,6 @@ pub use segment_log::{DurabilityCallback, LogEntry, LogOptions, WriteAheadLog, W
 /// The position of an entry: the term of the leader that proposed it, and its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct LogPosition {
-    /// The term.
     pub term: u64,
-    /// The index.
     pub index: u64,
 }

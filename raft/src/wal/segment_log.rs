@@ -121,7 +121,6 @@ impl WriteAheadLog {
     }
 
     /// Returns the times that the log's syncs take. Clones share the values.
-    #[must_use]
     pub fn sync_seconds(&self) -> Histogram {
         self.sync_seconds.clone()
     }
@@ -341,19 +340,16 @@ impl WriteAheadLog {
     }
 
     /// Returns whether a rewrite is under way.
-    #[must_use]
     pub fn is_rewriting(&self) -> bool {
         self.shared.lock_state().has_unwanted_segments()
     }
 
     /// Returns the bytes of the entries that a rewrite would copy.
-    #[must_use]
     pub fn count_live_bytes(&self) -> u64 {
         self.shared.lock_state().index.written_entries().map(|(.., at)| at.length as u64).sum()
     }
 
     /// Returns the number of segment files.
-    #[must_use]
     pub fn segment_count(&self) -> usize {
         self.shared.lock_state().segments.len()
     }

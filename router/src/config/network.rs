@@ -41,7 +41,6 @@ impl FromStr for IpNetwork {
 
 impl IpNetwork {
     /// Returns true if `peer` is in the network. An IPv4 address mapped to IPv6 counts as IPv4.
-    #[must_use]
     pub fn contains(&self, peer: IpAddr) -> bool {
         self.0.contains(&peer.to_canonical())
     }

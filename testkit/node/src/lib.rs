@@ -38,14 +38,11 @@ pub struct NodePlace<'a> {
     pub number: u8,
     /// The name in its certificate.
     pub name: &'a str,
-    /// Its domain.
     pub domain: &'a str,
-    /// Its region.
     pub region: &'a str,
 }
 
 /// Returns the address at which the node with this number hears its peers.
-#[must_use]
 pub fn peer_address(number: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, number + 1], 7000))
 }
@@ -201,7 +198,6 @@ fn write_signing_key(file: &Path) -> std::io::Result<()> {
 /// All that a node needs to start.
 #[derive(Clone)]
 pub struct NodePlan {
-    /// Its identity.
     pub identity: ProcessIdentity,
     /// The settings, as its configuration file would contain them.
     pub config: NodeConfig,
@@ -211,7 +207,6 @@ pub struct NodePlan {
 
 impl NodePlan {
     /// Returns a certificate of the node's own domain.
-    #[must_use]
     pub fn issue_certificate(&self) -> SimIdentity {
         SimIdentity::with_own_ca(self.identity.clone())
     }

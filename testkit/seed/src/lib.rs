@@ -50,7 +50,6 @@ pub struct SeededBytes(Mutex<ChaCha8Rng>);
 
 impl SeededBytes {
     /// Returns the next stream of the test on this thread. It is unrelated to the earlier ones.
-    #[must_use]
     pub fn next_stream() -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(*SEED);
         rng.set_stream(STREAM_COUNT.replace(STREAM_COUNT.get() + 1));
@@ -64,7 +63,6 @@ impl SeededBytes {
 }
 
 /// Draws the next key of the test on this thread.
-#[must_use]
 pub fn draw_key() -> [u8; 32] {
     let mut key = [0; 32];
     SeededBytes::next_stream().fill_bytes(&mut key);

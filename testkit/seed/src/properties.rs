@@ -9,7 +9,6 @@ pub use crate::seeded_proptest as proptest;
 
 /// Returns `config` with the seed. It keeps no file of failed cases, since such a file would change the next run.
 #[doc(hidden)]
-#[must_use]
 pub fn seed_config(config: ProptestConfig) -> ProptestConfig {
     ProptestConfig { rng_seed: RngSeed::Fixed(*crate::SEED), failure_persistence: None, ..config }
 }

@@ -44,14 +44,12 @@ pub struct SimIdentity {
 
 impl SimIdentity {
     /// Creates an identity that is signed by its own domain's CA.
-    #[must_use]
     pub fn with_own_ca(identity: ProcessIdentity) -> Self {
         let ca_domain = identity.domain.clone();
         Self::with_ca_of(identity, ca_domain)
     }
 
     /// Creates an identity that is signed by the CA of `ca_domain`. The identity may name another domain.
-    #[must_use]
     pub fn with_ca_of(identity: ProcessIdentity, ca_domain: DomainId) -> Self {
         Self { identity, ca_domain, certified_at: UnixMillis(0) }
     }
@@ -123,7 +121,6 @@ pub struct SimNetwork(Arc<SimState>);
 
 impl SimNetwork {
     /// Creates a network whose faults depend only on the seed.
-    #[must_use]
     pub fn new(seed: u64, faults: LinkFaults) -> Self {
         Self(Arc::new(SimState {
             seed,

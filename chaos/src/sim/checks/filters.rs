@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use bailiwick_proto::v1;
 
 /// Returns how a slate breaks the request's filters.
-#[must_use]
 pub fn check(slate: &v1::RecommendResponse, limit: usize, exclude: &[&str]) -> Option<String> {
     let items: Vec<&str> = slate.items.iter().map(|item| item.item.as_str()).collect();
     if let Some(shown) = items.iter().find(|item| exclude.contains(item)) {

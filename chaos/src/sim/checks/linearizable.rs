@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::sim::history::{RegisterAction, RegisterOperation};
 
 /// Returns the registers whose history no order explains.
-#[must_use]
 pub fn check(histories: &BTreeMap<String, Vec<RegisterOperation>>) -> Vec<String> {
     let wrong = histories.iter().filter(|(_, history)| !is_linearizable(history));
     wrong
@@ -37,7 +36,6 @@ struct SearchState {
 }
 
 /// Returns whether some order explains `history`, which has at most 128 operations.
-#[must_use]
 pub fn is_linearizable(history: &[RegisterOperation]) -> bool {
     let due =
         (0..history.len()).filter(|at| history.get(*at).is_some_and(|o| o.ended_us.is_some()));

@@ -45,7 +45,6 @@ struct GroupProgress {
 }
 
 /// Returns everything that is not healthy yet.
-#[must_use]
 pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
     let mut groups: BTreeMap<String, GroupProgress> = BTreeMap::new();
     let mut missing = Vec::new();

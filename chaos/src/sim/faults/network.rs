@@ -11,7 +11,6 @@ use super::{FaultInjector, FaultKind, SimCluster};
 use crate::sim::wire::SimLinks;
 
 /// Returns the normal state of links, which have a little delay.
-#[must_use]
 pub fn normal_link_faults() -> LinkFaults {
     LinkFaults {
         delay_min: Duration::from_micros(100),

@@ -12,87 +12,71 @@ pub struct StateLayout {
 
 impl StateLayout {
     /// Returns the layout below `root`.
-    #[must_use]
     pub fn new(root: &Path) -> Self {
         Self { root: root.to_owned() }
     }
 
     /// The root folder.
-    #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
 
     /// The folder of the domains' CAs and keys, and of the trust bundle.
-    #[must_use]
     pub fn pki_dir(&self) -> PathBuf {
         self.root.join("pki")
     }
 
     /// The folder of the trust bundle.
-    #[must_use]
     pub fn trust_dir(&self) -> PathBuf {
         self.pki_dir().join("trust")
     }
 
     /// The folder with the keys of a domain's nodes.
-    #[must_use]
     pub fn domain_keys_dir(&self, domain: &str) -> PathBuf {
         self.pki_dir().join(domain).join("keys")
     }
 
     /// The folder with the private keys of the made-up staff. No node or router reads it.
-    #[must_use]
     pub fn staff_dir(&self) -> PathBuf {
         self.pki_dir().join("staff")
     }
 
     /// The file with the cluster's secret.
-    #[must_use]
     pub fn cluster_key_file(&self) -> PathBuf {
         self.pki_dir().join("cluster.key")
     }
 
     /// The file with the key that signs tokens.
-    #[must_use]
     pub fn token_key_file(&self) -> PathBuf {
         self.root.join("tokens").join("signing.pem")
     }
 
     /// The file with the public half of that key.
-    #[must_use]
     pub fn jwks_file(&self) -> PathBuf {
         self.root.join("tokens").join("jwks.json")
     }
 
     /// The folder with a copy of the default packs.
-    #[must_use]
     pub fn policies_dir(&self) -> PathBuf {
         self.root.join("policies")
     }
 
     /// A node's folder.
-    #[must_use]
     pub fn node_dir(&self, name: &str) -> PathBuf {
         self.root.join("nodes").join(name)
     }
 
     /// A router's folder.
-    #[must_use]
     pub fn router_dir(&self, domain: &str) -> PathBuf {
         self.root.join("routers").join(domain)
     }
 
     /// The file that names the loaded data set and its example users.
-    #[must_use]
     pub fn dataset_summary_file(&self) -> PathBuf {
         self.root.join("loaded.json")
     }
 
     /// Checks that `dev` has made a cluster here.
-    ///
-    /// # Errors
-    /// [`ClientError::NoCluster`].
     pub fn require_cluster(&self) -> Result<(), ClientError> {
         let exists = self.token_key_file().exists() && self.pki_dir().is_dir();
         if exists { Ok(()) } else { Err(self.no_cluster_error()) }

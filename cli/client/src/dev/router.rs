@@ -21,7 +21,6 @@ pub struct DevRouter {
 
 impl DevRouter {
     /// Returns the routers by the names of their domains. A folder without a cluster has none.
-    #[must_use]
     pub fn list_all(layout: &StateLayout) -> Vec<Self> {
         let read = |folder: fs::DirEntry| {
             let text = fs::read_to_string(folder.path().join("router.toml")).ok()?;
@@ -37,13 +36,11 @@ impl DevRouter {
     }
 
     /// Returns the URL of the public API.
-    #[must_use]
     pub fn api_url(&self) -> String {
         format!("http://{}", self.listen)
     }
 
     /// Returns the URL of the admin port.
-    #[must_use]
     pub fn admin_url(&self) -> String {
         format!("http://{}", self.admin_listen)
     }

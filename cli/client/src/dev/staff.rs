@@ -40,15 +40,11 @@ impl StaffMember {
     }
 
     /// Returns the file with the person's private key.
-    #[must_use]
     pub fn key_file(self, layout: &StateLayout) -> PathBuf {
         layout.staff_dir().join(format!("{}.key", self.handle))
     }
 
     /// Returns the router of the person's domain.
-    ///
-    /// # Errors
-    /// [`ClientError::NoCluster`].
     pub fn find_router(self, layout: &StateLayout) -> Result<DevRouter, ClientError> {
         let mut routers = DevRouter::list_all(layout).into_iter();
         routers.find(|router| router.domain == self.domain).ok_or_else(|| layout.no_cluster_error())

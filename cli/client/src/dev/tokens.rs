@@ -114,9 +114,6 @@ impl DevTokenMinter {
     }
 
     /// Creates a user's token for recommendations, events and the user's own data.
-    ///
-    /// # Errors
-    /// [`ClientError::DevToken`].
     pub fn mint_user_token(
         &self,
         subject: &Subject,
@@ -135,9 +132,6 @@ impl DevTokenMinter {
     }
 
     /// Creates the token of a guardian of `child`.
-    ///
-    /// # Errors
-    /// [`ClientError::DevToken`].
     pub fn mint_guardian_token(
         &self,
         child: &Subject,
@@ -156,17 +150,11 @@ impl DevTokenMinter {
     }
 
     /// Creates the operator's token.
-    ///
-    /// # Errors
-    /// [`ClientError::DevToken`].
     pub fn mint_operator_token(&self, home: &Jurisdiction) -> Result<String, ClientError> {
         self.mint_staff_token("operator", home, "items:write policy:read cluster:admin recommend")
     }
 
     /// Mints a token with these scopes, which spaces divide.
-    ///
-    /// # Errors
-    /// [`ClientError::DevToken`].
     pub fn mint_staff_token(
         &self,
         name: &str,

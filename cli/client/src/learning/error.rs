@@ -39,8 +39,6 @@ pub enum LearnError {
 }
 
 impl LearnError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NothingWaits => ErrorKind::NotFound,

@@ -72,7 +72,6 @@ impl RunProgress {
 }
 
 /// Formats the progress of a run as one line.
-#[must_use]
 pub fn format_progress(run: &v1::LearningRun) -> String {
     let v1::LearningRun { phase, done, rounds, attempts, items, domains, why, .. } = run;
     if let Some(why) = why.as_ref()

@@ -7,7 +7,6 @@ pub const ANSWER_COLUMNS: [&str; 5] =
     ["variant", "profile_read", "event_store", "third_party_data", "reason_codes"];
 
 /// Returns the cells of [`ANSWER_COLUMNS`].
-#[must_use]
 pub fn decision_to_cells(decision: &Decision) -> [String; 5] {
     [
         decision.variant.to_string(),
@@ -37,13 +36,11 @@ impl ExpectedAnswer {
     }
 
     /// Returns whether every answer would do.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(Vec::is_empty)
     }
 
     /// Describes each column in which the decision is not as expected.
-    #[must_use]
     pub fn list_differences(&self, decision: &Decision) -> Vec<String> {
         let columns = ANSWER_COLUMNS.iter().zip(&self.0).zip(decision_to_cells(decision));
         let wrong =

@@ -84,7 +84,6 @@ impl CaseColumns {
     }
 
     /// Returns a column that begins with `expected` but names no part of an answer. A test would skip it.
-    #[must_use]
     pub fn find_misspelled_expectation(&self) -> Option<&str> {
         let is_known = |name: &str| {
             name.strip_prefix("expected_").is_some_and(|rest| ANSWER_COLUMNS.contains(&rest))

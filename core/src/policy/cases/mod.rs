@@ -24,7 +24,6 @@ pub struct PolicyCase {
 }
 
 /// Returns the worked cases of the default packs.
-#[must_use]
 pub fn shipped_cases() -> Vec<PolicyCase> {
     // Only the remarks after these columns have quotes.
     const PLAIN_COLUMNS: usize = 19;

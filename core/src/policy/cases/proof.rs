@@ -65,7 +65,6 @@ impl CasePattern {
     }
 
     /// Returns a request of the row whose answer is not the expected one. `None` proves the row.
-    #[must_use]
     pub fn find_counter_example(&self, packs: &PackSet) -> Option<CounterExample> {
         let every_place = || packs.list_codes().into_iter().chain(STRICT_ID.parse()).collect();
         let places =

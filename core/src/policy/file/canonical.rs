@@ -13,13 +13,11 @@ pub struct PackHash([u8; 32]);
 
 impl PackHash {
     /// Returns the hash of canonical content.
-    #[must_use]
     pub fn from_canonical_text(canonical: &str) -> Self {
         Self(Sha256::digest(canonical.as_bytes()).into())
     }
 
     /// Returns the bytes of the hash.
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }

@@ -44,7 +44,6 @@ impl PackErrors {
     }
 
     /// Returns the error class, which is always [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }

@@ -56,55 +56,46 @@ impl PackFile {
     }
 
     /// Returns the likely pack id of an unreadable text.
-    #[must_use]
     pub fn guess_id(text: &str) -> Option<Jurisdiction> {
         read::guess_pack_id(text)
     }
 
     /// Returns the pack's id, which is its jurisdiction.
-    #[must_use]
     pub fn pack(&self) -> &Jurisdiction {
         &self.content.pack
     }
 
     /// Returns the version, from 1.
-    #[must_use]
     pub fn version(&self) -> u32 {
         self.content.version
     }
 
     /// Returns the title for readers.
-    #[must_use]
     pub fn title(&self) -> &str {
         &self.content.title
     }
 
     /// Returns the parent pack, or `None` for a root pack.
-    #[must_use]
     pub fn parent(&self) -> Option<&Jurisdiction> {
         self.content.parent.as_ref()
     }
 
     /// Returns the domain that stores linked data of residents. `None` means the parent's domain.
-    #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
         self.content.domain.as_ref()
     }
 
     /// Returns the first day in force.
-    #[must_use]
     pub fn effective_from(&self) -> Date {
         self.content.effective_from
     }
 
     /// Returns the last day in force, if a file of schema 1 names one.
-    #[must_use]
     pub fn effective_to(&self) -> Option<Date> {
         self.content.translation.as_ref()?.effective_to
     }
 
     /// Returns whether a file of schema 1 lets an unknown age count as 13 for the rules of other packs too.
-    #[must_use]
     pub fn has_unknown_age_as_minor(&self) -> bool {
         self.content
             .translation
@@ -113,74 +104,59 @@ impl PackFile {
     }
 
     /// Returns the day by which the pack should be reviewed.
-    #[must_use]
     pub fn review_by(&self) -> Option<Date> {
         self.content.review_by
     }
 
     /// Returns the schema that the file is written in, 1 or 2.
-    #[must_use]
     pub fn schema(&self) -> u32 {
         if self.content.translation.is_some() { 1 } else { 2 }
     }
 
     /// Returns the other codes of the place. A file of schema 1 names none.
-    #[must_use]
     pub fn codes(&self) -> &[Jurisdiction] {
         &self.content.codes
     }
 
     /// Returns the age of consent, if this file sets it.
-    #[must_use]
     pub fn consent_age(&self) -> Option<&ConsentAge> {
         self.content.consent_age.as_ref()
     }
 
-    /// Returns the rules.
-    #[must_use]
     pub fn rules(&self) -> &[Arc<PackRule>] {
         &self.content.rules
     }
 
-    /// Returns the limits.
-    #[must_use]
     pub fn limits(&self) -> &[PackLimits] {
         &self.content.limits
     }
 
-    /// Returns the transfers.
-    #[must_use]
     pub fn transfers(&self) -> &[PackTransfer] {
         &self.content.transfers
     }
 
     /// Returns the lines of a file of schema 1 whose translation is stricter.
-    #[must_use]
     pub fn translation_notes(&self) -> &[TranslationNote] {
         self.content.translation.as_ref().map_or(&[], |translation| &translation.notes)
     }
 
     /// Returns the pack and version if release 0.1 accepts the text.
-    #[must_use]
     pub fn id_in_first_release(text: &str) -> Option<(Jurisdiction, u32)> {
         let (mut reader, document) = read::open_document(text).ok()?;
         first_schema::read_id(&mut reader, document.get_ref())
     }
 
     /// Returns the SHA-256 of the canonical content. A signature covers this hash.
-    #[must_use]
     pub fn hash(&self) -> PackHash {
         self.hash
     }
 
     /// Returns the file's text, as it was read.
-    #[must_use]
     pub fn text(&self) -> &str {
         &self.text
     }
 
     /// Returns the first day on which the pack has expired: day 91 after `review_by`.
-    #[must_use]
     pub fn expires_on(&self) -> Option<Date> {
         self.content
             .review_by

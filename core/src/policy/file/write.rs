@@ -8,7 +8,6 @@ use crate::policy::{AgeBound, ClosedEnum as _, DomainSet, LegalSource, PackRule}
 
 impl PackFile {
     /// Returns the pack as a file of schema 2 with these `codes`, without comments.
-    #[must_use]
     pub fn to_toml(&self, codes: &[Jurisdiction]) -> String {
         let consent_age = self.consent_age().map(|age| {
             let lowest =

@@ -51,13 +51,11 @@ impl JurisdictionRules {
     }
 
     /// Returns whether another domain stands for the pack's own.
-    #[must_use]
     pub fn is_hosted(&self) -> bool {
         self.domain.as_ref() != self.resolution.domain()
     }
 
     /// Returns whether the domain of `other` is in the reach.
-    #[must_use]
     pub fn can_reach(&self, other: &Self) -> bool {
         other.domain.as_ref().is_some_and(|domain| self.reach.contains(domain))
     }
@@ -91,7 +89,6 @@ pub struct ApplicableLaw {
 
 impl ApplicableLaw {
     /// Returns the law between two places that are resolved already.
-    #[must_use]
     pub fn new(home: JurisdictionRules, location: JurisdictionRules) -> Self {
         Self {
             policy: Arc::new(home.to_policy().meet(&location.to_policy())),
@@ -110,7 +107,6 @@ impl ApplicableLaw {
 
 impl PackSet {
     /// Resolves the law that applies. Unknown codes count as STRICT.
-    #[must_use]
     pub fn resolve_law(
         &self,
         home: &Jurisdiction,
@@ -121,7 +117,6 @@ impl PackSet {
     }
 
     /// Resolves the law of one place.
-    #[must_use]
     pub fn resolve_place(&self, place: &Jurisdiction, day: Date) -> JurisdictionRules {
         let mut current = Vec::new();
         let mut upcoming = Vec::new();

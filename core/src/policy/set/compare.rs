@@ -27,7 +27,6 @@ pub struct PlaceChange {
 /// Classifies a change over every place, every day from `from` on, and every request.
 ///
 /// A place that becomes STRICT loses its duties, floors and limits. If it had any, that is no tightening.
-#[must_use]
 pub fn compare_sets(old: &PackSet, new: &PackSet, from: Date) -> StrictnessChange {
     FieldChange::combine_all(diff_sets(old, new, from).iter().flat_map(|change| &change.fields))
 }
@@ -35,7 +34,6 @@ pub fn compare_sets(old: &PackSet, new: &PackSet, from: Date) -> StrictnessChang
 /// Lists the differences that [`compare_sets`] classifies.
 ///
 /// Each place is compared alone. That covers all pairs of home and location, since a meet keeps the order.
-#[must_use]
 pub fn diff_sets(old: &PackSet, new: &PackSet, from: Date) -> Vec<PlaceChange> {
     let places = list_affected_codes(old, new);
     let mut compared: Vec<([JurisdictionRules; 2], usize)> = Vec::new();

@@ -35,7 +35,6 @@ pub struct PackSet {
 
 impl PackSet {
     /// Returns a set without packs. Every jurisdiction counts as STRICT.
-    #[must_use]
     pub fn empty() -> Self {
         Self::compile_lenient([]).0
     }
@@ -98,7 +97,6 @@ impl PackSet {
 
     /// Returns a set in which the packs and suspensions of both hold. A place that has different domains in the two
     /// counts as STRICT until the roll-out is done. The hosts are those of the old set.
-    #[must_use]
     pub fn for_rollout(old: &Self, new: &Self) -> Self {
         fn join<T: Clone + PartialEq>(new: &[T], old: &[T]) -> Vec<T> {
             new.iter().chain(old.iter().filter(|one| !new.contains(one))).cloned().collect()
@@ -108,7 +106,6 @@ impl PackSet {
     }
 
     /// Returns whether the set holds old and new packs.
-    #[must_use]
     pub fn is_rolling_out(&self) -> bool {
         self.timelines.len() > 1
     }
@@ -122,7 +119,6 @@ impl PackSet {
     }
 
     /// Returns the given version of a pack, or the highest one.
-    #[must_use]
     pub fn find_pack(&self, pack: &Jurisdiction, version: Option<u32>) -> Option<&PackFile> {
         self.packs()
             .filter(|file| file.pack() == pack && version.is_none_or(|v| v == file.version()))
@@ -160,7 +156,6 @@ impl PackSet {
     }
 
     /// Returns the unclaimed codes that find a pack only while it is written in schema 1.
-    #[must_use]
     pub fn list_implied_codes(&self, pack: &Jurisdiction) -> Vec<Jurisdiction> {
         let is_implied = |code: &Jurisdiction| {
             self.timelines.iter().all(|timeline| {

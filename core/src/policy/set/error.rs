@@ -11,7 +11,6 @@ use crate::policy::TranslationNote;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("{pack} version {version}: {fault}")]
 pub struct PackSetError {
-    /// The pack.
     pub pack: String,
     /// The pack's version.
     pub version: u32,
@@ -49,7 +48,6 @@ pub enum PackSetErrorKind {
     /// Two packs claim one code on the same day.
     #[error("the code {code} is claimed by {packs}: remove it from one of them")]
     CodeTaken {
-        /// The code.
         code: String,
         /// Both packs.
         packs: String,
@@ -129,7 +127,6 @@ pub struct PackSetErrors(pub Vec<PackSetError>);
 
 impl PackSetErrors {
     /// Returns the error class, which is always [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }
@@ -147,7 +144,6 @@ impl std::error::Error for PackSetErrors {}
 /// A warning for a compliance officer. The pack is still accepted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PackWarning {
-    /// The pack.
     pub pack: Jurisdiction,
     /// The pack's version.
     pub version: u32,

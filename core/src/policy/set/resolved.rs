@@ -25,7 +25,6 @@ impl PackRef {
     }
 
     /// Returns the reference to STRICT, the built-in strictest policy.
-    #[must_use]
     pub fn strict() -> Self {
         Self { pack: STRICT_ID.into(), version: 0, hash: PackHash::from_canonical_text(STRICT_ID) }
     }
@@ -68,13 +67,11 @@ pub enum PackResolution {
 
 impl PackResolution {
     /// Returns whether the place counts as STRICT.
-    #[must_use]
     pub fn is_strict(&self) -> bool {
         matches!(self, Self::Strict(_))
     }
 
     /// Returns the pack, or `None` for STRICT.
-    #[must_use]
     pub fn as_pack(&self) -> Option<&Arc<ResolvedPack>> {
         match self {
             Self::Pack(pack) => Some(pack),
@@ -83,7 +80,6 @@ impl PackResolution {
     }
 
     /// Returns the files of the pack and its ancestors. STRICT has none.
-    #[must_use]
     pub fn files(&self) -> &[Arc<PackFile>] {
         self.as_pack().map_or(&[], |pack| &pack.chain)
     }
@@ -96,7 +92,6 @@ impl PackResolution {
     }
 
     /// Returns the domain that the place's packs name.
-    #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
         self.as_pack()?.domain()
     }
@@ -134,13 +129,11 @@ pub struct ResolvedPack {
 
 impl ResolvedPack {
     /// Returns the pack's id.
-    #[must_use]
     pub fn pack(&self) -> &Jurisdiction {
         &self.pack
     }
 
     /// Returns the domain that stores linked data of the pack's residents.
-    #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
         self.chain.iter().find_map(|file| file.domain())
     }

@@ -17,7 +17,6 @@ pub struct PlaceRetention {
 
 impl PackSet {
     /// Returns the limits of a place on a day, whether or not its review is overdue. `None` without a pack.
-    #[must_use]
     pub fn find_retention(&self, place: &Jurisdiction, day: Date) -> Option<PlaceRetention> {
         let resolution = self.timelines.first()?.find_pack(place, day);
         let files = resolution.files();

@@ -7,7 +7,6 @@ use crate::policy::PackFile;
 
 impl PackSet {
     /// Returns the warnings on a day: reviews that are missing or due, ended transfers, and stricter translations.
-    #[must_use]
     pub fn warnings_on(&self, day: Date) -> Vec<PackWarning> {
         let mut warnings = Vec::new();
         for file in self.packs() {

@@ -22,7 +22,6 @@ pub enum StepTopic {
 }
 
 /// Returns the words for a reason code, with their step.
-#[must_use]
 pub fn describe_reason(code: ReasonCode) -> (StepTopic, &'static str) {
     use ReasonCode as Code;
     use StepTopic::{Age, Basis, Law, Ranking, Signals, Storage, Switch};

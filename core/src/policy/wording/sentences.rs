@@ -40,7 +40,6 @@ impl LawSentence {
 
 impl PackFile {
     /// Describes the age of consent, if the file sets it, and then each rule.
-    #[must_use]
     pub fn describe_rules(&self) -> Vec<LawSentence> {
         let rules = self.rules().iter().map(|rule| {
             self.make_sentence(describe_rule(&rule.conditions, &rule.terms), &rule.source)
@@ -49,7 +48,6 @@ impl PackFile {
     }
 
     /// Describes each entry of `[[limits]]`.
-    #[must_use]
     pub fn describe_limits(&self) -> Vec<LawSentence> {
         self.limits()
             .iter()
@@ -58,7 +56,6 @@ impl PackFile {
     }
 
     /// Describes each transfer.
-    #[must_use]
     pub fn describe_transfers(&self) -> Vec<LawSentence> {
         self.transfers()
             .iter()
@@ -85,7 +82,6 @@ impl PackFile {
 
 impl ResolvedRule {
     /// Describes the rule, with the age of consent as a number.
-    #[must_use]
     pub fn describe(&self) -> LawSentence {
         let conditions =
             RuleConditions { below: self.below.map(AgeBound::Years), ..self.rule.conditions };

@@ -29,7 +29,6 @@ impl DecisionStep {
 }
 
 /// Retells a decision that [`decide_with`](crate::policy::decide_with) made under this law.
-#[must_use]
 pub fn explain_decision(law: &ApplicableLaw, decision: &Decision) -> [DecisionStep; 8] {
     let facts = &decision.facts;
     let terms = &decision.trace.terms;

@@ -14,7 +14,6 @@ pub struct VariantWords {
 }
 
 /// Returns the words for a variant.
-#[must_use]
 pub fn describe_variant(variant: AlgorithmVariant) -> VariantWords {
     let (name, in_rule, for_user) = match variant {
         AlgorithmVariant::ProfileFull => (

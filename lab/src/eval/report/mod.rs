@@ -204,7 +204,6 @@ impl EvalReport {
 
 impl EvalReport {
     /// Returns the requested curves as SVG, or `None` if there are none.
-    #[must_use]
     pub fn to_svg(&self) -> Option<String> {
         let constraints = self.sweep.as_ref();
         let constraints = constraints

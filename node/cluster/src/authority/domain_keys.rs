@@ -5,7 +5,6 @@ use bailiwick_net::TrustBundle;
 use bailiwick_proto::store::DomainStatement;
 
 /// Returns whether the bytes of a [`DomainKey`] are a key that the domain has had, or may get.
-#[must_use]
 pub fn is_domain_key(bundle: &TrustBundle, domain: &str, key: &[u8]) -> bool {
     let trust = bundle.domains.iter().find(|(name, _)| name.as_str() == domain);
     let (Some((_, trust)), Ok(key)) = (trust, DomainKey::from_bytes(key)) else { return false };
@@ -19,7 +18,6 @@ pub fn is_domain_key(bundle: &TrustBundle, domain: &str, key: &[u8]) -> bool {
 }
 
 /// Returns false for a statement that gives its domain a key which is not the domain's.
-#[must_use]
 pub fn brings_no_false_key(bundle: &TrustBundle, statement: &DomainStatement) -> bool {
     read_stated_key(statement).is_none_or(|key| is_domain_key(bundle, &statement.domain, &key))
 }

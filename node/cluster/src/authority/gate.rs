@@ -44,7 +44,6 @@ pub struct MessageGate {
 
 impl MessageGate {
     /// Creates a gate that knows the domains of `trust`.
-    #[must_use]
     pub fn new(
         trust: SharedTrust,
         control: Arc<ControlState>,

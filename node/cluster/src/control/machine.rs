@@ -44,7 +44,6 @@ fn refused_failure(why: impl ToString) -> CodedFailure {
 
 impl ControlMachine {
     /// Creates a machine that keeps `state` up to date.
-    #[must_use]
     pub fn new(state: Arc<ControlState>, refusals: Arc<RefusalCounters>) -> Self {
         Self { state, refusals, ledger: Mutex::default() }
     }
@@ -167,9 +166,6 @@ fn put_cluster_version(
 }
 
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
-///
-/// # Errors
-/// [`CommandDecodeError`].
 pub fn decode_control_command(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> {
     let command = ControlCommand::decode(bytes).map_err(|_| CommandDecodeError::Malformed)?;
     // A change that this build does not know is decoded as none.

@@ -77,20 +77,17 @@ impl Default for ControlView {
 
 impl ControlView {
     /// Returns the name, domain and region of every node.
-    #[must_use]
     pub fn sites(&self) -> Vec<NodeLocation> {
         self.nodes.values().map(|node| node.site.clone()).collect()
     }
 
     /// Returns whether a node is drained or removed. It then should neither lead nor vote.
-    #[must_use]
     pub fn should_rest(&self, node: &NodeId) -> bool {
         self.ledger.is_draining(node)
             || !self.nodes.contains_key(node) && self.ledger.retired_ids(node).next().is_some()
     }
 
     /// Returns the node that has a domain's newest issuing key.
-    #[must_use]
     pub fn issuer_of(&self, domain: &DomainId) -> Option<Issuer> {
         let newest = self.ledger.issuers_of(domain).last()?;
         let node =
@@ -99,7 +96,6 @@ impl ControlView {
     }
 
     /// Returns a domain's latest run, its models, and the privacy budget spent on its people.
-    #[must_use]
     pub fn learning_of(&self, domain: &DomainId) -> &DomainLearning {
         let own = self.waiting_learning().filter(|own| own.domain == domain.as_str());
         own.unwrap_or_else(|| {
@@ -129,7 +125,6 @@ impl ControlView {
     }
 
     /// Returns a number that changes with the view.
-    #[must_use]
     pub fn version(&self) -> u64 {
         self.applied_index ^ self.ledger.fingerprint() ^ self.shared_ledger.fingerprint()
     }
@@ -152,7 +147,6 @@ pub struct ControlState {
 
 impl ControlState {
     /// Returns the current view.
-    #[must_use]
     pub fn view(&self) -> Arc<ControlView> {
         self.view.read().clone()
     }

@@ -53,7 +53,6 @@ pub struct PeerNetworkFactory {
 
 impl PeerNetworkFactory {
     /// Creates the factory of `group` over `mesh`. Snapshot files are read on `offload`.
-    #[must_use]
     pub fn new(
         mesh: Arc<Mesh>,
         group: GroupId,

@@ -14,7 +14,6 @@ use super::PeerNetworkFactory;
 impl PeerNetworkFactory {
     /// Starts a Raft that reaches its peers through this factory. The future is boxed, so that this crate compiles
     /// openraft, and its callers do not.
-    #[must_use]
     pub fn start_raft(
         self,
         id: RaftId,

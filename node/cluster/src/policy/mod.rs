@@ -54,7 +54,6 @@ impl PolicyResolver {
     }
 
     /// Returns the time left of the lease on this domain's law; zero once it has expired.
-    #[must_use]
     pub fn lease_left(&self) -> Duration {
         if self.is_disputed.load(Ordering::Relaxed) {
             Duration::ZERO
@@ -98,19 +97,16 @@ impl PolicyResolver {
     }
 
     /// Returns the ledger as this node has it.
-    #[must_use]
     pub fn read_ledger(&self) -> Arc<Ledger> {
         Arc::clone(&self.control.view().ledger)
     }
 
     /// Returns the domain whose staff may change the law of a place.
-    #[must_use]
     pub fn find_owner(&self, place: &Jurisdiction) -> Option<DomainId> {
         self.control.view().ledger.find_owner(place)
     }
 
     /// Returns the packs whose people live in a domain.
-    #[must_use]
     pub fn list_homes(&self, domain: &DomainId, now: UnixMillis) -> Vec<Jurisdiction> {
         let packs = Arc::clone(&self.control.view().packs);
         let is_own = |pack: &Jurisdiction| {
@@ -120,7 +116,6 @@ impl PolicyResolver {
     }
 
     /// Returns the times by which data are deleted.
-    #[must_use]
     pub fn read_retention(&self) -> Arc<RetentionLaw> {
         let ledger = self.read_ledger();
         let mut cached = self.retention.lock();
@@ -131,20 +126,17 @@ impl PolicyResolver {
     }
 
     /// Returns the days for which a place keeps data. `None` if it never had a pack.
-    #[must_use]
     pub fn find_days(&self, place: &Jurisdiction, kind: LimitKind, now: UnixMillis) -> Option<u32> {
         self.read_retention().find_days(place, kind, now.utc_date()?)
     }
 
     /// Returns the most days for which a place of this domain keeps data.
-    #[must_use]
     pub fn find_longest_days(&self, kind: LimitKind, now: UnixMillis) -> u32 {
         let today = now.utc_date().unwrap_or_default();
         self.read_retention().find_longest_days(&self.domain, kind, today)
     }
 
     /// Returns the largest number among the packs in force whose people live in a domain.
-    #[must_use]
     pub fn find_longest_limit(&self, domain: &DomainId, kind: LimitKind, now: UnixMillis) -> u32 {
         let homes = self.list_homes(domain, now);
         homes
@@ -155,19 +147,16 @@ impl PolicyResolver {
     }
 
     /// Returns whether the cluster has no other domain than this one.
-    #[must_use]
     pub fn is_only_domain(&self, domain: &DomainId) -> bool {
         self.control.view().domains.keys().all(|other| other == domain)
     }
 
     /// Returns whether the cluster has a domain.
-    #[must_use]
     pub fn has_domain(&self, domain: &DomainId) -> bool {
         self.control.view().domains.contains_key(domain)
     }
 
     /// Returns the law that a decision must obey: a place is STRICT without a lease on each domain that may change it.
-    #[must_use]
     pub fn apply_leases(
         &self,
         known: &Arc<ApplicableLaw>,
@@ -204,7 +193,6 @@ impl PolicyResolver {
 
     /// Returns the law as this node last knew it. If the lease on this domain's law has run out, or `now` has no date,
     /// every place counts as STRICT.
-    #[must_use]
     pub fn resolve(
         &self,
         home: &Jurisdiction,

@@ -30,7 +30,6 @@ impl RefusalKind {
         [Self::Sender, Self::Term, Self::Entries, Self::Snapshot, Self::Proposal, Self::Command];
 
     /// Returns the label in metrics and logs.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Sender => "sender",
@@ -49,7 +48,6 @@ pub struct RefusalCounters([AtomicU64; RefusalKind::ALL.len()]);
 
 impl RefusalCounters {
     /// Returns the count of one kind.
-    #[must_use]
     pub fn get(&self, kind: RefusalKind) -> u64 {
         self.0.get(kind as usize).map_or(0, |count| count.load(Ordering::Relaxed))
     }

@@ -46,8 +46,6 @@ pub struct ClockMonitor {
 }
 
 impl ClockMonitor {
-    /// Creates a monitor of `clock`.
-    #[must_use]
     pub fn new(clock: Clock, peers: Arc<PeerStatuses>) -> Self {
         let last_reading = ClockReading { time: clock(), uptime: Instant::now() };
         let state = MonitorState { last_reading, jumped_at: None, measured: None };
@@ -78,7 +76,6 @@ impl ClockMonitor {
     }
 
     /// Returns whether a peer's clock was right when the peer last said hello.
-    #[must_use]
     pub fn is_peer_right(&self, peer: &NodeId) -> bool {
         let Ok(median) = self.median_skew_ms() else { return false };
         let hellos = self.peers.latest_hellos();

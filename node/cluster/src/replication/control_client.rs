@@ -53,9 +53,6 @@ impl ControlClient {
     }
 
     /// Proposes a statement once.
-    ///
-    /// # Errors
-    /// As [`ControlClient::commit`].
     pub async fn commit_statement(&self, statement: DomainStatement) -> Result<(), Failure> {
         self.commit(Change::Statement(statement), "").await
     }

@@ -40,26 +40,16 @@ pub const LEADER_TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub enum GroupError {
     /// No leader is known, so nothing was proposed.
     #[error("group {group} has no leader at the moment")]
-    NoLeader {
-        /// The group.
-        group: GroupId,
-    },
+    NoLeader { group: GroupId },
     /// The command was proposed, but is not known to be committed. The group lacks a quorum, or is slow.
     #[error("group {group} did not confirm in time")]
-    Uncertain {
-        /// The group.
-        group: GroupId,
-    },
+    Uncertain { group: GroupId },
     /// The replica did not catch up with the state that the read must see.
     #[error("this replica of group {group} is behind")]
-    Behind {
-        /// The group.
-        group: GroupId,
-    },
+    Behind { group: GroupId },
     /// The group's log or state failed on this node.
     #[error("group {group} is broken on this node: {why}")]
     Broken {
-        /// The group.
         group: GroupId,
         /// The storage's error text.
         why: String,
@@ -70,8 +60,6 @@ pub enum GroupError {
 }
 
 impl GroupError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoLeader { .. } | Self::Behind { .. } => ErrorKind::Unavailable,
@@ -120,7 +108,6 @@ pub struct RaftGroup {
 impl RaftGroup {
     /// Takes a running Raft. The leader does not propose a command that `proposal_check` refuses. A command that a
     /// replica can't read would stop that replica.
-    #[must_use]
     pub fn new(
         id: GroupId,
         raft: Raft,
@@ -145,31 +132,26 @@ impl RaftGroup {
     }
 
     /// The group's id.
-    #[must_use]
     pub fn id(&self) -> &GroupId {
         &self.id
     }
 
     /// The group's Raft.
-    #[must_use]
     pub fn raft(&self) -> &Raft {
         &self.raft
     }
 
     /// The group's state machine.
-    #[must_use]
     pub fn state_machine(&self) -> &GroupStateMachine {
         &self.state_machine
     }
 
     /// The applied state.
-    #[must_use]
     pub fn reader(&self) -> &StateReader {
         &self.reader
     }
 
     /// Returns the leader's id and name, as far as this node knows them.
-    #[must_use]
     pub fn leader(&self) -> Option<(RaftId, NodeId)> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let id = metrics.current_leader?;
@@ -194,13 +176,11 @@ impl RaftGroup {
     }
 
     /// Whether this node leads.
-    #[must_use]
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
     }
 
     /// Whether requests read this replica. A learner of a spread group is still arriving, or about to be deleted.
-    #[must_use]
     pub fn is_served(&self) -> bool {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
@@ -302,9 +282,6 @@ impl RaftGroup {
 
     /// Proposes a command at the leader, if this node knows one. A node that is not yet a member may know none. It
     /// then tries its peers in turn.
-    ///
-    /// # Errors
-    /// As [`RaftGroup::propose`].
     pub async fn propose_anywhere(
         &self,
         command: Bytes,

@@ -26,13 +26,11 @@ impl RaftGroups {
     }
 
     /// A group by its id.
-    #[must_use]
     pub fn get(&self, id: &GroupId) -> Option<Arc<RaftGroup>> {
         self.by_id.read().get(id).cloned()
     }
 
     /// A group by its id, unless it is moving to or from this node.
-    #[must_use]
     pub fn get_served(&self, id: &GroupId) -> Option<Arc<RaftGroup>> {
         self.get(id).filter(|group| group.is_served())
     }

@@ -59,7 +59,6 @@ impl PeerStatuses {
     }
 
     /// Returns the latest hello of each peer.
-    #[must_use]
     pub fn latest_hellos(&self) -> BTreeMap<NodeId, ReceivedHello> {
         self.peers.lock().clone()
     }
@@ -81,7 +80,6 @@ impl PeerStatuses {
 
     /// Returns the median of the peers' clock skews in milliseconds, positive if their clocks are ahead of this
     /// node's. The travel time of a hello counts as skew. It is far below the bound that the result is compared with.
-    #[must_use]
     pub fn median_clock_skew_ms(&self) -> i64 {
         let mut skews: Vec<i64> = self
             .latest_hellos()

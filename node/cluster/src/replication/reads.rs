@@ -120,7 +120,6 @@ impl RaftGroup {
     }
 
     /// Returns the time since this replica was last known to hold everything that was committed. `None` means never.
-    #[must_use]
     pub fn staleness(&self) -> Option<Duration> {
         self.freshness.staleness()
     }
@@ -136,7 +135,6 @@ impl RaftGroup {
     }
 
     /// Returns the age of the state at the last [`RaftGroup::ensure_fresh`], if that was in the last seconds.
-    #[must_use]
     pub fn recent_read_age(&self) -> Option<Duration> {
         self.freshness.recent_read_age(RECENT_READ_TIME)
     }

@@ -25,7 +25,6 @@ const NOBODY: RaftId = 0;
 /// The recovery of one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupRecovery {
-    /// The group.
     pub group: String,
     /// The survivor with the longest log.
     pub successor: NodeId,
@@ -47,9 +46,6 @@ pub enum RecoveryRefusal {
 }
 
 /// Plans the recovery of a group. Returns `None` if it has a quorum without the `lost` nodes, or no survivor.
-///
-/// # Errors
-/// [`RecoveryRefusal`].
 pub fn plan_recovery(
     group: &v1::GroupStatus,
     lost: &BTreeSet<NodeId>,

@@ -28,15 +28,11 @@ pub struct BlobId {
 
 impl BlobId {
     /// Creates an id from the fields of a message. Returns `None` if `sha256` does not have 32 bytes.
-    #[must_use]
     pub fn from_parts(sha256: &[u8], length: u64) -> Option<Self> {
         Some(Self { sha256: sha256.try_into().ok()?, length })
     }
 
     /// Computes the id of a file. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn from_file(path: &Path) -> Result<Self, StoreError> {
         let mut file = File::open(path).map_err(StoreError::io("open", path))?;
         let mut hash = Sha256::new();
@@ -65,9 +61,6 @@ pub struct BlobStore {
 
 impl BlobStore {
     /// Opens a folder, and creates it if it is missing. Unfinished files are removed.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn open(path: &Path, extension: &'static str) -> Result<Self, StoreError> {
         durable::create_dir(path).map_err(StoreError::io("create", path))?;
         for file in list_files(path)? {
@@ -79,22 +72,17 @@ impl BlobStore {
     }
 
     /// Returns the path of the file with that hash, whether or not the file exists.
-    #[must_use]
     pub fn blob_path(&self, sha256: &[u8]) -> PathBuf {
         self.dir.join(HEXLOWER.encode(sha256)).with_extension(self.extension)
     }
 
     /// Returns an unused path in the folder, for a file that is about to be written.
-    #[must_use]
     pub fn new_temp_path(&self) -> PathBuf {
         let number = self.next_temp_number.fetch_add(1, Ordering::Relaxed);
         self.dir.join(format!("{number}.part"))
     }
 
     /// Creates a writer for a new file. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn open_writer(&self, content: BlobId) -> Result<BlobWriter, StoreError> {
         let temp_path = self.new_temp_path();
         let file = File::create(&temp_path).map_err(StoreError::io("create", &temp_path))?;
@@ -111,9 +99,6 @@ impl BlobStore {
 
     /// Renames a synced file from [`BlobStore::new_temp_path`] to the hash of its content, durably. Blocks on
     /// the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn commit_temp_file(&self, temp_path: &Path) -> Result<BlobId, StoreError> {
         let content = BlobId::from_file(temp_path)?;
         let path = self.blob_path(&content.sha256);
@@ -123,9 +108,6 @@ impl BlobStore {
 
     /// Returns the path of a file that exists and matches its name. A damaged file is removed, so that it is
     /// fetched again. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn find_verified(&self, content: &BlobId) -> Result<Option<PathBuf>, StoreError> {
         let path = self.blob_path(&content.sha256);
         if !path.exists() {
@@ -140,9 +122,6 @@ impl BlobStore {
     }
 
     /// Removes a file, if it exists.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn remove(&self, sha256: &[u8]) -> Result<(), StoreError> {
         let path = self.blob_path(sha256);
         match fs::remove_file(&path) {
@@ -154,9 +133,6 @@ impl BlobStore {
     }
 
     /// Removes all files except the `named` ones. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn retain_blobs<'a>(
         &self,
         named: impl IntoIterator<Item = &'a [u8]>,

@@ -55,19 +55,16 @@ impl<T: NumberedItems> RowBinding<T> {
 
 impl<T> RowBinding<T> {
     /// Returns the model or the lists.
-    #[must_use]
     pub fn shared(&self) -> Arc<T> {
         Arc::clone(&self.value)
     }
 
     /// Returns the number of a row, if its item is known.
-    #[must_use]
     pub fn row_to_number(&self, row: RowId) -> Option<u32> {
         *self.number_by_row.get(row as usize)?
     }
 
     /// Returns the row of a number, if the catalog has its item.
-    #[must_use]
     pub fn number_to_row(&self, number: u32) -> Option<RowId> {
         *self.row_by_number.get(number as usize)?
     }

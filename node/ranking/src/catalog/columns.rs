@@ -25,13 +25,11 @@ pub struct PassingRows(pub Arc<RoaringBitmap>);
 
 impl PassingRows {
     /// Returns the number of rows.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.0.len() as usize
     }
 
     /// Returns whether a row passes.
-    #[must_use]
     pub fn contains(&self, row: RowId) -> bool {
         self.0.contains(row)
     }

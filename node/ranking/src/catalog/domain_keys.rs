@@ -38,7 +38,6 @@ pub(super) fn decode_sku_owner(value: &[u8]) -> Option<String> {
 }
 
 /// Returns the domain whose key a row holds, in a state of any log version.
-#[must_use]
 pub fn find_key_domain(row: &KeyValue) -> Option<&str> {
     match CatalogKey::from_bytes(&row.key)? {
         CatalogKey::DomainKey(domain) => Some(domain),

@@ -29,7 +29,6 @@ pub struct CatalogMachine {
 
 impl CatalogMachine {
     /// Creates a machine that keeps `catalog` up to date.
-    #[must_use]
     pub fn new(catalog: Arc<ItemCatalog>) -> Self {
         Self { catalog }
     }
@@ -108,9 +107,6 @@ fn set_named_row(
 }
 
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
-///
-/// # Errors
-/// [`CommandDecodeError`].
 pub fn decode_catalog_command(bytes: &[u8]) -> Result<Command, CommandDecodeError> {
     decode_with_time(bytes).map(|(change, _)| change)
 }

@@ -16,7 +16,6 @@ pub const FORMAT: u32 = 1;
 const METRIC: &str = "cosine";
 
 /// Returns the row of a vector space.
-#[must_use]
 pub fn space_to_row(space: &VectorSpace) -> SpaceRow {
     let dimensions = u32::try_from(space.dimensions).unwrap_or(u32::MAX);
     SpaceRow { format: FORMAT, model: space.model.clone(), dimensions, metric: METRIC.into() }
@@ -47,7 +46,6 @@ fn ms_to_rfc3339(ms: i64) -> Option<String> {
 }
 
 /// Returns the row of a checked item.
-#[must_use]
 pub fn record_to_row(item: ItemRecord) -> ItemRow {
     let mut row = record_to_values(item);
     drop_null_attributes(&mut row);
@@ -63,7 +61,6 @@ pub(super) fn drop_null_attributes(row: &mut ItemRow) {
 }
 
 /// Returns a checked change as a command holds it.
-#[must_use]
 pub fn patch_to_command(patch: PatchRecord) -> ItemPatch {
     let fields = patch.fields.into_iter().map(str::to_owned).collect();
     ItemPatch { values: Some(record_to_values(patch.values)), fields, create: patch.create }
@@ -138,7 +135,6 @@ pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
 
 /// Returns the item's metadata for ranking. Returns `None` if the row is not well-formed. A leader never
 /// proposes such a row.
-#[must_use]
 pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
     let read_place = |code| Jurisdiction::new(code).map(|place| place.to_canonical());
     let barred: Result<Vec<_>, _> = row.barred_in.iter().map(read_place).collect();

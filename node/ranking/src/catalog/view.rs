@@ -64,7 +64,6 @@ impl ItemCatalog {
     }
 
     /// Returns the dimensions of the vector space, once it is fixed.
-    #[must_use]
     pub fn dimensions(&self) -> Option<usize> {
         self.item_index().map(|index| index.space().dimensions)
     }
@@ -85,7 +84,6 @@ impl ItemCatalog {
     }
 
     /// Creates a catalog of these items without a Raft group, for benchmarks. Invalid items are left out.
-    #[must_use]
     pub fn standalone(space: Option<&VectorSpace>, items: Vec<v1::Item>) -> Self {
         let mut state = CatalogState::default();
         if let Some(space) = space {
@@ -152,13 +150,11 @@ pub struct CatalogView<'a>(RwLockReadGuard<'a, CatalogState>);
 
 impl CatalogView<'_> {
     /// Returns the row of an item or of a SKU, if it exists.
-    #[must_use]
     pub fn find_row(&self, item: &ItemId) -> Option<RowId> {
         self.0.row_by_item.get(item).or_else(|| self.0.row_by_sku.get(item)).copied()
     }
 
     /// Returns the id of the item that a SKU belongs to.
-    #[must_use]
     pub fn find_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
         self.metadata(*self.0.row_by_sku.get(sku)?).map(|item| &item.id)
     }
@@ -179,7 +175,6 @@ impl CatalogView<'_> {
     }
 
     /// Returns whether an interest in the row's item reveals a sensitive attribute.
-    #[must_use]
     pub fn is_sensitive(&self, row: RowId) -> bool {
         self.metadata(row).is_some_and(|item| item.is_sensitive)
     }
@@ -208,26 +203,22 @@ impl CatalogView<'_> {
     }
 
     /// Returns the end of the uploads that first filled the catalog. Their items are of any age.
-    #[must_use]
     pub fn filled_at(&self) -> UnixMillis {
         self.0.upload_times.filled_at()
     }
 
     /// Returns the available rows that pass a filter.
-    #[must_use]
     pub fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
         self.0.columns.find_passing(filter, self)
     }
 
     /// Returns the hash of the kind under which orders count an item. A sensitive item has none.
-    #[must_use]
     pub fn name_kind(&self, row: RowId) -> Option<u64> {
         let kind = self.texts().name_kind(row)?;
         (!self.is_sensitive(row)).then_some(kind)
     }
 
     /// Returns how many items have an attribute.
-    #[must_use]
     pub fn count_values(&self, attribute: &str) -> AttributeCounts {
         self.0.columns.count_values(attribute)
     }
@@ -238,7 +229,6 @@ impl CatalogView<'_> {
     }
 
     /// Returns the rows of recommendations that the operator has defined.
-    #[must_use]
     pub fn named_rows(&self) -> &BTreeMap<String, NamedRow> {
         &self.0.named_rows
     }
@@ -249,32 +239,27 @@ impl CatalogView<'_> {
     }
 
     /// Returns the number of items.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.0.item_count
     }
 
     /// Returns whether there is no item.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.item_count == 0
     }
 
     /// Returns the vector index, once the catalog has a first vector.
-    #[must_use]
     pub fn item_index(&self) -> Option<&LiveIndex> {
         self.0.item_index.as_deref()
     }
 
     /// Returns the served model. Its rows include items below the floor; [`CatalogView::model_number`] masks those.
-    #[must_use]
     pub fn served_model(&self) -> Option<&RowBinding<ServedModel>> {
         self.0.model.as_ref()
     }
 
     /// Returns the model's number of a row, if at least `users_min` users took its item. A model that kept a lower
     /// floor, or none, is masked by the counts of this domain.
-    #[must_use]
     pub fn model_number(&self, row: RowId, users_min: u32) -> Option<u32> {
         let model = self.served_model()?;
         let count_users = || {
@@ -287,38 +272,32 @@ impl CatalogView<'_> {
     }
 
     /// Returns the lists of this domain.
-    #[must_use]
     pub fn served_lists(&self) -> Option<&RowBinding<ServedLists>> {
         self.0.lists.as_ref()
     }
 
     /// Maps lists to the current rows without serving them.
-    #[must_use]
     pub fn bind_lists(&self, lists: Arc<ServedLists>) -> RowBinding<ServedLists> {
         RowBinding::new(lists, &self.0.row_by_item)
     }
 
     /// Returns the index of the items' texts, by row.
-    #[must_use]
     pub fn texts(&self) -> &TextIndex {
         &self.0.texts
     }
 
     /// Returns the mean of the items' own vectors.
-    #[must_use]
     pub fn mean_vector(&self) -> Vec<f32> {
         self.0.vector_sum.mean()
     }
 
     /// Returns a number that rises with each change of items, model or lists. Rows that were found under one revision
     /// hold for no other.
-    #[must_use]
     pub fn revision(&self) -> u64 {
         self.0.revision
     }
 
     /// Returns the log index up to which the view is current.
-    #[must_use]
     pub fn applied_index(&self) -> u64 {
         self.0.applied_index
     }

@@ -47,8 +47,6 @@ pub enum ModelFileError {
 }
 
 impl ModelFileError {
-    /// The error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Newer { .. } => ErrorKind::Invalid,
@@ -76,15 +74,11 @@ fn write_count(out: &mut Vec<u8>, number: usize) {
 
 impl ModelFile {
     /// Creates a model file without an index.
-    #[must_use]
     pub fn new(numbering: ItemNumbering, model: EmbeddingModel) -> Self {
         Self { origin: ModelOrigin::default(), numbering, model, index: Vec::new() }
     }
 
     /// Builds the index and adds it. Computes for long.
-    ///
-    /// # Errors
-    /// [`AnnError`].
     pub fn with_index(self) -> Result<Self, AnnError> {
         let index = index::build(&self.model)?.to_bytes(0)?;
         // An index that is too large for the file is built by each node.
@@ -93,7 +87,6 @@ impl ModelFile {
     }
 
     /// Encodes the file.
-    #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let vector_bytes = 2 * VALUE_BYTES * self.model.target_vectors().values().len();
         let id_bytes: usize =

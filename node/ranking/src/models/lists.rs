@@ -13,7 +13,6 @@ use crate::models::NumberedItems;
 pub struct ServedLists {
     /// The items of the catalog when the lists were built.
     pub numbering: Arc<ItemNumbering>,
-    /// The lists.
     pub lists: DomainLists,
     /// The rising and the new items.
     pub trends: ItemTrends,

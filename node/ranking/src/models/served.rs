@@ -19,9 +19,6 @@ pub struct ServedModel {
 impl ServedModel {
     /// Creates a served model with the index of the file. If the file has no valid index, this builds one, which
     /// takes long.
-    ///
-    /// # Errors
-    /// [`AnnError`].
     pub fn from_file(sha256: Vec<u8>, file: ModelFile) -> Result<Self, AnnError> {
         let ModelFile { numbering, model, index, origin } = file;
         let index = match index::read(&index, &model) {
@@ -32,37 +29,31 @@ impl ServedModel {
     }
 
     /// Hash of the model's file.
-    #[must_use]
     pub fn sha256(&self) -> &[u8] {
         &self.sha256
     }
 
     /// The fewest users behind each item, as far as the run could prove that.
-    #[must_use]
     pub fn item_support_min(&self) -> u32 {
         self.item_support_min
     }
 
     /// The items, by number.
-    #[must_use]
     pub fn item_ids(&self) -> &[ItemId] {
         self.numbering.item_ids()
     }
 
     /// The number of an item with learned vectors. `None` for other items.
-    #[must_use]
     pub fn number_of(&self, item: &ItemId) -> Option<u32> {
         self.numbering.number_of(item).filter(|number| self.model.has_embedding(*number))
     }
 
     /// The vectors of the items.
-    #[must_use]
     pub fn embeddings(&self) -> &EmbeddingModel {
         &self.model
     }
 
     /// The index over the target vectors. Its rows are item numbers.
-    #[must_use]
     pub fn index(&self) -> &LiveIndex {
         &self.index
     }

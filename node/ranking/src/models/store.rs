@@ -45,9 +45,6 @@ pub fn model_blob_id(manifest: &ModelManifest) -> Result<BlobId, StoreError> {
 
 impl ModelStore {
     /// Opens the models in a folder, and creates the folder if needed.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         Ok(Self {
             blob_store: Arc::new(BlobStore::open(path, "model")?),
@@ -58,7 +55,6 @@ impl ModelStore {
     }
 
     /// The model files.
-    #[must_use]
     pub fn blob_store(&self) -> &Arc<BlobStore> {
         &self.blob_store
     }
@@ -83,9 +79,6 @@ impl ModelStore {
 
     /// Reads a model. A file that does not match the manifest is removed, so that it is fetched again. `None` if
     /// there is no file. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn read(&self, manifest: &ModelManifest) -> Result<Option<ModelFile>, StoreError> {
         let _turn = READ_LOCK.lock();
         let Some(bytes) = self.read_verified(manifest)? else { return Ok(None) };
@@ -97,9 +90,6 @@ impl ModelStore {
 
     /// Returns whether the whole file that the manifest names is on disk. Any other file in its place is removed.
     /// Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn has_model(&self, manifest: &ModelManifest) -> Result<bool, StoreError> {
         Ok(self.read_verified(manifest)?.is_some())
     }
@@ -124,13 +114,11 @@ impl ModelStore {
     }
 
     /// The cards of the models.
-    #[must_use]
     pub fn card_store(&self) -> &Arc<BlobStore> {
         &self.card_store
     }
 
     /// Reads the origin of a model's file. `None` if the file is missing or torn. Blocks on the disk.
-    #[must_use]
     pub fn read_origin(&self, sha256: &[u8]) -> Option<ModelOrigin> {
         let file = fs::File::open(self.blob_store.blob_path(sha256)).ok()?;
         let mut head = Vec::new();
@@ -146,9 +134,6 @@ impl ModelStore {
 
     /// Removes other models from disk and memory. `list_used` returns the models to keep, and the run under way. No
     /// new file is expected between its call and the removal. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn remove_unused(
         &self,
         list_used: impl FnOnce() -> (Vec<ModelManifest>, Option<Vec<u8>>),
@@ -164,13 +149,10 @@ impl ModelStore {
     }
 
     /// The hash of the served model.
-    #[must_use]
     pub fn served_hash(&self) -> Option<Vec<u8>> {
         self.loaded.lock().served.as_ref().map(|model| model.sha256().to_vec())
     }
 
-    /// The served model.
-    #[must_use]
     pub fn served_model(&self) -> Option<Arc<ServedModel>> {
         self.loaded.lock().served.clone()
     }
@@ -185,7 +167,6 @@ impl ModelStore {
     }
 
     /// The previous model, if it has this hash.
-    #[must_use]
     pub fn previous_model(&self, sha256: &[u8]) -> Option<Arc<ServedModel>> {
         self.loaded.lock().previous.clone().filter(|model| model.sha256() == sha256)
     }

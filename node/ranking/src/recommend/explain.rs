@@ -24,7 +24,6 @@ pub enum HistoryDisclosure {
 }
 
 /// Converts the items of a slate to protobuf, for the answer. `history` is the one that they were ranked by.
-#[must_use]
 pub fn items_to_proto(
     ranking: &RankingResult,
     catalog: &dyn ItemLookup,
@@ -130,7 +129,6 @@ fn find_included<'a>(item: &'a ItemMetadata, name: &str) -> Option<AttributeRef<
 }
 
 /// Returns the sources that contributed to the slate with the weights that were used, largest first.
-#[must_use]
 pub fn main_parameters(ranking: &RankingResult) -> Vec<v1::MainParameter> {
     let weights = ranking.main_parameters.iter();
     let to_proto = |w: &RankingParameter| v1::MainParameter {
@@ -141,7 +139,6 @@ pub fn main_parameters(ranking: &RankingResult) -> Vec<v1::MainParameter> {
 }
 
 /// Converts the minimums that a slate could not reach to protobuf.
-#[must_use]
 pub fn unmet_constraints_to_proto(ranking: &RankingResult) -> Vec<v1::FloorUnmet> {
     let to_proto = |floor: String, wanted: f32, reached: f32| v1::FloorUnmet {
         floor,
@@ -160,7 +157,6 @@ pub fn unmet_constraints_to_proto(ranking: &RankingResult) -> Vec<v1::FloorUnmet
 }
 
 /// Converts the items that exploration inserted to protobuf. They are logged at home, and no answer shows them.
-#[must_use]
 pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> Vec<ExploredItem> {
     let to_proto = |explored: &ExploredRow| {
         Some(ExploredItem {

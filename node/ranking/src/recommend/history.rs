@@ -6,7 +6,6 @@ use bailiwick_proto::validate::{EventKind, EventKindSet};
 /// An interaction with an item.
 #[derive(Clone, PartialEq)]
 pub struct PastInteraction {
-    /// The item.
     pub item: ItemId,
     /// The kind of event that it came from.
     pub kind: EventKind,
@@ -22,7 +21,6 @@ pub struct PastInteraction {
 
 impl PastInteraction {
     /// Creates the interaction of an item's only event.
-    #[must_use]
     pub fn new(item: ItemId, kind: EventKind, weight: f32, at: UnixMillis) -> Self {
         Self {
             item,
@@ -42,17 +40,13 @@ impl PastInteraction {
 /// Declared interests.
 #[derive(Clone, Default, PartialEq)]
 pub struct InterestProfile {
-    /// Categories.
     pub categories: Vec<String>,
-    /// Creators.
     pub creators: Vec<String>,
-    /// Languages.
     pub languages: Vec<String>,
 }
 
 impl InterestProfile {
     /// Returns whether nothing is declared.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.categories.is_empty() && self.creators.is_empty() && self.languages.is_empty()
     }

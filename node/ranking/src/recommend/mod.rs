@@ -98,7 +98,6 @@ impl RecommendationInput<'_> {
 }
 
 /// Ranks the current items of the catalog for one request.
-#[must_use]
 pub fn recommend_items(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,

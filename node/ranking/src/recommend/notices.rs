@@ -61,7 +61,6 @@ fn lacks_users(request: &RecommendationInput<'_>, kind: RowKind, ranking: &Ranki
 }
 
 /// Returns the ways in which a slate is not what its request asked for.
-#[must_use]
 pub fn list_notices(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,

@@ -23,13 +23,11 @@ impl ShownItems {
     }
 
     /// Reads the bytes of [`Self::as_bytes`].
-    #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Self {
         Self(bytes.as_chunks().0.to_vec())
     }
 
     /// Returns the hashes for the next page, unless the list is as long as it can be.
-    #[must_use]
     pub fn as_bytes(&self) -> Option<&[u8]> {
         (self.len() < PAGED_ITEMS_MAX).then_some(self.0.as_flattened())
     }

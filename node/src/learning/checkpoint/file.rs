@@ -44,8 +44,6 @@ pub enum CheckpointError {
 }
 
 impl CheckpointError {
-    /// The error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Newer { .. } | Self::RunMismatch => ErrorKind::Invalid,
@@ -59,7 +57,6 @@ impl CheckpointError {
 pub struct LoadedCheckpoint {
     /// Numbers of the items.
     pub numbering: ItemNumbering,
-    /// The training.
     pub training: TrainingRun,
 }
 

@@ -68,9 +68,6 @@ pub(super) fn checkpoint_blob_id(checkpoint: &TrainingCheckpoint) -> Result<Blob
 
 impl CheckpointStore {
     /// Opens the checkpoints in a folder, and creates the folder if needed.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let blob_store = Arc::new(BlobStore::open(path, "training")?);
         let state = Mutex::default();
@@ -79,7 +76,6 @@ impl CheckpointStore {
     }
 
     /// The checkpoint files.
-    #[must_use]
     pub fn blob_store(&self) -> &Arc<BlobStore> {
         &self.blob_store
     }
@@ -97,9 +93,6 @@ impl CheckpointStore {
     }
 
     /// Writes a checkpoint durably, to be copied to other nodes. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub(in crate::learning) fn write(
         &self,
         run: &[u8],
@@ -137,9 +130,6 @@ impl CheckpointStore {
 
     /// Reads a checkpoint. A file that does not match its name is removed. `None` if there is no file. Blocks on the
     /// disk.
-    ///
-    /// # Errors
-    /// [`CheckpointError`].
     pub fn read(
         &self,
         checkpoint: &TrainingCheckpoint,
@@ -202,9 +192,6 @@ impl CheckpointStore {
     }
 
     /// Removes the files that no run needs. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Io`].
     pub(super) fn remove_unused(&self, run: Option<&LearningRun>) -> Result<(), StoreError> {
         let _naming = self.naming_lock.lock();
         let (named, _) = self.retained_files(run);

@@ -17,25 +17,21 @@ pub struct MaskedUpdate {
 
 impl MaskedUpdate {
     /// Creates a masked update from data that arrived over the sender's own link.
-    #[must_use]
     pub fn new(sender: DomainId, attempt: RoundAttempt, update: QuantizedUpdate) -> Self {
         Self { sender, attempt, update }
     }
 
     /// The domain that sent the update.
-    #[must_use]
     pub fn sender(&self) -> &DomainId {
         &self.sender
     }
 
     /// The attempt that the update belongs to.
-    #[must_use]
     pub fn attempt(&self) -> RoundAttempt {
         self.attempt
     }
 
     /// The masked data, as it is sent.
-    #[must_use]
     pub fn update(&self) -> &QuantizedUpdate {
         &self.update
     }
@@ -71,7 +67,6 @@ impl SecureAggregator {
     }
 
     /// Domains whose update is missing.
-    #[must_use]
     pub fn pending_domains(&self) -> &BTreeSet<DomainId> {
         &self.pending
     }

@@ -47,8 +47,6 @@ pub enum ContributorError {
 }
 
 impl ContributorError {
-    /// The error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoMasks => ErrorKind::Invalid,
@@ -72,7 +70,6 @@ pub struct MaskedContributor {
 
 impl MaskedContributor {
     /// Creates a contributor with these users and terms. With a privacy budget it gives no update without a quota.
-    #[must_use]
     pub fn new(
         interactions: Pinned<InteractionMatrix>,
         local_domain: LocalDomain,

@@ -53,7 +53,6 @@ impl KeyExchange {
     }
 
     /// The public keys to send. Each one is for a single other domain.
-    #[must_use]
     pub fn public_keys(&self) -> BTreeMap<DomainId, Vec<u8>> {
         self.keys.iter().map(|(peer, (_, public))| (peer.clone(), public.clone())).collect()
     }

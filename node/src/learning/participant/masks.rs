@@ -15,7 +15,6 @@ use crate::learning::{AggregationError, MaskedUpdate};
 /// A round, and the number of the attempt at it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RoundAttempt {
-    /// The round.
     pub round: u32,
     /// Number of the attempt, 0 for the first.
     pub attempt: u32,

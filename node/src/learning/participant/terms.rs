@@ -15,7 +15,6 @@ pub(crate) fn privacy_budget(asked: &LearningOptions) -> Option<PrivacyBudget> {
 }
 
 /// Converts a run's options in the control group to training options.
-#[must_use]
 pub fn training_options(run: &LearningRun) -> TrainingOptions {
     let asked = run.options.unwrap_or_default();
     let wide = run.terms.as_ref().filter(|terms| terms.wide_epsilon.is_some());
@@ -63,7 +62,6 @@ pub struct PrivacyTerms {
 
 impl PrivacyTerms {
     /// The cost of all sums of the run together. `None` without noise.
-    #[must_use]
     pub fn cost(&self) -> Option<PrivacyCost> {
         self.options.budget.map(PrivacyBudget::cost_max)
     }

@@ -187,7 +187,6 @@ impl ClusterService {
     }
 
     /// The state of this node and of the groups that run on it.
-    #[must_use]
     pub fn local_status(&self) -> v1::ClusterStatus {
         let identity = &self.context.identity;
         v1::ClusterStatus {

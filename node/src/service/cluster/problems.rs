@@ -39,7 +39,6 @@ fn describe_barred(group: &GroupId) -> &'static str {
 
 impl ClusterService {
     /// Returns all that is wrong with this node.
-    #[must_use]
     pub fn find_problems(&self) -> Vec<NodeProblem> {
         let mut found = self.machine.find_problems();
         let hellos = self.peer_statuses.latest_hellos();
@@ -58,14 +57,12 @@ impl ClusterService {
     }
 
     /// Returns the texts of this node's problems of one severity.
-    #[must_use]
     pub fn describe_problems(&self, severity: Severity) -> Vec<String> {
         let found = self.find_problems().into_iter().filter(|problem| problem.severity == severity);
         found.map(|problem| problem.text).collect()
     }
 
     /// The reasons why this node is not ready, in words.
-    #[must_use]
     pub fn unready_reasons(&self) -> Vec<String> {
         self.describe_problems(Severity::Blocking)
     }

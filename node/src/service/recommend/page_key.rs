@@ -15,13 +15,11 @@ pub(crate) struct PageKey(DataKey);
 
 impl PageKey {
     /// Derives the key from the cluster's.
-    #[must_use]
     pub(crate) fn new(cluster_key: &SecretKey) -> Self {
         Self(DataKey::from_secret(cluster_key.derive_key("pages")))
     }
 
     /// Returns the token of the next page, unless the list is as long as it can be.
-    #[must_use]
     pub(crate) fn seal_token(
         &self,
         shown: &ShownItems,

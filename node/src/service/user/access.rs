@@ -56,7 +56,6 @@ pub struct UserAccess {
 
 impl UserAccess {
     /// Access to the users in `shards`. `trust` has the first receipt keys of all domains.
-    #[must_use]
     pub fn new(
         context: Arc<ServiceContext>,
         shards: Arc<UserShards>,
@@ -67,7 +66,6 @@ impl UserAccess {
     }
 
     /// The users of this domain, by group.
-    #[must_use]
     pub fn shards(&self) -> &UserShards {
         &self.shards
     }

@@ -21,7 +21,6 @@ pub struct RevisionTracker {
 
 impl RevisionTracker {
     /// A tracker for the catalog and for `shards`.
-    #[must_use]
     pub fn new(
         keys: Arc<ReplaceableKeys>,
         shards: Arc<UserShards>,

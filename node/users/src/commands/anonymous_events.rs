@@ -148,7 +148,6 @@ pub fn decode_anonymous_outcome(outcome: &[u8]) -> Result<CommandOutcome, Comman
 
 /// Returns the time for which to build a command on its `attempt`th try, from 0. Around midnight, the leader's clock
 /// may be on another day than this node's. The second and the third try cover both neighboring days.
-#[must_use]
 pub fn retry_time(now: UnixMillis, attempt: usize) -> UnixMillis {
     match attempt % 3 {
         0 => now,

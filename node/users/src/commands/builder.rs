@@ -48,8 +48,6 @@ pub enum CommandBuildError {
 }
 
 impl CommandBuildError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Refused(error) => error.kind(),
@@ -115,7 +113,6 @@ impl fmt::Debug for CommandBuilder {
 
 impl CommandBuilder {
     /// Creates a builder that takes its randomness from `entropy`.
-    #[must_use]
     pub fn with_entropy(cipher: Arc<RowCipher>, entropy: Box<dyn EntropySource>) -> Self {
         Self { cipher, entropy: entropy.into(), origin: ChangeOrigin::Request }
     }
@@ -145,9 +142,6 @@ impl CommandBuilder {
     }
 
     /// Replaces the declared interests.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn put_interests(
         &self,
         reader: &RowReader,
@@ -160,9 +154,6 @@ impl CommandBuilder {
 
     /// Records events that are linked to their user, with the facts that the decision to store them was based
     /// on.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_linked_events(
         &self,
         reader: &RowReader,
@@ -183,9 +174,6 @@ impl CommandBuilder {
     }
 
     /// Records the instructions of a user who has no profile. They feed no profile, no count and no model.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_instructions(
         &self,
         reader: &RowReader,
@@ -201,9 +189,6 @@ impl CommandBuilder {
     }
 
     /// Records that `domain` holds a visitor's slice of the user.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_slice(
         &self,
         reader: &RowReader,
@@ -216,9 +201,6 @@ impl CommandBuilder {
     }
 
     /// Records that the user moves to `domain`. It needs log version 13.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_new_home(
         &self,
         reader: &RowReader,
@@ -231,9 +213,6 @@ impl CommandBuilder {
     }
 
     /// Records that the user was merged with others.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_merge(
         &self,
         reader: &RowReader,
@@ -245,9 +224,6 @@ impl CommandBuilder {
     }
 
     /// Stores a complaint, or its answer.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_complaint(
         &self,
         reader: &RowReader,
@@ -260,9 +236,6 @@ impl CommandBuilder {
 
     /// Erases all data of the user. The builder reads nothing: the erasure covers all rows that exist when it
     /// is applied.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn erase_user(
         &self,
         user: &UserKey,
@@ -289,13 +262,11 @@ impl CommandBuilder {
     }
 
     /// Deletes what is past its time. It needs log version 10.
-    #[must_use]
     pub fn expire(&self, change: Expire, now: UnixMillis) -> Pinned<Bytes> {
         self.encode_command(Change::Expire(change), now)
     }
 
     /// Records that `domain` has erased its slice. `receipt` is the hash of the erasure receipt's id.
-    #[must_use]
     pub fn record_slice_erasure(
         &self,
         receipt: &[u8; 32],
@@ -311,7 +282,6 @@ impl CommandBuilder {
     }
 
     /// Records that an erasure waits for `domain`, which may be a former home. It needs log version 4.
-    #[must_use]
     pub fn await_former_home(
         &self,
         receipt: &[u8; 32],
@@ -331,9 +301,6 @@ impl CommandBuilder {
     ///
     /// The outcome may be a refusal with code `Salt`. Then another command started the day first, or the local
     /// replica was behind. Build the command again once the replica has caught up.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_anonymous_events(
         &self,
         reader: &RowReader,
@@ -360,9 +327,6 @@ impl CommandBuilder {
     }
 
     /// Adds to the cells of the report. The command has each `mark` only as a hash under the day's salt.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_tallies(
         &self,
         reader: &RowReader,
@@ -381,9 +345,6 @@ impl CommandBuilder {
     }
 
     /// Does the same for revenue. It needs log version 13.
-    ///
-    /// # Errors
-    /// [`CommandBuildError`].
     pub fn record_revenue(
         &self,
         reader: &RowReader,

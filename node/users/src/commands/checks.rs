@@ -25,9 +25,6 @@ const BUCKET_SAMPLE_END: u16 = 32 * SAMPLE_END;
 /// under keys that this node has.
 ///
 /// If a leader let a command under an unknown key into the log, every replica that lacks the key would stop.
-///
-/// # Errors
-/// [`CommandBuildError`].
 pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBuildError> {
     match decode_command(command)?.change {
         Some(Change::Person(change)) => {

@@ -77,7 +77,6 @@ impl BuyerCensus {
     }
 
     /// Returns the counts that no other row proves: those of both sorts of buyers. None is below the least floor.
-    #[must_use]
     pub fn into_joint_buyers(self) -> Vec<JointBuyers> {
         let is_telling = |buyers: &CountedBuyers| {
             buyers.people >= SupportFloor::default().pair_min

@@ -55,10 +55,7 @@ pub enum ReceiptError {
     },
     /// This node does not know the key of the domain that signed the receipt.
     #[error("the receipt is signed by {domain}, whose key is not known here")]
-    UnknownDomain {
-        /// The domain.
-        domain: DomainId,
-    },
+    UnknownDomain { domain: DomainId },
     /// The signature is not the domain's.
     #[error("the receipt's signature is not valid")]
     InvalidSignature,
@@ -85,8 +82,6 @@ pub enum ReceiptError {
 }
 
 impl ReceiptError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::WrongUser | Self::WrongAudience | Self::WrongHome { .. } => ErrorKind::Refused,
@@ -131,7 +126,6 @@ impl ReceiptSigner {
     }
 
     /// Signs the receipt or the report of an erasure as a JWS (RFC 7515). Its claims are `iss`, `iat` and `erasure`.
-    #[must_use]
     pub fn sign_erasure(&self, erasure: &impl serde::Serialize, now: UnixMillis) -> Option<String> {
         let claims = serde_json::json!({"iss": self.domain.as_str(), "iat": now.0 / 1000, "erasure": serde_json::to_value(erasure).ok()?});
         let kid = self.key_number.map(|number| format!(r#","kid":"{number}""#)).unwrap_or_default();
@@ -142,7 +136,6 @@ impl ReceiptSigner {
 
     /// Signs a user's choices, and a child's age, for one audience. `blocked` must come newest first. If not all fit, the oldest are left
     /// out: from about 50 long ids or 800 short ones on.
-    #[must_use]
     pub fn sign_receipt(
         &self,
         ReceiptFacts { state, child_age }: ReceiptFacts<'_>,
@@ -272,7 +265,6 @@ pub(crate) struct VerifiedBody {
 
 impl ReceiptKeys {
     /// Takes the keys that each domain has had, the newest last.
-    #[must_use]
     pub fn new(keys: BTreeMap<DomainId, Vec<[u8; 32]>>) -> Self {
         Self(keys)
     }

@@ -15,7 +15,6 @@ pub struct SealContext(Vec<u8>);
 
 impl SealContext {
     /// Creates a context from the group, the kind of the value, and the key that the value stands under.
-    #[must_use]
     pub fn new(group: &GroupId, what: &str, key: &[u8]) -> Self {
         let group = group.to_string();
         let mut out = Vec::with_capacity(group.len() + what.len() + key.len() + 24);
@@ -27,7 +26,6 @@ impl SealContext {
     }
 
     /// Returns the context of the row under `key`, whose first byte is its kind.
-    #[must_use]
     pub fn for_row(group: &GroupId, key: &[u8]) -> Self {
         Self::new(group, "row", key)
     }
@@ -96,9 +94,6 @@ impl DataKey {
 
     /// Seals a body for the log or the buffer. The proposer draws a random nonce of 96 bits. A user may have 2^32
     /// bodies before a repeat is likelier than 2^-32.
-    ///
-    /// # Errors
-    /// [`SealError::PrimitiveFailed`].
     pub fn seal_body(
         &self,
         entropy: &dyn EntropySource,
@@ -109,9 +104,6 @@ impl DataKey {
     }
 
     /// Opens a body.
-    ///
-    /// # Errors
-    /// [`SealError::DecryptionFailed`].
     pub fn open_body(&self, context: &SealContext, sealed: &Sealed) -> Result<Vec<u8>, SealError> {
         open_bytes(&self.secret.derive_key("log"), context, sealed, "a body")
     }
@@ -125,9 +117,6 @@ impl DataKey {
     ///
     /// This nonce repeats only if all of its inputs repeat. The sealed bytes are then the same too, and reveal
     /// nothing new. An accidental repeat has a probability of 2^-96 for each pair, as with random nonces.
-    ///
-    /// # Errors
-    /// [`SealError::PrimitiveFailed`].
     pub fn seal_row(
         &self,
         row_nonce: RowNonce,
@@ -146,16 +135,12 @@ impl DataKey {
     }
 
     /// Opens a row.
-    ///
-    /// # Errors
-    /// [`SealError::DecryptionFailed`].
     pub fn open_row(&self, context: &SealContext, sealed: &Sealed) -> Result<Vec<u8>, SealError> {
         open_bytes(&self.secret.derive_key("row"), context, sealed, "a row")
     }
 
     /// Returns a keyed hash that names an object of the user in a row key. Without the data key, it can't be computed
     /// again.
-    #[must_use]
     pub fn keyed_hash(&self, what: &str, parts: &[&[u8]]) -> [u8; 16] {
         let parts: Vec<&[u8]> =
             std::iter::once(what.as_bytes()).chain(parts.iter().copied()).collect();

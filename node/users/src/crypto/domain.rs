@@ -18,13 +18,10 @@ pub struct UserKey([u8; 32]);
 
 impl UserKey {
     /// Takes bytes that [`DomainSecret::user_key`] made, as a row or command carries them.
-    #[must_use]
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// The bytes.
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -42,7 +39,6 @@ pub struct UserDigest([u8; 32]);
 
 impl UserDigest {
     /// Computes the digest of a user.
-    #[must_use]
     pub fn from_identity(issuer: &Issuer, subject: &Subject) -> Self {
         let mut text = Vec::new();
         for part in identity_parts(issuer, subject) {
@@ -56,8 +52,6 @@ impl UserDigest {
         Self(out)
     }
 
-    /// The bytes.
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -87,7 +81,6 @@ pub struct DomainSecret {
 
 impl DomainSecret {
     /// Derives one key for each purpose.
-    #[must_use]
     pub fn new(secret: &SecretKey) -> Self {
         Self {
             row_key: secret.derive_key("row keys"),
@@ -101,21 +94,18 @@ impl DomainSecret {
     }
 
     /// Returns the key of a user's rows: HMAC-SHA256 over tenant, issuer and subject, each with its length.
-    #[must_use]
     pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
         UserKey(self.row_key.compute_mac(&identity_parts(issuer, subject)))
     }
 
     /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of row
     /// keys.
-    #[must_use]
     pub fn slot_of(&self, user_key: &UserKey) -> UserSlot {
         UserSlot::from_hash(&self.slot_key.compute_mac(&[&user_key.0]))
     }
 
     /// Returns the id of the receipt for an erasure request. All nodes of the domain compute the same id, so a
     /// repeated request counts once. Without the domain's secret, the id can't be guessed.
-    #[must_use]
     pub fn erasure_receipt_id(&self, user_key: &UserKey, asked: UnixMillis) -> [u8; 16] {
         let mac = self.erasure_key.compute_mac(&[&user_key.0, &asked.0.to_be_bytes()]);
         mac.first_chunk().copied().unwrap_or_default()
@@ -133,7 +123,6 @@ impl DomainSecret {
     }
 
     /// Returns the id of a case about a user. The same `parts` give the same id, so a repeated request counts once.
-    #[must_use]
     pub fn case_id(&self, user_key: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
         self.erasure_key.compute_mac_128(&[&[b"case", &user_key.0[..]], parts].concat())
     }

@@ -22,9 +22,6 @@ pub trait KeyRing: Send + Sync {
     fn oldest_epoch(&self) -> u32;
 
     /// Wraps a data key under the current epoch, for one context.
-    ///
-    /// # Errors
-    /// [`SealError::PrimitiveFailed`].
     fn wrap_key(&self, key: &DataKey, context: &SealContext) -> Result<WrappedKey, SealError>;
 
     /// Unwraps a data key that was wrapped for this context.
@@ -36,9 +33,6 @@ pub trait KeyRing: Send + Sync {
     -> Result<DataKey, SealError>;
 
     /// Wraps a data key for another context. Its epoch stays, so a key that is due for renewal stays due.
-    ///
-    /// # Errors
-    /// As [`KeyRing::unwrap_key`].
     fn rewrap_key(
         &self,
         wrapped: &WrappedKey,
@@ -77,7 +71,6 @@ impl std::fmt::Debug for KekRing {
 
 impl KekRing {
     /// Creates a ring of these keys by epoch, from 1 on. It wraps under the newest. Returns `None` without a key.
-    #[must_use]
     pub fn new(keys: &BTreeMap<u32, SecretKey>, entropy: Box<dyn EntropySource>) -> Option<Self> {
         let newest = *keys.keys().next_back().filter(|epoch| **epoch > 0)?;
         let epochs = keys.iter().map(|(epoch, key)| (*epoch, EpochKek::derive(*epoch, key)));
@@ -102,7 +95,6 @@ impl KekRing {
     }
 
     /// Returns the newest epoch that this node has a key for.
-    #[must_use]
     pub fn newest_epoch(&self) -> u32 {
         self.epochs.read().keys().next_back().copied().unwrap_or_default()
     }

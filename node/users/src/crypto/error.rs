@@ -70,10 +70,7 @@ pub enum SealError {
     #[error(
         "the key of epoch {epoch} here is not the one that data was wrapped with: wrong key file"
     )]
-    WrongEpochKey {
-        /// The epoch.
-        epoch: u32,
-    },
+    WrongEpochKey { epoch: u32 },
     /// The value was sealed with another key or for another context, or it is damaged.
     #[error("{what} can't be opened: it was sealed elsewhere, with another key, or is damaged")]
     DecryptionFailed {
@@ -114,8 +111,6 @@ impl SealError {
         move |source| Self::Io { what, path, source }
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::KeysInsideData { .. }
@@ -128,7 +123,6 @@ impl SealError {
     }
 
     /// Whether only this node is at fault. Another replica with the right keys can then continue.
-    #[must_use]
     pub fn is_local(&self) -> bool {
         matches!(
             self,

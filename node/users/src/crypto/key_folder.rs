@@ -69,9 +69,6 @@ impl KeyFolder {
     }
 
     /// Draws and stores the key of the next epoch.
-    ///
-    /// # Errors
-    /// As [`KeyFolder::add_epoch`].
     pub async fn create_epoch(&self) -> Result<u32, SealError> {
         let epoch = self.read_epochs().await?.keys().next_back().map_or(1, |newest| newest + 1);
         self.write_epoch(epoch, &SecretKey::generate()?).await.map(|()| epoch)
@@ -107,9 +104,6 @@ impl KeyFolder {
     }
 
     /// Reads all secrets that a new node of the domain needs.
-    ///
-    /// # Errors
-    /// As [`KeyFolder::read_epochs`].
     pub async fn export_secrets(&self) -> Result<NodeSecrets, SealError> {
         let read = |path: PathBuf| read_secret(&path).map(|key| key.expose_secret().to_vec());
         let epochs = self.read_epochs().await?.into_iter();
@@ -125,9 +119,6 @@ impl KeyFolder {
     }
 
     /// Stores the secrets that are not here yet.
-    ///
-    /// # Errors
-    /// As [`KeyFolder::add_epoch`].
     pub async fn import_secrets(&self, secrets: &NodeSecrets) -> Result<(), SealError> {
         durable::create_private_dir(&self.dir).map_err(SealError::io("create", &self.dir))?;
         for (path, key) in [

@@ -53,9 +53,6 @@ pub fn create_domain_keys(dir: &Path) -> Result<[u8; 32], SealError> {
 }
 
 /// Like [`create_domain_keys`], with the seed of a receipt key that was made elsewhere.
-///
-/// # Errors
-/// As [`create_domain_keys`].
 pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32], SealError> {
     durable::create_private_dir(dir).map_err(SealError::io("create", dir))?;
     let entropy = SystemRandom::new();
@@ -71,9 +68,6 @@ pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32]
 }
 
 /// Creates the cluster's secret in `file`.
-///
-/// # Errors
-/// As [`create_domain_keys`].
 pub fn create_cluster_secret(file: &Path) -> Result<(), SealError> {
     write_new_key(file, &random_bytes::<32>(&SystemRandom::new())?)
 }
@@ -88,9 +82,6 @@ pub fn open_domain_keys(dir: &Path, data_dir: &Path) -> Result<DomainKeys, SealE
 }
 
 /// Like [`open_domain_keys`], with epoch keys that the caller has read. Nonces for wrapping come from `entropy`.
-///
-/// # Errors
-/// As [`open_domain_keys`].
 pub fn open_with_epochs(
     dir: &Path,
     data_dir: &Path,
@@ -107,9 +98,6 @@ pub fn open_with_epochs(
 }
 
 /// Reads the cluster's secret.
-///
-/// # Errors
-/// As [`open_domain_keys`].
 pub fn open_cluster_secret(file: &Path, data_dir: &Path) -> Result<SecretKey, SealError> {
     check_outside_data_dir(file, data_dir)?;
     read_secret(file)

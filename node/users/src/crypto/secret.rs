@@ -23,7 +23,6 @@ impl std::fmt::Debug for SecretKey {
 
 impl SecretKey {
     /// Takes the bytes.
-    #[must_use]
     pub fn new(bytes: [u8; 32]) -> Self {
         Self(Zeroizing::new(bytes))
     }
@@ -37,14 +36,12 @@ impl SecretKey {
     }
 
     /// The bytes, for a primitive.
-    #[must_use]
     pub fn expose_secret(&self) -> &[u8; 32] {
         &self.0
     }
 
     /// Derives a key for one purpose: HKDF-SHA256 (RFC 5869) with the label as `info`. One block of output takes two
     /// HMACs. They can't fail, unlike ring's call for any length.
-    #[must_use]
     pub fn derive_key(&self, label: &str) -> Self {
         let prk = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, HKDF_SALT), self.0.as_slice());
         let mut expand = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, prk.as_ref()));
@@ -55,7 +52,6 @@ impl SecretKey {
 
     /// Returns the keyed hash (HMAC-SHA256) of `parts`. Each part is preceded by its length, so that no two lists of
     /// parts read alike.
-    #[must_use]
     pub fn compute_mac(&self, parts: &[&[u8]]) -> [u8; 32] {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.0.as_slice());
         let mut context = hmac::Context::with_key(&key);
@@ -67,7 +63,6 @@ impl SecretKey {
     }
 
     /// Like [`Self::compute_mac`], but cut to 128 bits.
-    #[must_use]
     pub fn compute_mac_128(&self, parts: &[&[u8]]) -> [u8; 16] {
         let mut out = [0; 16];
         for (to, from) in out.iter_mut().zip(self.compute_mac(parts)) {

@@ -70,13 +70,11 @@ pub struct LoggedRecord<'a> {
 
 impl LoggedRecord<'_> {
     /// Returns false for a record that only lists the explored items of a decision.
-    #[must_use]
     pub fn is_decision(self) -> bool {
         self.content.explored.is_empty()
     }
 
     /// Returns the whole record.
-    #[must_use]
     pub fn to_record(self) -> DecisionRecord {
         DecisionRecord {
             at_ms: self.at_ms,
@@ -140,9 +138,6 @@ pub(super) fn visit_chain(
 }
 
 /// Reads all records of a file.
-///
-/// # Errors
-/// As [`visit_records`].
 pub fn read_records(path: &Path) -> Result<Vec<DecisionRecord>, ChainError> {
     let mut records = Vec::new();
     visit_records(path, |record| records.push(record.to_record())).map(|()| records)

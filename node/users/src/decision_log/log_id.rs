@@ -21,13 +21,11 @@ pub struct LogIdKey(SecretKey);
 
 impl LogIdKey {
     /// Derives the key from the cluster's.
-    #[must_use]
     pub fn new(cluster_key: &SecretKey) -> Self {
         Self(cluster_key.derive_key("log ids"))
     }
 
     /// Returns the id of a decision with this encoded label.
-    #[must_use]
     pub fn derive_id(&self, nonce: [u8; 8], label: &[u8]) -> [u8; 16] {
         let mut id = self.0.compute_mac_128(&[b"id", &nonce, label]);
         id.iter_mut().zip(nonce).for_each(|(own, byte)| *own = byte);
@@ -35,7 +33,6 @@ impl LogIdKey {
     }
 
     /// Returns whether this key has made the id of a decision with this encoded label.
-    #[must_use]
     pub fn has_made(&self, id: &[u8], label: &[u8]) -> bool {
         id.first_chunk().is_some_and(|nonce| self.derive_id(*nonce, label).ct_eq(id).into())
     }
@@ -47,13 +44,11 @@ impl LogIdKey {
     }
 
     /// Returns the `log_id` as an answer has it. A decision about events has no label.
-    #[must_use]
     pub fn format_id(&self, id: &[u8], label: &[u8]) -> String {
         URL_SAFE_NO_PAD.encode([id, &self.apply_stream(id, label)].concat())
     }
 
     /// Returns the id and the label of a list. `None` if no node of this cluster has made the text.
-    #[must_use]
     pub fn open_id(&self, text: &str) -> Option<([u8; 16], ListLabel)> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (id, sealed) = bytes.split_first_chunk::<16>()?;

@@ -8,7 +8,6 @@ use bailiwick_core::policy::{
 use bailiwick_proto::store::DecisionRecord;
 
 /// Returns the inputs of a record, or `None` if it is no decision.
-#[must_use]
 pub fn record_to_input(record: &DecisionRecord) -> Option<DecisionInput> {
     let facts = RequestFacts {
         service: record.service.parse().ok()?,

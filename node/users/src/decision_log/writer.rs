@@ -27,7 +27,6 @@ const SYNC_PAUSE: Duration = Duration::from_millis(20);
 /// A record that waits for the disk.
 #[derive(Debug)]
 pub struct PendingRecord {
-    /// The record.
     pub record: DecisionRecord,
     /// The days that it is kept.
     pub log_days: u32,

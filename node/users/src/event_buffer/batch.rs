@@ -28,7 +28,6 @@ pub struct BufferedBatch {
     pub issued_by: Option<UnixMillis>,
     /// The facts that the decision was based on.
     pub request_facts: StoredRequestFacts,
-    /// The events.
     pub events: Vec<UserEvent>,
 }
 

@@ -55,7 +55,6 @@ impl BufferError {
     }
 
     /// Returns the error class. In no case is the batch stored.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Io { .. } => ErrorKind::Unavailable,

@@ -90,9 +90,6 @@ impl EventBuffer {
     /// Opens the buffer in `dir`, which is created if necessary, and recovers the files of an earlier process.
     /// Complete files stay in the buffer. Files that were never acknowledged are removed, and torn ones are moved
     /// aside. Later reads of the files run on `offload`.
-    ///
-    /// # Errors
-    /// [`BufferError::Io`].
     pub fn open(
         dir: &Path,
         bounds: BufferBounds,
@@ -115,13 +112,11 @@ impl EventBuffer {
     }
 
     /// Returns the present size of the buffer.
-    #[must_use]
     pub fn usage(&self) -> BufferUsage {
         self.batch_index.lock().usage()
     }
 
     /// Returns the time at which the oldest buffered batch was received.
-    #[must_use]
     pub fn oldest_received_at(&self) -> Option<UnixMillis> {
         self.batch_index.lock().oldest_received_at()
     }

@@ -15,16 +15,12 @@ use crate::rows::schema::UsersRowKind;
 pub struct StoredCase {
     /// The user whom it is about.
     pub user: UserKey,
-    /// Its id.
     pub id: [u8; 16],
     /// Its content.
     pub row: CaseRow,
 }
 
 /// Reads the cases of one user, or all of a group.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_cases(
     reader: &RowReader,
     user: Option<&UserKey>,
@@ -43,9 +39,6 @@ pub fn read_cases(
 }
 
 /// Reads the complaints of a user, the newest first.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_complaints(
     reader: &RowReader,
     cipher: &RowCipher,

@@ -42,9 +42,6 @@ pub struct GroupCounts {
 }
 
 /// Reads all counters of a group. Blocks on the disk.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_counts(reader: &RowReader) -> Result<GroupCounts, UserReadError> {
     Ok(GroupCounts {
         items: read_counters(reader, UsersRowKind::Counter, counter_key_to_item)?,

@@ -41,9 +41,6 @@ pub struct ErasureProgress {
 }
 
 /// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_erasure(
     reader: &RowReader,
     receipt: &[u8; 32],
@@ -53,9 +50,6 @@ pub fn read_erasure(
 }
 
 /// Reads the erasures of a group that `is_wanted` accepts. One that can't be read is left out.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn list_erasures(
     reader: &RowReader,
     is_wanted: impl Fn(&ErasureProgress) -> bool,
@@ -83,9 +77,6 @@ fn visit_erasures(
 }
 
 /// Reads the time of the request for the user's last erasure, also for one by a move or a merge.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_last_erasure(
     reader: &RowReader,
     user: &UserKey,
@@ -127,9 +118,6 @@ pub struct ErasureCounts {
 }
 
 /// Counts the users erased since a given time.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn count_erased_since(
     reader: &RowReader,
     since: UnixMillis,
@@ -158,7 +146,6 @@ impl ErasureCounts {
 
 /// Returns whether a user who goes can have been one more person of the model that was learned at `learned_at`. A guest
 /// is no further person. A younger account may hold the history of an older guest.
-#[must_use]
 pub fn weigh_departure(
     role: UserRole,
     created_at: UnixMillis,
@@ -175,9 +162,6 @@ pub fn weigh_departure(
 
 /// Returns whether the deduplication hashes that an erasure at the time `erased` left are gone. They stand under the
 /// day after it.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn are_dedup_hashes_expired(
     reader: &RowReader,
     erased: UnixMillis,
@@ -188,9 +172,6 @@ pub fn are_dedup_hashes_expired(
 }
 
 /// Returns the index of the last log entry after the user's erasure that may carry the erased key, or 0.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_refused_index(reader: &RowReader, user: &UserKey) -> Result<u64, UserReadError> {
     Ok(read_tombstone(reader, user)?.map_or(0, |row| row.refused_index))
 }
@@ -202,14 +183,12 @@ const SLICE_ALERT_MS: i64 = 7 * DAY_MS;
 
 impl ErasureProgress {
     /// Returns whether another domain has yet to confirm that it erased its slice.
-    #[must_use]
     pub fn waits_abroad(&self, now: UnixMillis) -> bool {
         self.slices.iter().any(|(_, erased)| erased.is_none())
             && now < self.due_at.plus_ms(SLICE_ALERT_MS)
     }
 
     /// Returns whether the erasure is near its deadline or past it, unless it is done with all up to `done_index`.
-    #[must_use]
     pub fn may_be_late(&self, done_index: Option<u64>, now: UnixMillis) -> bool {
         self.due_at.0 - now.0 < (self.due_at.0 - self.asked_at.0) / LEFT_SHARE_DIVISOR
             && (Some(self.log_index) > done_index || self.waits_abroad(now))

@@ -24,7 +24,6 @@ pub type TimePosition = (i64, String);
 
 /// Some events of a user.
 pub struct EventPage<P> {
-    /// The events.
     pub events: Vec<UserEvent>,
     /// The position after which the next page begins; `None` at the end.
     pub next: Option<P>,

@@ -9,9 +9,6 @@ use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{UsersRowKind, log_head_key};
 
 /// Reads the heads of the files whose names begin with `prefix`, by their names.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_log_heads(
     reader: &RowReader,
     prefix: &str,

@@ -19,9 +19,6 @@ pub struct MergedUsers {
 }
 
 /// Reads with whom a user was merged.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_merged_users(
     reader: &RowReader,
     cipher: &RowCipher,
@@ -43,9 +40,6 @@ pub fn read_merged_users(
 }
 
 /// Lists the next page of a group's users who have a link. It is empty at the end.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn list_merged_users(
     reader: &RowReader,
     after: Option<UserKey>,

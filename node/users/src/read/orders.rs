@@ -8,9 +8,6 @@ use crate::rows::schema::UsersRowKind;
 
 /// Returns how far each line has come. One without a deduplication hash counts as counted, if the deduplication hashes
 /// of its day have expired.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_line_states(
     reader: &RowReader,
     lines: &[&MarkedLine],

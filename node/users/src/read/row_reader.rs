@@ -148,7 +148,6 @@ impl RowReader {
     }
 
     /// Returns the log index that the rows include at least.
-    #[must_use]
     pub fn applied_index(&self) -> u64 {
         match self.source() {
             RowSource::Replica(replica) => *replica.watch_applied_index().borrow(),
@@ -157,7 +156,6 @@ impl RowReader {
     }
 
     /// Returns the version of the log at that index.
-    #[must_use]
     pub fn log_version(&self) -> LogVersion {
         match self.source() {
             RowSource::Replica(replica) => replica.log_version(),
@@ -180,9 +178,6 @@ impl RowReader {
     }
 
     /// As [`StateReader::scan_prefix`].
-    ///
-    /// # Errors
-    /// As [`RowReader::get`].
     pub fn scan_prefix(
         &self,
         prefix: &[u8],
@@ -195,9 +190,6 @@ impl RowReader {
     }
 
     /// As [`StateReader::scan_range`].
-    ///
-    /// # Errors
-    /// As [`RowReader::get`].
     pub fn scan_range(
         &self,
         range: KeyRange<'_>,

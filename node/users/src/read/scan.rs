@@ -44,7 +44,6 @@ pub struct DueData {
 
 impl<'a> UserScan<'a> {
     /// Begins a scan after a user, or at the first one.
-    #[must_use]
     pub fn new(reader: &'a RowReader, cipher: &'a RowCipher, after: Option<UserKey>) -> Self {
         Self { reader, cipher, page: VecDeque::new(), after, unreadable: 0 }
     }
@@ -82,23 +81,16 @@ impl<'a> UserScan<'a> {
 
 impl ScannedUser<'_> {
     /// Returns the data for training, or `None` if no app has sent the facts that decide about it.
-    ///
-    /// # Errors
-    /// [`UserReadError`].
     pub fn into_training_profile(self) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
         self.rows.into_training_profile()
     }
 
     /// Returns whether an expiry has something to delete or to convert.
-    #[must_use]
     pub fn is_due(&self, limits: RetentionLimits) -> bool {
         self.rows.record.is_due(limits)
     }
 
     /// Draws a new data key for the user, if the present one is of an earlier epoch.
-    ///
-    /// # Errors
-    /// [`UserReadError`].
     pub fn plan_renewal(
         &self,
         entropy: &dyn EntropySource,
@@ -115,15 +107,11 @@ impl ScannedUser<'_> {
     }
 
     /// Returns whether the user is a guest whose rows are past their time.
-    #[must_use]
     pub fn is_unused_guest(&self, limits: RetentionLimits) -> bool {
         self.rows.record.role == UserRole::Guest && self.rows.record.is_unused(limits)
     }
 
     /// Reads all events, and counts what an expiry by `limits` would delete, and one by `spared` would not.
-    ///
-    /// # Errors
-    /// [`UserReadError`].
     pub fn count_due(
         self,
         limits: RetentionLimits,
@@ -156,9 +144,6 @@ impl ScannedUser<'_> {
 }
 
 /// Lists the keys of the rows of no living user that are past the times of `limits`.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn list_expired_rows(
     reader: &RowReader,
     limits: &Expire,
@@ -188,9 +173,6 @@ pub fn list_expired_rows(
 }
 
 /// Reads the result of the group's last expiry.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_last_scan(reader: &RowReader) -> Result<Option<ScanRow>, UserReadError> {
     let row = reader.get(&UsersRowKind::Scan.prefix())?;
     Ok(row.map(|row| decode_row(&row)).transpose()?)

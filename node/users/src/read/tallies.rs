@@ -12,9 +12,6 @@ use crate::rows::tally::{
 };
 
 /// Returns the cells of one period.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_tallies(
     reader: &RowReader,
     period: TallyPeriod,
@@ -28,9 +25,6 @@ pub fn read_tallies(
 }
 
 /// Returns the cells of revenue of all days.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_revenue(reader: &RowReader) -> Result<Vec<(ListLabel, RevenueTally)>, UserReadError> {
     let mut cells = Vec::new();
     for (key, value) in scan_all(reader, &UsersRowKind::Revenue.prefix())? {
@@ -41,9 +35,6 @@ pub fn read_revenue(reader: &RowReader) -> Result<Vec<(ListLabel, RevenueTally)>
 }
 
 /// Returns one day's cells of the census.
-///
-/// # Errors
-/// [`UserReadError`].
 pub fn read_census(
     reader: &RowReader,
     day: u32,

@@ -177,7 +177,6 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         Ok(None)
     }
 
-    /// Returns the writes.
     pub(crate) fn into_writes(self) -> CommandWrites {
         CommandWrites(self.writes)
     }

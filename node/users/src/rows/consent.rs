@@ -92,13 +92,11 @@ impl ConsentState {
     }
 
     /// Returns the switch by which requests are decided. A former home hears of no refusal, so there it is off.
-    #[must_use]
     pub fn toggle_in_force(&self) -> PersonalizationToggle {
         if self.left_at.is_some() { PersonalizationToggle::Off } else { self.toggle }
     }
 
     /// Returns whether one of the answers permits something.
-    #[must_use]
     pub fn has_permission(&self) -> bool {
         [self.consent.meaning(), self.sensitive.meaning(), self.toggle.meaning()]
             .contains(&AnswerMeaning::Permits)
@@ -132,7 +130,6 @@ impl ConsentState {
     }
 
     /// Returns the patch that leads to `merged`, if that differs. The group refuses it after a later choice.
-    #[must_use]
     pub fn derive_patch(&self, merged: &Self) -> Option<ConsentPatch> {
         (merged != self).then(|| ConsentPatch {
             consent: Some(merged.consent).filter(|new| *new != self.consent),
@@ -166,7 +163,6 @@ pub struct ConsentPatch {
 
 impl ConsentPatch {
     /// Returns whether the patch permits something.
-    #[must_use]
     pub fn has_permission(&self) -> bool {
         let meanings = [
             self.consent.map(UserAnswer::meaning),
@@ -212,11 +208,8 @@ impl ConsentPatch {
 /// The interests that a user has declared. A change replaces all of them.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct DeclaredInterests {
-    /// Categories.
     pub categories: Vec<String>,
-    /// Creators.
     pub creators: Vec<String>,
-    /// Languages.
     pub languages: Vec<String>,
 }
 

@@ -34,7 +34,6 @@ pub enum CountingPolicy {
 
 impl CountingPolicy {
     /// Returns the choice that a decision on events allows.
-    #[must_use]
     pub fn from_decision(decision: &Decision) -> Self {
         match decision.epsilon_max() {
             None => Self::Counted,
@@ -44,7 +43,6 @@ impl CountingPolicy {
 
     /// Divides the events of a request into one command for each policy. Events that would count the user for an
     /// unknown item are stored, but not counted. Otherwise anybody could fill the counters with invented items.
-    #[must_use]
     pub fn divide_events(
         self,
         events: &[UserEvent],
@@ -149,7 +147,6 @@ fn add_weight(row: &mut CounterRow, weight: f64, at: UnixMillis) {
 ///
 /// The result is bit-identical on every machine. It uses only products of stored constants, whose rounding IEEE
 /// 754 defines. `exp2` would not do, because each libm rounds it differently.
-#[must_use]
 pub(crate) fn decayed(days: i64) -> f64 {
     // 2^(-1/30), 2^(-2/30), 2^(-4/30), 2^(-8/30), 2^(-16/30), each the nearest f64.
     const POWERS: [f64; 5] = [

@@ -43,7 +43,6 @@ pub(crate) fn profile_section(kind: EventKind) -> ProfileSection {
 pub struct UserEvent {
     /// The event's id, unique for the user.
     pub id: EventId,
-    /// The item.
     pub item: ItemId,
     /// The kind of event.
     pub kind: EventKind,
@@ -145,7 +144,6 @@ impl UserEvent {
 
     /// Returns how much the event says for the item, -1 to 1. Ratings of 0.5 to 5 map to -1 to 1, so the
     /// middle, 2.75, counts as 0. Observed behavior counts more, the more it cost the user.
-    #[must_use]
     pub fn weight(&self) -> f32 {
         match self.kind {
             EventKind::Impression | EventKind::Unblock | EventKind::Undo => 0.0,
@@ -159,7 +157,6 @@ impl UserEvent {
     }
 
     /// Returns whether the event speaks for the item. Only then is the user counted for the item.
-    #[must_use]
     pub fn is_positive(&self) -> bool {
         self.weight() > 0.0
     }
@@ -172,9 +169,6 @@ fn rating_weight(value: f64) -> f32 {
 }
 
 /// Checks the number of events in one request, and each event.
-///
-/// # Errors
-/// [`CommandRefusal`].
 pub fn check_events(events: &[UserEvent]) -> Result<(), CommandRefusal> {
     check_event_count(events.len())?;
     events.iter().try_for_each(UserEvent::validate)

@@ -33,7 +33,6 @@ pub struct StoredRequestFacts {
 
 impl StoredRequestFacts {
     /// Returns the facts as protobuf, for commands, rows and files.
-    #[must_use]
     pub fn to_proto(&self) -> DecisionFacts {
         DecisionFacts {
             home: self.home.as_str().to_owned(),
@@ -48,7 +47,6 @@ impl StoredRequestFacts {
     }
 
     /// Returns the facts in the words that all replicas of a log know. Before version 4, a guessed adult age is unknown.
-    #[must_use]
     pub fn for_log_version(&self, version: LogVersion) -> Self {
         let mut facts = self.clone();
         if version < LogVersion::ANSWER_TIMES {
@@ -92,7 +90,6 @@ impl StoredRequestFacts {
     }
 
     /// Returns the input of a decision at home, with the user's current choices.
-    #[must_use]
     pub fn to_request_facts(&self, consent: &ConsentState) -> RequestFacts {
         RequestFacts {
             age_band: self.age_band,

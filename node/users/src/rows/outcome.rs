@@ -51,7 +51,6 @@ impl CommandRefusal {
     }
 
     /// Returns the refusal of a request from before the user's last word.
-    #[must_use]
     pub fn too_late() -> Self {
         let reason = "a later choice is stored already; read it, and choose again";
         Self::new(UsersRefusal::Late, reason)
@@ -94,8 +93,6 @@ impl CommandRefusal {
         }
     }
 
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self.code {
             UsersRefusal::Late if self.is_clock_behind => ErrorKind::Unavailable,

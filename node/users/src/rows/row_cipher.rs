@@ -15,13 +15,11 @@ use crate::crypto::{DataKey, KeyRing, SealContext, SealError, UserKey};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("group {group} holds no users")]
 pub struct NotUsersGroupError {
-    /// The group.
     pub group: GroupId,
 }
 
 impl NotUsersGroupError {
     /// Always [`ErrorKind::Invalid`].
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }
@@ -53,14 +51,11 @@ impl RowCipher {
         }
     }
 
-    /// Returns the group.
-    #[must_use]
     pub fn group(&self) -> &GroupId {
         &self.group
     }
 
     /// Returns the domain that the group is pinned to.
-    #[must_use]
     pub fn home(&self) -> &DomainId {
         &self.home
     }
@@ -128,7 +123,6 @@ impl RowCipher {
 
     /// Returns the oldest epoch that this node has a key for. Keys wrapped under an older epoch can't be
     /// opened.
-    #[must_use]
     pub fn oldest_epoch(&self) -> u32 {
         self.key_ring.oldest_epoch()
     }

@@ -134,7 +134,6 @@ impl UsersRowKind {
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
-    #[must_use]
     pub fn is_erasable(self) -> bool {
         match self {
             Self::Key
@@ -176,7 +175,6 @@ impl UsersRowKind {
     }
 
     /// Returns the kind of a row by its key.
-    #[must_use]
     pub fn from_key(key: &[u8]) -> Option<Self> {
         let first = *key.first()?;
         Self::ALL.into_iter().find(|kind| *kind as u8 == first)
@@ -196,19 +194,16 @@ impl UsersRowKind {
     }
 
     /// Returns the prefix of all rows of this kind. For a kind with a single row, it is that row's key.
-    #[must_use]
     pub fn prefix(self) -> Vec<u8> {
         self.build_key(&[])
     }
 
     /// Returns the key of a user's row of this kind, or the common prefix if there are several rows.
-    #[must_use]
     pub fn user_row_key(self, user: &UserKey) -> Vec<u8> {
         self.build_key(&[user.as_bytes()])
     }
 
     /// Returns the key of one of a user's rows of this kind.
-    #[must_use]
     pub fn user_part_key(self, user: &UserKey, part: &[u8]) -> Vec<u8> {
         self.build_key(&[user.as_bytes(), part])
     }

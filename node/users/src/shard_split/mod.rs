@@ -105,7 +105,6 @@ pub struct ShardSplit<'a> {
 
 impl<'a> ShardSplit<'a> {
     /// Begins the split after which the parent and its child shards have this lineage.
-    #[must_use]
     pub fn new(parent: &'a RowCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
         let kinds = UsersRowKind::ALL.into_iter().rev();
         let kinds = kinds.filter(|kind| choose_fate(*kind) != RowFate::Untouched).collect();
@@ -119,7 +118,6 @@ impl<'a> ShardSplit<'a> {
     }
 
     /// Returns whether the parent has rows left for [`Self::take_page`].
-    #[must_use]
     pub fn is_unfinished(&self) -> bool {
         !self.kinds.is_empty()
     }

@@ -40,7 +40,6 @@ fn render_body(report: &AuditReport) -> Markup {
 }
 
 /// Renders the reports of some domains as one file.
-#[must_use]
 pub fn render_audit_file(reports: &[AuditReport]) -> String {
     render_file(
         "Report on the recommender",
@@ -52,7 +51,6 @@ pub fn render_audit_file(reports: &[AuditReport]) -> String {
 }
 
 /// Renders the page.
-#[must_use]
 pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
     let last = view.law.today.first_of_month().yesterday().unwrap_or_default();
     let link = |from: &str, to: &str| {

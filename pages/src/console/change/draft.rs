@@ -14,7 +14,6 @@ use crate::console::parts::{
 use crate::console::text::{capitalize, format_time, format_wait, shorten_id};
 
 /// Renders a draft. `file` is the version that it brings or withdraws, and `base` is the version before that one.
-#[must_use]
 pub fn render_draft(
     view: &StaffView,
     draft: &v1::PolicyDraft,

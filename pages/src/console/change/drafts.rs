@@ -11,7 +11,6 @@ use crate::console::parts::{
 use crate::console::text::{capitalize, format_time, format_wait, shorten_id};
 
 /// Renders the drafts of the reader's domain.
-#[must_use]
 pub fn render_drafts(view: &StaffView) -> String {
     let (open, closed): (Vec<_>, Vec<_>) = view
         .status

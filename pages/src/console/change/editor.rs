@@ -17,7 +17,6 @@ const PROBLEMS_SHOWN_MAX: usize = 20;
 
 /// Renders the editor, with the next version of `base` or with the outline of a new pack. The next version leaves the
 /// codes of the place `without` to a pack of its own.
-#[must_use]
 pub fn render_editor(
     view: &StaffView,
     base: Option<&PackFile>,
@@ -33,7 +32,6 @@ pub fn render_editor(
 }
 
 /// Renders the editor for a place that has lived under the pack of a larger one.
-#[must_use]
 pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
     let law = &view.law;
     let name = name_code(place.as_str());
@@ -127,7 +125,6 @@ fn check_source(
 }
 
 /// Renders the part of the editor that tells the faults of `source`, or what it would change.
-#[must_use]
 pub fn render_check(law: &LawView, source: &str) -> String {
     let part = match check_source(law, source) {
         Err(problems) => html! {

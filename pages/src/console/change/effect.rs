@@ -9,7 +9,6 @@ use crate::console::parts::{render_named_variant, render_table};
 const OPEN_CASES_MAX: usize = 5;
 
 /// Says how much the draft's shorter times would delete. `None` if they delete nothing.
-#[must_use]
 pub fn describe_expiring(effect: &v1::DraftEffect) -> Option<String> {
     let Some(v1::ExpiringData { events, profiles, is_estimate }) = effect.expiring else {
         return Some("The data that shorter times would delete could not be counted.".into());
@@ -23,7 +22,6 @@ pub fn describe_expiring(effect: &v1::DraftEffect) -> Option<String> {
 }
 
 /// Renders a part of the draft's page. It comes on its own, since the replay can take seconds.
-#[must_use]
 pub fn render_effect(effect: &v1::DraftEffect) -> String {
     let changed: u64 = effect.changed_decisions.iter().map(|group| group.count).sum();
     let part = html! {

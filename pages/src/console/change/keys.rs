@@ -7,7 +7,6 @@ use crate::console::StaffView;
 use crate::console::parts::{SigningForm, render_intro, render_panel, render_state, render_table};
 
 /// Renders the keys. The script fills in the browser's own one.
-#[must_use]
 pub fn render_keys(view: &StaffView) -> String {
     let mut keys: Vec<_> = view.status.keys.iter().collect();
     keys.sort_by_key(|key| (key.revoked, &key.person, &key.added_by));

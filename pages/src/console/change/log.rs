@@ -8,7 +8,6 @@ use crate::console::parts::render_intro;
 use crate::console::text::format_time;
 
 /// Renders one page of the log, newest first. `older` is the last position of the page before it.
-#[must_use]
 pub fn render_log(view: &StaffView, entries: &[v1::LawLogEntry], older: Option<u64>) -> String {
     let rows = html! { @for entry in entries.iter().rev() { li {
         small { (format_time(&entry.at)) " · " (entry.domain) " · no. " (entry.position) }

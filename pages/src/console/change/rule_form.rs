@@ -73,7 +73,6 @@ fn write_rule(fields: &PageQuery) -> String {
 }
 
 /// Renders the sentence of the form's rule with the rule's text, or what is wrong with it.
-#[must_use]
 pub fn render_new_rule(fields: &PageQuery) -> String {
     let rule = write_rule(fields);
     let part = match PackFile::parse(&format!("{HEAD}{rule}")) {

@@ -14,7 +14,6 @@ use crate::console::text::{format_wait, name_suspension, shorten_id};
 use crate::console::{PageQuery, StaffView};
 
 /// Renders the suspensions of all domains.
-#[must_use]
 pub fn render_suspensions(view: &StaffView, query: &PageQuery) -> String {
     let wait = format_wait(view.status.wait_seconds);
     let lead = format!(

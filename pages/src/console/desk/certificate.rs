@@ -35,7 +35,6 @@ fn render_store(erasure: &v1::Erasure, store: &v1::StoreErasure) -> Markup {
 }
 
 /// Renders the certificate as a file. Without an erasure, the file says so.
-#[must_use]
 pub fn render_certificate(request: &v1::DeskRequest, summary: &v1::UserSummary) -> String {
     let user = reveal_controls(&request.user);
     let Some(erasure) = summary.erasure.as_ref().filter(|it| it.found != Some(false)) else {

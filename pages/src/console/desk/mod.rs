@@ -61,7 +61,6 @@ fn describe_other_homes(summary: &v1::UserSummary) -> Vec<String> {
 }
 
 /// Returns what was found, one sentence a line. It names no user.
-#[must_use]
 pub fn describe_user(summary: &v1::UserSummary) -> Vec<String> {
     let home = name_domain(&summary.domain);
     let erasure = summary.erasure.as_ref();
@@ -117,7 +116,6 @@ fn render_case_table(title: &str, cases: &[v1::DeskCase]) -> Markup {
 }
 
 /// Renders the part of the desk that shows one user.
-#[must_use]
 pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> String {
     let user = reveal_controls(&request.user);
     let more = if summary.has_more { "+" } else { "" };
@@ -163,7 +161,6 @@ fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
 }
 
 /// Renders the page.
-#[must_use]
 pub fn render_desk(view: &StaffView, cases: &v1::DeskCases) -> String {
     let is_resident = |file: &&bailiwick_core::policy::PackFile| {
         let home = view.law.packs.resolve_place(file.pack(), view.law.today).domain;

@@ -15,7 +15,6 @@ use crate::console::text::shorten_id;
 use crate::console::{LawView, StaffView};
 
 /// Renders `file`, and how it differs from `base`.
-#[must_use]
 pub fn render_pack(view: &StaffView, file: &PackFile, base: Option<&PackFile>) -> String {
     let mut versions: Vec<_> =
         view.status.packs.iter().filter(|version| version.pack == file.pack().as_str()).collect();

@@ -15,7 +15,6 @@ use crate::console::{LawView, PageQuery, StaffView};
 pub(super) const PACK_PATH: &str = "/console/packs/";
 
 /// Renders the map and the list of places.
-#[must_use]
 pub fn render_places(view: &StaffView, query: &PageQuery) -> String {
     let StaffView { law, status, .. } = view;
     let (own, others): (Vec<_>, Vec<_>) =

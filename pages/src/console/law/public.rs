@@ -22,7 +22,6 @@ fn render_page(title: &str, content: &Markup) -> String {
 }
 
 /// Renders all places, and the list of drafts.
-#[must_use]
 pub fn render_public_law(law: &LawView, drafts: &[v1::PolicyDraft], query: &PageQuery) -> String {
     let lead = "These rules decide which of your data a recommendation may use. \
         The rules of your home hold together with those of the place where you are.";
@@ -52,7 +51,6 @@ pub fn render_public_law(law: &LawView, drafts: &[v1::PolicyDraft], query: &Page
 }
 
 /// Renders one version of a pack.
-#[must_use]
 pub fn render_public_pack(law: &LawView, file: &PackFile) -> String {
     render_page(
         file.title(),
@@ -65,7 +63,6 @@ pub fn render_public_pack(law: &LawView, file: &PackFile) -> String {
 }
 
 /// Renders a draft. `comment_url` is the operator's address for comments.
-#[must_use]
 pub fn render_public_draft(
     law: &LawView,
     draft: &v1::PolicyDraft,

@@ -58,7 +58,6 @@ fn read_fields(law: &LawView, query: &PageQuery) -> [TrialField; 13] {
 }
 
 /// Renders the form, and the decision for its values.
-#[must_use]
 pub fn render_trial(view: &StaffView, query: &PageQuery) -> String {
     let fields = read_fields(&view.law, query);
     let cells = fields.iter().map(|field| (field.name, field.value.as_str()));

@@ -82,7 +82,6 @@ fn render_figures(report: &Report, query: &PageQuery) -> Markup {
 }
 
 /// Renders the page.
-#[must_use]
 pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> String {
     let days = query.get("days").map_or("30", String::as_str);
     view.render_page("Report", "Report", &html! {

@@ -38,7 +38,6 @@ fn merge_note(value: Value, note: Value) -> Value {
 }
 
 /// Builds the OpenAPI document.
-#[must_use]
 pub fn build_document() -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();

@@ -49,7 +49,6 @@ pub(super) struct AgeRule {
 
 impl AgeRule {
     /// Returns whether the rule applies to a kind of service.
-    #[must_use]
     pub(super) fn applies_to(&self, service: FirstService) -> bool {
         self.services.is_none_or(|named| named.contains(service))
     }
@@ -89,7 +88,6 @@ pub(super) struct AgeRuleCell {
 
 impl AgeRuleCell {
     /// Returns the laxest cell. It stands for an absent rule.
-    #[must_use]
     pub(super) fn unrestricted() -> Self {
         Self {
             basis: FirstBasis::Free,

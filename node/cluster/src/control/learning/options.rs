@@ -18,7 +18,6 @@ pub struct OptionOutOfBounds {
 }
 
 /// The options of a run that was started without any.
-#[must_use]
 pub fn default_options() -> LearningOptions {
     let TrainingOptions { dimensions, rounds, seed, people_min, .. } = TrainingOptions::default();
     let dimensions = u32::try_from(dimensions).unwrap_or(u32::MAX);

@@ -27,7 +27,6 @@ pub fn recent_privacy_costs(
 }
 
 /// Returns the total privacy cost of all runs with noise, as far as it counts at `now`.
-#[must_use]
 pub fn total_privacy_cost(ledger: &PrivacyLedger, now: UnixMillis) -> PrivacyCost {
     recent_privacy_costs(ledger, now)
         .filter_map(|spent| spent.rho)
@@ -36,7 +35,6 @@ pub fn total_privacy_cost(ledger: &PrivacyLedger, now: UnixMillis) -> PrivacyCos
 }
 
 /// Returns the privacy cost of a run, summed over all its coordinators.
-#[must_use]
 pub fn cost_of_run(ledger: &PrivacyLedger, run: &[u8]) -> PrivacyCost {
     let of_run = ledger.spent.iter().filter(|spent| spent.run == run);
     of_run

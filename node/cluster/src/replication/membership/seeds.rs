@@ -35,7 +35,6 @@ pub struct SeedList {
 
 impl SeedList {
     /// Takes all seeds but `own`, so that all nodes may have the same list.
-    #[must_use]
     pub fn new(seeds: &[SeedPeer], own: &SeedPeer, statuses: Arc<PeerStatuses>) -> Self {
         let others: BTreeSet<&SeedPeer> = seeds.iter().filter(|seed| *seed != own).collect();
         let seeds = others.into_iter().map(|seed| (seed.clone(), AtomicBool::new(false))).collect();

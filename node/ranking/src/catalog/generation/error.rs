@@ -35,8 +35,6 @@ pub enum GenerationError {
 }
 
 impl GenerationError {
-    /// Returns the error class.
-    #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Fetch(failure) | Self::Publish(failure) => failure.kind,
@@ -50,7 +48,6 @@ impl GenerationError {
 
     /// Returns whether the file brings nothing new to this node. Other errors mean that the file was not
     /// available or not usable.
-    #[must_use]
     pub fn is_redundant(&self) -> bool {
         matches!(self, Self::Index(AnnError::NoGain { .. }) | Self::Reloaded)
     }
