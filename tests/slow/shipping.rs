@@ -103,8 +103,8 @@ async fn eight_of_nine_nodes_fetch_what_one_has_built() {
     for node in &nodes {
         let (did, _) = eventually("a generation", LONG, || did(&cluster, node)).await;
         assert_eq!(did.0 + did.1, 1, "{node} needs one");
-        built = built + did.0;
-        fetched = fetched + did.1;
+        built += did.0;
+        fetched += did.1;
     }
     println!("{built} of {} nodes built, {fetched} fetched", nodes.len());
     // A second node builds only if the catalog group changed its leader meanwhile.

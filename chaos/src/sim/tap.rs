@@ -63,8 +63,8 @@ impl LeakDetector {
         let at = |name| self.domains.get(name).map_or("", String::as_str);
         let mut record = self.seen.lock();
         let sent = record.by_sender.entry(from.clone()).or_default();
-        sent.frames = sent.frames + 1;
-        sent.bytes = sent.bytes + bytes.len() as u64;
+        sent.frames += 1;
+        sent.bytes += bytes.len() as u64;
         record.frames += 1;
         record.bytes += bytes.len() as u64;
         let digest = Sha256::new().chain_update(record.digest.to_be_bytes());

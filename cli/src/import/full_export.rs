@@ -53,7 +53,7 @@ async fn patch_catalog(
         });
         let answer: v1::PutItemsResponse =
             router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
-        changed = changed + u64::from(answer.upserted);
+        changed += u64::from(answer.upserted);
         after = page.next;
     }
     Ok(changed)

@@ -231,8 +231,8 @@ fn sum_gains(scores: &[f32], hits: &[usize], gains: &[f32]) -> (f32, f32) {
             better = better.wrapping_add(u32::from(score > own));
         }
         if let Some(gain) = gains.get(better as usize) {
-            gained = gained + gain;
-            found = found + 1.0;
+            gained += gain;
+            found += 1.0;
         }
     }
     (gained, found)

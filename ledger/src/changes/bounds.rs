@@ -93,8 +93,8 @@ impl Ledger {
                     if origin.at < now.plus_ms(-DAY_MS) {
                         break;
                     }
-                    count = count + 1;
-                    bytes = bytes + source_bytes(&own);
+                    count += 1;
+                    bytes += source_bytes(&own);
                 }
                 _ => {}
             }

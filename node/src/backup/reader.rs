@@ -147,7 +147,7 @@ impl BackupReader {
             };
             self.check_epoch(&manifest)?;
             oldest_ms = oldest_ms.min(manifest.at_ms);
-            chains = chains + manifest.chains.len();
+            chains += manifest.chains.len();
             for chain in &manifest.chains {
                 note(self.verify_chain(group, chain).await)?;
             }

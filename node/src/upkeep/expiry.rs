@@ -138,8 +138,8 @@ impl Upkeep {
                 let done = self
                     .propose(shard, Expire { users: users.to_vec(), ..Expire::default() })
                     .await?;
-                expired = expired + u64::from(done.accepted);
-                unreadable = unreadable + u64::from(done.damaged);
+                expired += u64::from(done.accepted);
+                unreadable += u64::from(done.damaged);
             }
             for renewals in step.renewals.chunks(USERS_PER_COMMAND) {
                 self.propose(shard, Expire { renewals: renewals.to_vec(), ..Expire::default() })
@@ -149,7 +149,7 @@ impl Upkeep {
                 holds_until_ms = self.now().0 + CONVERTED_HOLD_MS;
             }
             after = step.after;
-            unreadable = unreadable + step.unreadable;
+            unreadable += step.unreadable;
             if after.is_none() {
                 break;
             }
@@ -230,8 +230,8 @@ impl Upkeep {
                 shard.group.replica().ok_or_else(|| Failure::unavailable("the group has moved"))?;
             let committed = group.propose_locally(command.clone(), COMMAND_TIMEOUT).await?;
             let outcome = CommandOutcome::decode(&committed.outcome)?;
-            sum.accepted = sum.accepted + outcome.accepted;
-            sum.damaged = sum.damaged + outcome.damaged;
+            sum.accepted += outcome.accepted;
+            sum.damaged += outcome.damaged;
             if !outcome.is_unfinished {
                 return Ok(sum);
             }

@@ -220,7 +220,8 @@ pub fn read_known_user(
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
         known.has_rows = true;
         known.role = rows.record.role;
-        (known.choices, known.facts) = (rows.read_consent()?, rows.read_facts()?);
+        known.choices = rows.read_consent()?;
+        known.facts = rows.read_facts()?;
     }
     Ok(Pinned::new(cipher.home().clone(), known))
 }

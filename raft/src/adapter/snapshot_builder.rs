@@ -160,7 +160,7 @@ mod tests {
             for state in (0..size).step_by(4 << 20) {
                 if is_worth_copying(snapshot, state - snapshot) {
                     snapshot = state;
-                    copied = copied + state;
+                    copied += state;
                 }
             }
             assert!(copied < 6 * size && snapshot > size * 3 / 4, "{copied} of {size}");

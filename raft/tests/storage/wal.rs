@@ -108,7 +108,7 @@ fn churn_until_the_end(log: &WriteAheadLog, group: &str) -> u64 {
         }
         if round % 7 == 0 {
             next = last;
-            term = term + 1;
+            term += 1;
             if log.truncate(&group, next, Box::new(drop)).is_err() {
                 return last;
             }

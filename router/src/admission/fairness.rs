@@ -77,7 +77,7 @@ impl ClientFairness {
             vote.lead = (vote.lead + 1).min(LEAD_MAX);
             ClientStanding::Dominant
         } else {
-            vote.lead = vote.lead - 1;
+            vote.lead -= 1;
             vote.others_asked_at = Some(now);
             ClientStanding::Outnumbered
         };

@@ -311,7 +311,6 @@ fn unknown_method() -> CodedFailure {
 mod tests {
     use std::net::SocketAddr;
 
-    use bailiwick_proto::v1;
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::TcpListener;
     use tonic::transport::Endpoint;

@@ -158,7 +158,8 @@ impl SharedConnection {
 
     /// Waits until a frame with the due time `due` may arrive. The path must also be open.
     async fn wait_deliverable(&self, from: ConnectionSide, due: Instant) {
-        let (from, to) = (&self.identity(from).name, &self.identity(from.other()).name);
+        let to = &self.identity(from.other()).name;
+        let from = &self.identity(from).name;
         sleep_until(due).await;
         self.network.wait_path_open(from, to).await;
     }

@@ -85,7 +85,8 @@ pub(super) fn test_cases(args: &TestArgs, report: &mut CommandReport) -> Option<
             .find_counter_example(&packs)
             .map_or(Ok(()), |found| Err(format!("{}: {found}", pattern.id)))
     });
-    let (passed, failed) = (passed.len(), table.rows.len() - passed.len());
+    let passed = passed.len();
+    let failed = table.rows.len() - passed;
     report.add_line(format_args!("{passed} passed, {failed} failed"));
     report.set_field("passed", passed);
     report.set_field("failed", failed);

@@ -71,7 +71,7 @@ pub(super) fn make_history(size: SiteSize, seed: u64) -> ReplayHistory {
             events.push(ReplayEvent::view(reader as u32, article as u32, at));
             read.push(article);
             before = articles.get(article);
-            at = at + 90_000;
+            at += 90_000;
             if rng.next_f64() > STAY_CHANCE {
                 break;
             }

@@ -129,6 +129,6 @@ fn add_daily(sum: &mut DailyCount, count: &GroupCount) {
     };
     sum.recent = sum.recent * fade(sum.day) + count.recent * fade(count.recent_day);
     sum.day = day;
-    sum.users = sum.users + count.unlinked_users;
-    sum.total = sum.total + count.weight;
+    sum.users += count.unlinked_users;
+    sum.total += count.weight;
 }

@@ -121,8 +121,8 @@ impl EventService {
         let mut total = CommandOutcome::default();
         for outcome in futures::future::join_all(Vec::from_iter(proposals)).await {
             let outcome = outcome?;
-            total.accepted = total.accepted + outcome.accepted;
-            total.duplicates = total.duplicates + outcome.duplicates;
+            total.accepted += outcome.accepted;
+            total.duplicates += outcome.duplicates;
         }
         Ok((total, errors))
     }

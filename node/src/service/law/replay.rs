@@ -27,7 +27,7 @@ impl ChangeCounts {
         let key = ([&part.place, &part.before, &part.after].map(String::clone), part.is_anonymous);
         let empty = || ReplayedGroup { count: 0, users: Vec::new(), ..part.clone() };
         let group = self.0.entry(key).or_insert_with(empty);
-        group.count = group.count + part.count;
+        group.count += part.count;
         group.users_min = group.users_min.max(part.users_min);
         for user in part.users {
             if group.users.len() < group.users_min as usize && !group.users.contains(&user) {

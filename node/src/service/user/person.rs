@@ -147,7 +147,8 @@ impl UserAccess {
     ) -> Result<KnownUser, Failure> {
         // Such a change makes no user, so it need not come before an erasure to be harmless.
         let asked_at = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
-        let (user, before) = (user.with_origin(ChangeOrigin::Link), self.read_known(user)?);
+        let before = self.read_known(user)?;
+        let user = user.with_origin(ChangeOrigin::Link);
         let after = self.merge_choices(&user, claim, asked_at).await?;
         if let Some(facts) = after.facts.as_ref()
             && after.facts != before.facts

@@ -19,7 +19,7 @@ use bailiwick_proto::v1::recommendations_server::Recommendations as _;
 use bailiwick_proto::{edge, v1};
 
 use super::Life;
-use super::model::{Act, Call, Home};
+use super::model::{Act, Call};
 use crate::world::{HOMES, ISSUER, TestCluster, request, until};
 
 const SCOPES: &str = "person events import";

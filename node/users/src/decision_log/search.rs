@@ -111,7 +111,7 @@ mod tests {
                 assert_eq!(found.members, [1, 2]);
                 records +=
                     found.records.iter().filter(|record| record.at_ms >= found.since_ms).count();
-                searches = searches + 1;
+                searches += 1;
                 before_ms = found.since_ms;
             }
             assert_eq!((searches == 3, records), (has_time, 5000), "{searches} searches");

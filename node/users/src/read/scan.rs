@@ -128,7 +128,7 @@ impl ScannedUser<'_> {
         let mut older_spared = 0;
         EventReader::from_rows(self.rows).visit_all(|event| {
             used_ms = used_ms.max(Some(event.at.0));
-            all = all + 1;
+            all += 1;
             older += u64::from(event.at.0 < limits.events_before_ms);
             older_spared += u64::from(event.at.0 < spared.events_before_ms);
         })?;
