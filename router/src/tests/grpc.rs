@@ -1,11 +1,14 @@
 use std::sync::atomic::Ordering;
 
+use bailiwick_proto::bytes_codec::BytesCodec;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::{BodyKind, HttpInput};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_client::EventsClient;
 use bailiwick_proto::v1::items_client::ItemsClient;
 use bailiwick_proto::v1::person_client::PersonClient;
 use bailiwick_proto::v1::recommendations_client::RecommendationsClient;
+use bytes::Bytes;
 use prost::Message as _;
 use tonic::{Code, Request};
 use tonic_health::pb::HealthCheckRequest;
@@ -15,6 +18,7 @@ use tonic_health::pb::health_client::HealthClient;
 use crate::Operation;
 use crate::grpc::api::HOME_EDGE;
 use crate::tests::fake_node::{Rig, rig};
+use crate::tests::http::{ALL, good_body, real};
 
 fn asked<T>(rig: &Rig, home: &str, scopes: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
@@ -168,5 +172,35 @@ async fn unknown_methods_are_answered() {
     let codec = tonic_prost::ProstCodec::<v1::EchoRequest, v1::EchoResponse>::default();
     let found = grpc.unary(Request::new(v1::EchoRequest::default()), path, codec).await;
     assert_eq!(found.unwrap_err().code(), Code::Unimplemented);
+    rig.end().await;
+}
+
+#[tokio::test]
+async fn every_route_of_the_table_is_served_and_refuses_a_damaged_message() {
+    let rig = rig("eu", "EU-DE").await;
+    let mut grpc = tonic::client::Grpc::new(rig.channel().await);
+    let mut call = async |operation: Operation, message: Bytes| {
+        grpc.ready().await.unwrap();
+        let path = operation.grpc_path().parse().unwrap();
+        grpc.unary(asked(&rig, ("EU-DE", ALL), message), path, BytesCodec).await
+    };
+    // A batch needs a server key, which only a real node can issue.
+    for operation in Operation::ALL.into_iter().filter(|op| *op != Operation::RecommendBatch) {
+        let path = real(operation.path());
+        let parts = operation.path().split('/').zip(path.split('/'));
+        let parameters = parts.filter_map(|(name, value)| {
+            Some((name.strip_prefix('{')?.strip_suffix('}')?.to_owned(), value.to_owned()))
+        });
+        let input =
+            HttpInput { body: good_body(operation).into(), parameters: parameters.collect() };
+        let message = match operation.body_kind() {
+            BodyKind::Lines => Bytes::new(),
+            _ => operation.read_http_request(&input).unwrap().to_protobuf(),
+        };
+        let answer = call(operation, message).await;
+        assert!(answer.is_ok(), "{operation:?}: {answer:?}");
+        let refusal = call(operation, Bytes::from_static(b"\x0a\xff")).await.unwrap_err();
+        assert_eq!(refusal.code(), Code::Internal, "{operation:?}");
+    }
     rig.end().await;
 }

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use crate::Operation;
 use crate::tests::fake_node::{Rig, rig};
 
-const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read privacy:requests audit:read";
+pub(super) const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read privacy:requests audit:read";
 
 /// Sends a request as a user with all scopes. Checks the status, the error's field and a part of its message.
 async fn check(
@@ -85,7 +85,7 @@ async fn who_may_ask_is_decided_before_anything_else() {
 }
 
 /// Fills in the variable parts of a path.
-fn real(path: &str) -> String {
+pub(super) fn real(path: &str) -> String {
     path.replace("{item}", "1").replace("{pack}", "EU").replace("{id}", &"0".repeat(32))
 }
 
@@ -198,7 +198,7 @@ async fn the_document_and_the_routes_are_one() {
 }
 
 /// Returns a body that the operation accepts.
-fn good_body(operation: Operation) -> &'static str {
+pub(super) fn good_body(operation: Operation) -> &'static str {
     match operation {
         Operation::RecordEvents => r#"{"events": [{"id": "1", "item": "318", "kind": "view"}]}"#,
         Operation::PutConsent => r#"{"consent": "granted"}"#,
