@@ -192,7 +192,6 @@ impl CatalogService {
     }
 
     /// Leaks a user's key into the catalog, for the planted bug [`bailiwick_raft::mutant::Mutant::TellAbroad`].
-    #[cfg(any(feature = "mutants", debug_assertions))]
     pub(super) async fn tell_abroad(
         &self,
         user: &bailiwick_node_users::crypto::UserKey,

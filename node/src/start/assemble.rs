@@ -71,7 +71,6 @@ impl NodeComponents {
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
             catalog_group: self.groups.get(&GroupId::Catalog(0)),
-            #[cfg(any(feature = "mutants", debug_assertions))]
             catalog: Arc::clone(&items),
         });
         let cluster = Arc::new(self.build_cluster_service());

@@ -6,7 +6,7 @@ use axum::body::Body;
 use bailiwick_core::limits;
 use bailiwick_proto::bytes_codec::BytesCodec;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::routes::{AnyAnswer, BodyKind, Operation};
+use bailiwick_proto::routes::{BodyKind, Operation};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use tokio::time::timeout;

@@ -32,7 +32,6 @@ use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events;
 use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
-#[cfg(any(feature = "mutants", debug_assertions))]
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
@@ -41,7 +40,6 @@ use tonic::{Request, Response};
 
 pub use self::import::ImportService;
 use super::CatalogService;
-#[cfg(any(feature = "mutants", debug_assertions))]
 use crate::service::log_decision::DecisionSubject;
 use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
 use bailiwick_node_ranking::catalog::ItemCatalog;
@@ -128,7 +126,6 @@ pub struct EventService {
     /// The group of the item catalog.
     pub(crate) catalog_group: Option<Arc<RaftGroup>>,
     /// For the planted bug [`Mutant::TellAbroad`].
-    #[cfg(any(feature = "mutants", debug_assertions))]
     pub(crate) catalog: Arc<CatalogService>,
 }
 
@@ -307,7 +304,6 @@ impl EventService {
                 if !self.is_home(law) {
                     self.notify_home(caller, law).await?;
                 }
-                #[cfg(any(feature = "mutants", debug_assertions))]
                 if is_planted(Mutant::TellAbroad) {
                     self.catalog.tell_abroad(&pending.key).await?;
                 }
