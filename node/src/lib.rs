@@ -8,6 +8,7 @@ pub mod config;
 pub mod domain_order;
 pub mod environment;
 pub mod index_sync;
+mod join;
 pub mod keys;
 pub mod learning;
 pub mod machine;

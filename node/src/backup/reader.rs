@@ -7,7 +7,6 @@ use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::types::Entry;
 use bailiwick_raft::types::codec::Encode as _;
-use futures::future::join_all;
 use prost::Message as _;
 use ring::rand::SystemRandom;
 
@@ -16,6 +15,7 @@ use super::files::MODELS_DIR;
 use super::store::{FETCHED_OBJECTS_MAX, SPARE_DIR};
 use super::{BackupError, BackupStore};
 use crate::config::NodeConfig;
+use crate::join::join_all;
 
 const SHOWN_FAULTS_MAX: usize = 20;
 

@@ -12,7 +12,6 @@ use bailiwick_proto::store::{BackupManifest, Sealed};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::priority::BackgroundPriority;
-use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
@@ -22,6 +21,7 @@ use ring::rand::SystemRandom;
 
 use super::bucket_state::BucketState;
 use super::{BackupError, BackupPlace, s3};
+use crate::join::join_all;
 
 /// The plain bytes of an object that is a part of a file.
 pub(super) const PART_BYTES: u64 = 4 << 20;

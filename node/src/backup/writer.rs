@@ -15,7 +15,6 @@ use bailiwick_node_users::decision_log::folder::LogExpiry;
 use bailiwick_proto::store::BackupManifest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::wal::WriteAheadLog;
-use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::Mutex;
 
@@ -23,6 +22,7 @@ use super::chains::continues_chain;
 use super::store::run_blocking;
 use super::{BackupError, BackupReader, BackupSettings, BackupStore};
 use crate::components::NodeComponents;
+use crate::join::join_all;
 use crate::upkeep::BackupState;
 
 /// While the backup fails, the log keeps this many times `snapshot_every` entries for it. Then a new chain is needed.
@@ -155,7 +155,7 @@ impl BackupWriter {
     pub(crate) async fn copy_all(&self, round: BackupRound) -> Result<(), BackupError> {
         let groups = Vec::from_iter(self.parts.groups.iter_served());
         let groups = groups.iter().map(|group| self.run_round(BackupPart::Group(group), round));
-        let copied = join_all(Vec::from_iter(groups)).await;
+        let copied = join_all(groups).await;
         copied.into_iter().chain([self.run_round(BackupPart::Files, round).await]).collect()
     }
 
@@ -177,7 +177,7 @@ impl BackupWriter {
                 None
             }
         });
-        if let Some(error) = join_all(Vec::from_iter(groups)).await.into_iter().flatten().next() {
+        if let Some(error) = join_all(groups).await.into_iter().flatten().next() {
             return Err(BackupError::other(format!("the rewrite waits for the backup: {error}")));
         }
         if let Some(expiry) = expiry

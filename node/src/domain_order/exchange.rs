@@ -11,11 +11,11 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{DomainLawRequest, StatementNotice};
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{DomainLaw, DomainStatement, StatementBody};
-use futures::future::join_all;
 use prost::Message;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{DomainOrder, ORDER_TIMEOUT, is_own_matter};
+use crate::join::join_all;
 
 /// A lease is renewed at this age.
 const RENEWAL_AGE: Duration = Duration::from_secs(10);

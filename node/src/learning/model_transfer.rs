@@ -11,8 +11,8 @@ use bailiwick_node_ranking::models::store::model_blob_id;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
 use bailiwick_proto::store::ModelManifest;
-use futures::future::join_all;
 
+use crate::join::join_all;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FORMAT, FederatedLearning};
 

@@ -18,13 +18,13 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{IncarnationStore, UpgradeHold};
 use bailiwick_node_users::crypto::{KekRing, SecretKey};
 use bailiwick_proto::address::HostAddress;
-use futures::future::join_all;
 use parking_lot::Mutex;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use crate::config::NodeConfig;
+use crate::join::join_all;
 use crate::keys::ReplaceableKeys;
 use crate::service::AuditStatus;
 use crate::upkeep::UpkeepStatus;

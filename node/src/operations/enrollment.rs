@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::OperatorService;
 use super::operator::{caller_of, to_failure};
+use crate::service::grpc_service::grpc_service;
 
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -89,33 +90,42 @@ impl OperatorService {
     }
 }
 
-#[tonic::async_trait]
-impl Enrollment for OperatorService {
-    async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinAnswer>, Status> {
-        let (invited, invitation) = read_caller(&request)?;
-        let role =
-            invited.role.invited_as().ok_or_else(|| refused("joining needs an invitation"))?;
-        let new = ProcessIdentity { role, ..invited };
-        let invitation = invitation.key_hash();
-        let JoinRequest { public_key, proof } = request.get_ref();
-        if !is_possession_proven(public_key, &invitation, proof) {
-            return Err(refused("the machine has not proven that it holds its key").into());
+grpc_service!(
+    /// Machines call these for their certificates.
+    impl Enrollment for OperatorService {
+        async fn join(
+            &self,
+            request: Request<JoinRequest>,
+        ) -> Result<Response<JoinAnswer>, Status> {
+            let (invited, invitation) = read_caller(&request)?;
+            let role =
+                invited.role.invited_as().ok_or_else(|| refused("joining needs an invitation"))?;
+            let new = ProcessIdentity { role, ..invited };
+            let invitation = invitation.key_hash();
+            let JoinRequest { public_key, proof } = request.get_ref();
+            if !is_possession_proven(public_key, &invitation, proof) {
+                return Err(refused("the machine has not proven that it holds its key").into());
+            }
+            Ok(Response::new(self.admit(&new, invitation, public_key).await?))
         }
-        Ok(Response::new(self.admit(&new, invitation, public_key).await?))
-    }
 
-    /// Only the admitted key is renewed. So what a stolen issuing key has signed ends with that key.
-    async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<Credentials>, Status> {
-        let (process, certificate) = read_caller(&request)?;
-        self.cluster.order.confirm_view(CONFIRMATION_TIMEOUT).await?;
-        let issuer = self.current_issuer().ok_or_else(|| {
-            Failure::new(ErrorKind::Unavailable, "that node lacks the issuing key")
-        })?;
-        if !self.is_admitted(&process, &certificate.key_hash()) {
-            return Err(
-                refused("this key has not joined by the latest invitation for its name").into()
-            );
+        /// Only the admitted key is renewed. So what a stolen issuing key has signed ends with that key.
+        async fn renew(
+            &self,
+            request: Request<RenewRequest>,
+        ) -> Result<Response<Credentials>, Status> {
+            let (process, certificate) = read_caller(&request)?;
+            self.cluster.order.confirm_view(CONFIRMATION_TIMEOUT).await?;
+            let issuer = self.current_issuer().ok_or_else(|| {
+                Failure::new(ErrorKind::Unavailable, "that node lacks the issuing key")
+            })?;
+            if !self.is_admitted(&process, &certificate.key_hash()) {
+                return Err(refused(
+                    "this key has not joined by the latest invitation for its name",
+                )
+                .into());
+            }
+            Ok(Response::new(self.certify(&issuer, &process, &certificate.public_key)?))
         }
-        Ok(Response::new(self.certify(&issuer, &process, &certificate.public_key)?))
     }
-}
+);

@@ -24,6 +24,7 @@ use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response, Status};
 
+use crate::service::grpc_service::grpc_service;
 use crate::service::{ClusterService, LawRollout, UserService};
 use crate::upkeep::{RewritePace, Upkeep};
 
@@ -210,28 +211,30 @@ impl OperatorService {
     }
 }
 
-#[tonic::async_trait]
-impl Operations for OperatorService {
-    async fn get_report(
-        &self,
-        _: Request<ReportRequest>,
-    ) -> Result<Response<ClusterReport>, Status> {
-        Ok(Response::new(self.report().await))
-    }
+grpc_service!(
+    /// `bailiwick cluster` calls these.
+    impl Operations for OperatorService {
+        async fn get_report(
+            &self,
+            _: Request<ReportRequest>,
+        ) -> Result<Response<ClusterReport>, Status> {
+            Ok(Response::new(self.report().await))
+        }
 
-    async fn apply(
-        &self,
-        request: Request<Operation>,
-    ) -> Result<Response<OperationAnswer>, Status> {
-        let operator = caller_of(&request)?.identity.name.clone();
-        let action = request
-            .into_inner()
-            .action
-            .ok_or_else(|| to_failure("this release lacks the operation"))?;
-        tracing::info!(%operator, action = describe_action(&action), "an operator acts");
-        Ok(Response::new(OperationAnswer { lines: self.apply_action(action).await? }))
+        async fn apply(
+            &self,
+            request: Request<Operation>,
+        ) -> Result<Response<OperationAnswer>, Status> {
+            let operator = caller_of(&request)?.identity.name.clone();
+            let action = request
+                .into_inner()
+                .action
+                .ok_or_else(|| to_failure("this release lacks the operation"))?;
+            tracing::info!(%operator, action = describe_action(&action), "an operator acts");
+            Ok(Response::new(OperationAnswer { lines: self.apply_action(action).await? }))
+        }
     }
-}
+);
 
 /// Names an action for the log. Its `Debug` would show keys.
 fn describe_action(action: &Action) -> String {

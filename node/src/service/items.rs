@@ -28,6 +28,7 @@ use tonic::{Request, Response, Streaming};
 
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
+use crate::service::grpc_service::grpc_service;
 
 const LOST_LIMIT: &str =
     "the item lost an age limit, a bar, an end or a sensitive mark that it had";
@@ -40,95 +41,102 @@ pub struct CatalogService {
     pub(crate) signer: Arc<DomainSigner>,
 }
 
-#[tonic::async_trait]
-impl Items for CatalogService {
-    async fn put(&self, request: Request<Streaming<v1::Item>>) -> RpcResult<v1::PutItemsResponse> {
-        let (caller, stream) = self.context.accept(request)?;
-        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        let items = collect_stream(stream, "items", BATCH_ITEMS_MAX).await?;
-        Ok(Response::new(self.put_items(items, &allowed_by).await?))
-    }
+grpc_service!(
+    /// Answers `/v1/items` and `/v1/vectors`.
+    impl Items for CatalogService {
+        async fn put(
+            &self,
+            request: Request<Streaming<v1::Item>>,
+        ) -> RpcResult<v1::PutItemsResponse> {
+            let (caller, stream) = self.context.accept(request)?;
+            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let items = collect_stream(stream, "items", BATCH_ITEMS_MAX).await?;
+            Ok(Response::new(self.put_items(items, &allowed_by).await?))
+        }
 
-    /// The catalog is the same for all apps of the cluster, so any token may read it.
-    async fn get(&self, request: Request<v1::GetItemRequest>) -> RpcResult<v1::Item> {
-        let (caller, request) = self.context.accept(request)?;
-        caller.require_token()?;
-        let id = item_id(&request.item)?;
-        let item = self.read_latest(|reader| read::read_item(reader, &id)).await?;
-        Ok(Response::new(item.ok_or_else(no_such_item)?))
-    }
+        /// The catalog is the same for all apps of the cluster, so any token may read it.
+        async fn get(&self, request: Request<v1::GetItemRequest>) -> RpcResult<v1::Item> {
+            let (caller, request) = self.context.accept(request)?;
+            caller.require_token()?;
+            let id = item_id(&request.item)?;
+            let item = self.read_latest(|reader| read::read_item(reader, &id)).await?;
+            Ok(Response::new(item.ok_or_else(no_such_item)?))
+        }
 
-    async fn list(
-        &self,
-        request: Request<v1::ListItemsRequest>,
-    ) -> RpcResult<v1::ListItemsResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ItemsWrite)?;
-        Ok(Response::new(
-            self.read_latest(|reader| read::list_items(reader, request.after_item())).await?,
-        ))
-    }
+        async fn list(
+            &self,
+            request: Request<v1::ListItemsRequest>,
+        ) -> RpcResult<v1::ListItemsResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            caller.require_scope(TokenScope::ItemsWrite)?;
+            Ok(Response::new(
+                self.read_latest(|reader| read::list_items(reader, request.after_item())).await?,
+            ))
+        }
 
-    async fn patch_many(
-        &self,
-        request: Request<Streaming<v1::PatchItemRequest>>,
-    ) -> RpcResult<v1::PutItemsResponse> {
-        let (caller, stream) = self.context.accept(request)?;
-        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        let patches = collect_stream(stream, "items", BATCH_PATCHES_MAX).await?;
-        Ok(Response::new(self.patch_items(patches, &allowed_by).await?))
-    }
+        async fn patch_many(
+            &self,
+            request: Request<Streaming<v1::PatchItemRequest>>,
+        ) -> RpcResult<v1::PutItemsResponse> {
+            let (caller, stream) = self.context.accept(request)?;
+            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let patches = collect_stream(stream, "items", BATCH_PATCHES_MAX).await?;
+            Ok(Response::new(self.patch_items(patches, &allowed_by).await?))
+        }
 
-    async fn resize_vectors(
-        &self,
-        request: Request<v1::ResizeVectorsRequest>,
-    ) -> RpcResult<v1::ResizeVectorsResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        request.check()?;
-        self.catalog_group()?.require_log_version(LogVersion::NEW_VECTOR_LENGTHS)?;
-        let (committed, _) =
-            self.change_catalog(Change::ResizeVectors(request.dimensions), &allowed_by).await?;
-        let revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
-        Ok(Response::new(v1::ResizeVectorsResponse { revision: revision.unwrap_or_default() }))
-    }
+        async fn resize_vectors(
+            &self,
+            request: Request<v1::ResizeVectorsRequest>,
+        ) -> RpcResult<v1::ResizeVectorsResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            request.check()?;
+            self.catalog_group()?.require_log_version(LogVersion::NEW_VECTOR_LENGTHS)?;
+            let (committed, _) =
+                self.change_catalog(Change::ResizeVectors(request.dimensions), &allowed_by).await?;
+            let revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
+            Ok(Response::new(v1::ResizeVectorsResponse { revision: revision.unwrap_or_default() }))
+        }
 
-    async fn patch(
-        &self,
-        request: Request<v1::PatchItemRequest>,
-    ) -> RpcResult<v1::PatchItemResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        let patch = validate::validate_patch(request.clone())?;
-        self.check_barred_places(&patch.values)?;
-        let group = self.catalog_group()?;
-        let change = match group.require_log_version(LogVersion::ATTRIBUTES) {
-            Err(_) if patch.is_availability_only() => {
-                group.require_log_version(LogVersion::INSTRUCTIONS)?;
-                let (item, is_available) = validate::validate_item_patch(&request)?;
-                Change::HideItem(HideItem { item: item.to_string(), hidden: !is_available })
-            }
-            upgraded => upgraded.map(|()| {
-                Change::PatchItems(PatchItems { patches: vec![catalog::patch_to_command(patch)] })
-            })?,
-        };
-        let revision = self.change_one(change, &allowed_by, no_such_item).await?;
-        Ok(Response::new(v1::PatchItemResponse { revision }))
-    }
+        async fn patch(
+            &self,
+            request: Request<v1::PatchItemRequest>,
+        ) -> RpcResult<v1::PatchItemResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let patch = validate::validate_patch(request.clone())?;
+            self.check_barred_places(&patch.values)?;
+            let group = self.catalog_group()?;
+            let change = match group.require_log_version(LogVersion::ATTRIBUTES) {
+                Err(_) if patch.is_availability_only() => {
+                    group.require_log_version(LogVersion::INSTRUCTIONS)?;
+                    let (item, is_available) = validate::validate_item_patch(&request)?;
+                    Change::HideItem(HideItem { item: item.to_string(), hidden: !is_available })
+                }
+                upgraded => upgraded.map(|()| {
+                    Change::PatchItems(PatchItems {
+                        patches: vec![catalog::patch_to_command(patch)],
+                    })
+                })?,
+            };
+            let revision = self.change_one(change, &allowed_by, no_such_item).await?;
+            Ok(Response::new(v1::PatchItemResponse { revision }))
+        }
 
-    async fn delete(
-        &self,
-        request: Request<v1::DeleteItemRequest>,
-    ) -> RpcResult<v1::DeleteItemResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        let item = item_id(&request.item)?.to_string();
-        let revision = self
-            .change_one(Change::DeleteItem(DeleteItem { item }), &allowed_by, no_such_item)
-            .await?;
-        Ok(Response::new(v1::DeleteItemResponse { revision }))
+        async fn delete(
+            &self,
+            request: Request<v1::DeleteItemRequest>,
+        ) -> RpcResult<v1::DeleteItemResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let item = item_id(&request.item)?.to_string();
+            let revision = self
+                .change_one(Change::DeleteItem(DeleteItem { item }), &allowed_by, no_such_item)
+                .await?;
+            Ok(Response::new(v1::DeleteItemResponse { revision }))
+        }
     }
-}
+);
 
 impl CatalogService {
     pub(super) fn catalog_group(&self) -> Result<Arc<RaftGroup>, Failure> {

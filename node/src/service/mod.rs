@@ -9,6 +9,7 @@ mod erasure;
 mod events;
 mod export;
 mod grpc;
+pub(crate) mod grpc_service;
 mod items;
 mod law;
 mod learning;

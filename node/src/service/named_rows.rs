@@ -17,64 +17,72 @@ use tonic::{Request, Response};
 use super::CatalogService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
+use crate::service::grpc_service::grpc_service;
 
-#[tonic::async_trait]
-impl Rows for CatalogService {
-    async fn put(&self, request: Request<v1::Row>) -> RpcResult<v1::ChangeRowResponse> {
-        let (caller, row) = self.context.accept(request)?;
-        let checked = validate_row(&row)?;
-        if row.experiment.is_some() {
-            self.catalog_group()?.require_log_version(LogVersion::REPORT)?;
-        }
-        let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
-        if checked.list_arms().any(|arm| arm.fill.is_some())
-            || pins().any(|pin| !pin.with.is_empty())
-        {
-            self.catalog_group()?.require_log_version(LogVersion::ROW_CHANGES)?;
-        }
-        let definition = Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
-        let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
-        let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
-        let named = BTreeSet::from_iter(pins().flat_map(|pin| pin.with.iter().chain([&pin.item])));
-        let list_unknown = |reader: &_| {
-            let mut notices = Vec::new();
-            for item in &named {
-                if read::read_item(reader, item)?.is_none() {
-                    let text = format!("a pin names `{item}`, which the catalog lacks so far");
-                    notices.push(v1::Notice { key: "unknown_items".into(), text });
-                }
+grpc_service!(
+    /// Answers `/v1/rows`.
+    impl Rows for CatalogService {
+        async fn put(&self, request: Request<v1::Row>) -> RpcResult<v1::ChangeRowResponse> {
+            let (caller, row) = self.context.accept(request)?;
+            let checked = validate_row(&row)?;
+            if row.experiment.is_some() {
+                self.catalog_group()?.require_log_version(LogVersion::REPORT)?;
             }
-            Ok(notices)
-        };
-        // The row is stored, so a failed look is no error.
-        answer.get_mut().notices = self.read_latest(list_unknown).await.unwrap_or_default();
-        Ok(answer)
-    }
+            let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
+            if checked.list_arms().any(|arm| arm.fill.is_some())
+                || pins().any(|pin| !pin.with.is_empty())
+            {
+                self.catalog_group()?.require_log_version(LogVersion::ROW_CHANGES)?;
+            }
+            let definition =
+                Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
+            let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
+            let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
+            let named =
+                BTreeSet::from_iter(pins().flat_map(|pin| pin.with.iter().chain([&pin.item])));
+            let list_unknown = |reader: &_| {
+                let mut notices = Vec::new();
+                for item in &named {
+                    if read::read_item(reader, item)?.is_none() {
+                        let text = format!("a pin names `{item}`, which the catalog lacks so far");
+                        notices.push(v1::Notice { key: "unknown_items".into(), text });
+                    }
+                }
+                Ok(notices)
+            };
+            // The row is stored, so a failed look is no error.
+            answer.get_mut().notices = self.read_latest(list_unknown).await.unwrap_or_default();
+            Ok(answer)
+        }
 
-    async fn get(&self, request: Request<v1::GetRowRequest>) -> RpcResult<v1::Row> {
-        let (caller, request) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ItemsWrite)?;
-        let name = parse_row_name("name", request.name)?;
-        let row = self.read_latest(|reader| read::read_named_row(reader, &name)).await?;
-        Ok(Response::new(row.ok_or_else(no_such_row)?))
-    }
+        async fn get(&self, request: Request<v1::GetRowRequest>) -> RpcResult<v1::Row> {
+            let (caller, request) = self.context.accept(request)?;
+            caller.require_scope(TokenScope::ItemsWrite)?;
+            let name = parse_row_name("name", request.name)?;
+            let row = self.read_latest(|reader| read::read_named_row(reader, &name)).await?;
+            Ok(Response::new(row.ok_or_else(no_such_row)?))
+        }
 
-    async fn list(&self, request: Request<v1::ListRowsRequest>) -> RpcResult<v1::ListRowsResponse> {
-        self.context.accept(request)?.0.require_scope(TokenScope::ItemsWrite)?;
-        Ok(Response::new(v1::ListRowsResponse {
-            rows: self.read_latest(read::list_named_rows).await?,
-        }))
-    }
+        async fn list(
+            &self,
+            request: Request<v1::ListRowsRequest>,
+        ) -> RpcResult<v1::ListRowsResponse> {
+            self.context.accept(request)?.0.require_scope(TokenScope::ItemsWrite)?;
+            Ok(Response::new(v1::ListRowsResponse {
+                rows: self.read_latest(read::list_named_rows).await?,
+            }))
+        }
 
-    async fn delete(
-        &self,
-        request: Request<v1::DeleteRowRequest>,
-    ) -> RpcResult<v1::ChangeRowResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        self.change_row(&caller, Change::DeleteNamedRow(parse_row_name("name", request.name)?))
-            .await
+        async fn delete(
+            &self,
+            request: Request<v1::DeleteRowRequest>,
+        ) -> RpcResult<v1::ChangeRowResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            self.change_row(&caller, Change::DeleteNamedRow(parse_row_name("name", request.name)?))
+                .await
+        }
     }
-}
+);
 
 impl CatalogService {
     async fn change_row(

@@ -15,6 +15,7 @@ use tonic::{Request, Response};
 use super::grpc::RpcResult;
 use super::user_controls::time_to_rfc3339;
 use super::{ServiceContext, UserService};
+use crate::service::grpc_service::grpc_service;
 
 impl ServiceContext {
     pub(super) fn adopt_server_keys(&self) {
@@ -78,29 +79,34 @@ impl ServiceContext {
     }
 }
 
-#[tonic::async_trait]
-impl Tokens for UserService {
-    async fn create(&self, request: Request<v1::CreateTokenRequest>) -> RpcResult<v1::UserToken> {
-        let (caller, request) = self.context.accept(request)?;
-        caller.server_key.as_ref().ok_or_else(refuse_without_key)?;
-        let (scopes, life_s) = validate::validate_token_request(&request)?;
-        let mut user = caller.require_token()?.clone();
-        if !scopes.is_empty() {
-            scopes.iter().try_for_each(|scope| user.require_scope(*scope))?;
-            user.scopes = scopes;
+grpc_service!(
+    /// Answers `/v1/tokens`.
+    impl Tokens for UserService {
+        async fn create(
+            &self,
+            request: Request<v1::CreateTokenRequest>,
+        ) -> RpcResult<v1::UserToken> {
+            let (caller, request) = self.context.accept(request)?;
+            caller.server_key.as_ref().ok_or_else(refuse_without_key)?;
+            let (scopes, life_s) = validate::validate_token_request(&request)?;
+            let mut user = caller.require_token()?.clone();
+            if !scopes.is_empty() {
+                scopes.iter().try_for_each(|scope| user.require_scope(*scope))?;
+                user.scopes = scopes;
+            }
+            user.expires = UnixMillis((self.context.now().0 / 1000 + life_s.cast_signed()) * 1000);
+            let view = self.control.view();
+            let home_edge =
+                view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone());
+            let token = self.context.mint_token(&user);
+            let has_page = user.has_scope(TokenScope::Person);
+            let to_page = |edge: &String| format!("{}/me#{token}", edge.trim_end_matches('/'));
+            Ok(Response::new(v1::UserToken {
+                data_page: if has_page { home_edge.as_ref().map(to_page) } else { None },
+                expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
+                token,
+                home_edge,
+            }))
         }
-        user.expires = UnixMillis((self.context.now().0 / 1000 + life_s.cast_signed()) * 1000);
-        let view = self.control.view();
-        let home_edge =
-            view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone());
-        let token = self.context.mint_token(&user);
-        let has_page = user.has_scope(TokenScope::Person);
-        let to_page = |edge: &String| format!("{}/me#{token}", edge.trim_end_matches('/'));
-        Ok(Response::new(v1::UserToken {
-            data_page: if has_page { home_edge.as_ref().map(to_page) } else { None },
-            expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
-            token,
-            home_edge,
-        }))
     }
-}
+);

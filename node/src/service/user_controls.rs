@@ -21,6 +21,7 @@ use super::{
     DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue, ServiceContext,
     UserAccess,
 };
+use crate::service::grpc_service::grpc_service;
 
 /// Serves the user's own controls.
 pub struct UserService {
@@ -34,84 +35,105 @@ pub struct UserService {
     pub(crate) event_scans: ScanQueue,
 }
 
-#[tonic::async_trait]
-impl Person for UserService {
-    async fn get_consent(&self, request: Request<v1::GetConsentRequest>) -> RpcResult<v1::Consent> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.read_consent(&caller, request).await?))
-    }
+grpc_service!(
+    /// Answers `/v1/me` and `/v1/erasures`.
+    impl Person for UserService {
+        async fn get_consent(
+            &self,
+            request: Request<v1::GetConsentRequest>,
+        ) -> RpcResult<v1::Consent> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.read_consent(&caller, request).await?))
+        }
 
-    async fn put_consent(&self, request: Request<v1::PutConsentRequest>) -> RpcResult<v1::Consent> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.change_consent(&caller, &request).await?))
-    }
+        async fn put_consent(
+            &self,
+            request: Request<v1::PutConsentRequest>,
+        ) -> RpcResult<v1::Consent> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.change_consent(&caller, &request).await?))
+        }
 
-    async fn get_interests(
-        &self,
-        request: Request<v1::GetInterestsRequest>,
-    ) -> RpcResult<v1::Interests> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.read_interests(&caller, request).await?))
-    }
+        async fn get_interests(
+            &self,
+            request: Request<v1::GetInterestsRequest>,
+        ) -> RpcResult<v1::Interests> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.read_interests(&caller, request).await?))
+        }
 
-    async fn put_interests(
-        &self,
-        request: Request<v1::PutInterestsRequest>,
-    ) -> RpcResult<v1::Interests> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.change_interests(&caller, &request).await?))
-    }
+        async fn put_interests(
+            &self,
+            request: Request<v1::PutInterestsRequest>,
+        ) -> RpcResult<v1::Interests> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.change_interests(&caller, &request).await?))
+        }
 
-    async fn export(&self, request: Request<v1::ExportRequest>) -> RpcResult<v1::ExportResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        let user = self.users.require_stored_user(&caller).await?;
-        Ok(Response::new(self.export_user_data(&caller, &user, &request).await?))
-    }
+        async fn export(
+            &self,
+            request: Request<v1::ExportRequest>,
+        ) -> RpcResult<v1::ExportResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            let user = self.users.require_stored_user(&caller).await?;
+            Ok(Response::new(self.export_user_data(&caller, &user, &request).await?))
+        }
 
-    async fn export_local(
-        &self,
-        request: Request<v1::ExportRequest>,
-    ) -> RpcResult<v1::ExportResponse> {
-        let (caller, request) = self.context.accept_for_method("Person/ExportLocal", request)?;
-        let user = self.users.locate_user(&caller).await?;
-        let mut export = self.export_user_data(&caller, &user, &request).await?;
-        // Only home vouches for a consent.
-        export.consent.iter_mut().for_each(|consent| consent.receipt = None);
-        Ok(Response::new(export))
-    }
+        async fn export_local(
+            &self,
+            request: Request<v1::ExportRequest>,
+        ) -> RpcResult<v1::ExportResponse> {
+            let (caller, request) =
+                self.context.accept_for_method("Person/ExportLocal", request)?;
+            let user = self.users.locate_user(&caller).await?;
+            let mut export = self.export_user_data(&caller, &user, &request).await?;
+            // Only home vouches for a consent.
+            export.consent.iter_mut().for_each(|consent| consent.receipt = None);
+            Ok(Response::new(export))
+        }
 
-    async fn move_home(&self, request: Request<v1::MoveRequest>) -> RpcResult<v1::MoveResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.move_user(&caller, &request).await?))
-    }
+        async fn move_home(
+            &self,
+            request: Request<v1::MoveRequest>,
+        ) -> RpcResult<v1::MoveResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.move_user(&caller, &request).await?))
+        }
 
-    async fn merge(&self, request: Request<v1::MergeRequest>) -> RpcResult<v1::MergeResponse> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.merge_guest(&caller, &request).await?))
-    }
+        async fn merge(&self, request: Request<v1::MergeRequest>) -> RpcResult<v1::MergeResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.merge_guest(&caller, &request).await?))
+        }
 
-    async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
-        let (caller, _) = self.context.accept(request)?;
-        let user = self.users.require_stored_user(&caller).await?;
-        let is_known = self.is_known(&caller, &user).await?;
-        Ok(Response::new(self.erasures.erase_user(&caller, is_known).await?))
-    }
+        async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
+            let (caller, _) = self.context.accept(request)?;
+            let user = self.users.require_stored_user(&caller).await?;
+            let is_known = self.is_known(&caller, &user).await?;
+            Ok(Response::new(self.erasures.erase_user(&caller, is_known).await?))
+        }
 
-    async fn complain(&self, request: Request<v1::ComplaintRequest>) -> RpcResult<v1::Complaint> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.file_complaint(&caller, request).await?))
-    }
+        async fn complain(
+            &self,
+            request: Request<v1::ComplaintRequest>,
+        ) -> RpcResult<v1::Complaint> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.file_complaint(&caller, request).await?))
+        }
 
-    async fn reset(&self, request: Request<v1::ResetRequest>) -> RpcResult<v1::ResetResponse> {
-        let (caller, _) = self.context.accept(request)?;
-        Ok(Response::new(self.reset_user(&caller).await?))
-    }
+        async fn reset(&self, request: Request<v1::ResetRequest>) -> RpcResult<v1::ResetResponse> {
+            let (caller, _) = self.context.accept(request)?;
+            Ok(Response::new(self.reset_user(&caller).await?))
+        }
 
-    async fn get_erasure(&self, request: Request<v1::GetErasureRequest>) -> RpcResult<v1::Erasure> {
-        let (caller, request) = self.context.accept(request)?;
-        Ok(Response::new(self.erasures.report_erasure(&caller, &request).await?))
+        async fn get_erasure(
+            &self,
+            request: Request<v1::GetErasureRequest>,
+        ) -> RpcResult<v1::Erasure> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.erasures.report_erasure(&caller, &request).await?))
+        }
     }
-}
+);
 
 impl UserService {
     async fn read_consent(

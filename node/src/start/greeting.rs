@@ -13,10 +13,10 @@ use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::RaftId;
-use futures::future::join_all;
 
 use super::groups::{DerivedViews, StartContext};
 use crate::components::NodeComponents;
+use crate::join::join_all;
 
 /// A silent peer must not hold up a move or a stop.
 const GREETING_TIMEOUT: Duration = Duration::from_millis(500);

@@ -33,6 +33,7 @@ use super::replicas::{OpenedGroup, ReplicaHost};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
+use crate::join::join_all;
 use crate::machine::LocalMachine;
 
 /// The addresses that a node announces to peers and routers.
@@ -61,7 +62,7 @@ impl RunningGroups {
         let stopping = Vec::from_iter(
             self.groups.iter().map(|group| async move { group.raft().shutdown().await }),
         );
-        let stopped = futures::future::join_all(stopping);
+        let stopped = join_all(stopping);
         if tokio::time::timeout(grace, stopped).await.is_err() {
             tracing::warn!("a group did not stop in time");
         }

@@ -30,7 +30,7 @@ use bailiwick_net::quic::{QuicConfig, QuicTransport};
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{Mesh, MeshConfig, ProcessIdentity, ProcessRole, SharedTrust, TrustBundle};
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 
 pub use crate::components::NodeComponents;
@@ -48,6 +48,7 @@ use crate::backup::{BackupSettings, BackupStore};
 use crate::config::NodeConfig;
 use crate::environment::Environment;
 pub use crate::environment::system_clock;
+use crate::join::join_all;
 use crate::keys::ReplaceableKeys;
 use crate::machine::{DiskHistory, LocalMachine, MachineKeys};
 use crate::service::PeerCallHandler;
@@ -231,7 +232,7 @@ impl NodeCore {
             group.finish_candidacy().await;
             group.hand_over(peer_statuses, |successor| !view.should_rest(successor)).await;
         });
-        join_all(Vec::from_iter(transfers)).await;
+        join_all(transfers).await;
     }
 }
 

@@ -19,7 +19,6 @@ use bailiwick_node_cluster::replication::{
 use bailiwick_proto::peer::RowsRequest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::types::LogVersion;
-use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
 use tokio::time::{Instant, sleep};
@@ -29,6 +28,7 @@ use super::greeting::greet_peers;
 use super::replicas::ReplicaHost;
 use crate::backup::BackupWriter;
 use crate::components::NodeComponents;
+use crate::join::join_all;
 use crate::service::ClusterService;
 use crate::shards::ShardParts;
 

@@ -17,11 +17,11 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::CleanMark;
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::log_reserve::LogReserve;
-use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
 use super::{Upkeep, find_clock_jump};
+use crate::join::join_all;
 use crate::shards::UserShard;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

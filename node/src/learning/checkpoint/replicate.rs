@@ -13,9 +13,9 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ModelOffer;
 use bailiwick_proto::store::NoteCheckpoint;
 use bailiwick_proto::store::circle_command::Action;
-use futures::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use crate::join::join_all;
 use crate::learning::checkpoint::store::PendingCheckpoint;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FORMAT, FederatedLearning};

@@ -12,11 +12,11 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LogHeadRow;
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::AuditService;
 use super::replay::DecisionReplayer;
+use crate::join::join_all;
 use crate::service::export::{PART_BYTES, describe_head};
 
 /// An answer begins no further file after this time.
@@ -114,7 +114,7 @@ impl AuditService {
         let nodes = self.list_nodes();
         let shard = self.parts.users.shards.first();
         let lists = nodes.iter().map(|node| self.users.decisions.fetch_lengths(node));
-        let lists = join_all(Vec::from_iter(lists)).await;
+        let lists = join_all(lists).await;
         shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let heads =
             shard.group.scan(|rows| self.scans.try_scan(move || read_log_heads(&rows, ""))).await?;

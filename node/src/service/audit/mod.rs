@@ -22,6 +22,7 @@ use self::replay::DecisionReplayer;
 use super::grpc::RpcResult;
 use super::{ClusterService, RecommendService, ScanQueue, ServiceContext, UserService};
 use crate::components::NodeComponents;
+use crate::service::grpc_service::grpc_service;
 
 /// The results of audits that a node's metrics show.
 #[derive(Default)]
@@ -53,37 +54,42 @@ impl AuditService {
     }
 }
 
-#[tonic::async_trait]
-impl Audit for AuditService {
-    async fn verify(&self, request: Request<v1::LogAuditRequest>) -> RpcResult<v1::LogAudit> {
-        let (_, request) = self.context.accept_for_method("Audit/Verify", request)?;
-        Ok(Response::new(self.audit_logs(&request, None).await?))
-    }
+grpc_service!(
+    /// Answers `/v1/audit`.
+    impl Audit for AuditService {
+        async fn verify(&self, request: Request<v1::LogAuditRequest>) -> RpcResult<v1::LogAudit> {
+            let (_, request) = self.context.accept_for_method("Audit/Verify", request)?;
+            Ok(Response::new(self.audit_logs(&request, None).await?))
+        }
 
-    async fn replay(&self, request: Request<v1::LogAuditRequest>) -> RpcResult<v1::LogAudit> {
-        let (_, request) = self.context.accept_for_method("Audit/Replay", request)?;
-        let replayer = DecisionReplayer::new(self.context.policy.read_ledger());
-        Ok(Response::new(self.audit_logs(&request, Some(replayer)).await?))
-    }
+        async fn replay(&self, request: Request<v1::LogAuditRequest>) -> RpcResult<v1::LogAudit> {
+            let (_, request) = self.context.accept_for_method("Audit/Replay", request)?;
+            let replayer = DecisionReplayer::new(self.context.policy.read_ledger());
+            Ok(Response::new(self.audit_logs(&request, Some(replayer)).await?))
+        }
 
-    async fn report(&self, request: Request<v1::AuditReportRequest>) -> RpcResult<v1::AuditReport> {
-        let (_, request) = self.context.accept(request)?;
-        Ok(Response::new(self.build_report(&request).await?))
-    }
+        async fn report(
+            &self,
+            request: Request<v1::AuditReportRequest>,
+        ) -> RpcResult<v1::AuditReport> {
+            let (_, request) = self.context.accept(request)?;
+            Ok(Response::new(self.build_report(&request).await?))
+        }
 
-    async fn create_probe(
-        &self,
-        request: Request<v1::CreateProbeRequest>,
-    ) -> RpcResult<v1::ResidencyProbe> {
-        let (auditor, _) = self.context.accept(request)?;
-        Ok(Response::new(self.make_up_person(auditor.home())?))
-    }
+        async fn create_probe(
+            &self,
+            request: Request<v1::CreateProbeRequest>,
+        ) -> RpcResult<v1::ResidencyProbe> {
+            let (auditor, _) = self.context.accept(request)?;
+            Ok(Response::new(self.make_up_person(auditor.home())?))
+        }
 
-    async fn residency(
-        &self,
-        request: Request<v1::ResidencyRequest>,
-    ) -> RpcResult<v1::ResidencyFindings> {
-        let (_, request) = self.context.accept(request)?;
-        Ok(Response::new(self.search_domain(&request).await?))
+        async fn residency(
+            &self,
+            request: Request<v1::ResidencyRequest>,
+        ) -> RpcResult<v1::ResidencyFindings> {
+            let (_, request) = self.context.accept(request)?;
+            Ok(Response::new(self.search_domain(&request).await?))
+        }
     }
-}
+);

@@ -16,11 +16,11 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceErasureRequest;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
-use futures::future::join_all;
 use memchr::memmem;
 
 use super::AuditService;
 use super::probe::MadeUpPerson;
+use crate::join::join_all;
 use crate::metrics::NodeMetrics;
 use crate::service::user::access::LocalUser;
 

@@ -22,7 +22,6 @@ use bailiwick_proto::peer::StatusRequest;
 use bailiwick_proto::v1::cluster_server::Cluster;
 use bailiwick_proto::v1::probe_server::Probe;
 use bailiwick_proto::{edge, v1};
-use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tonic::{Request, Response};
 
@@ -30,7 +29,9 @@ use self::merge::{drop_hearsay, mark_empty_learners, merge_statuses, node_status
 use super::ServiceContext;
 use super::grpc::RpcResult;
 use crate::domain_order::DomainOrder;
+use crate::join::join_all;
 use crate::machine::{LocalMachine, Severity};
+use crate::service::grpc_service::grpc_service;
 
 /// A peer that was not heard of for this long counts as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
@@ -53,45 +54,50 @@ pub struct ClusterService {
     pub(crate) planner: Arc<HolderPlanner>,
 }
 
-#[tonic::async_trait]
-impl Cluster for ClusterService {
-    async fn status(
-        &self,
-        request: Request<v1::ClusterStatusRequest>,
-    ) -> RpcResult<v1::ClusterStatus> {
-        let (caller, _) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ClusterAdmin)?;
-        Ok(Response::new(self.cluster_status(STATUS_TIMEOUT).await))
-    }
-}
-
-#[tonic::async_trait]
-impl Probe for ClusterService {
-    async fn echo(&self, request: Request<v1::EchoRequest>) -> RpcResult<v1::EchoResponse> {
-        let bytes = usize::try_from(request.get_ref().answer_bytes).unwrap_or(usize::MAX);
-        Ok(Response::new(v1::EchoResponse { payload: vec![0; bytes.min(ECHO_BYTES_MAX)] }))
-    }
-}
-
-/// Routers call these without a user.
-#[tonic::async_trait]
-impl Node for ClusterService {
-    async fn get_topology(
-        &self,
-        request: Request<edge::GetTopologyCall>,
-    ) -> RpcResult<edge::Topology> {
-        if let Some(PeerInfo { identity, .. }) = request.extensions().get()
-            && identity.domain == *self.context.domain()
-        {
-            self.machine.note_router(&identity.name);
+grpc_service!(
+    /// Answers `/v1/cluster`.
+    impl Cluster for ClusterService {
+        async fn status(
+            &self,
+            request: Request<v1::ClusterStatusRequest>,
+        ) -> RpcResult<v1::ClusterStatus> {
+            let (caller, _) = self.context.accept(request)?;
+            caller.require_scope(TokenScope::ClusterAdmin)?;
+            Ok(Response::new(self.cluster_status(STATUS_TIMEOUT).await))
         }
-        Ok(Response::new(self.topology(request.get_ref())))
     }
+);
 
-    async fn echo(&self, request: Request<v1::EchoRequest>) -> RpcResult<v1::EchoResponse> {
-        Probe::echo(self, request).await
+grpc_service!(
+    /// Answers `/v1/probe`.
+    impl Probe for ClusterService {
+        async fn echo(&self, request: Request<v1::EchoRequest>) -> RpcResult<v1::EchoResponse> {
+            let bytes = usize::try_from(request.get_ref().answer_bytes).unwrap_or(usize::MAX);
+            Ok(Response::new(v1::EchoResponse { payload: vec![0; bytes.min(ECHO_BYTES_MAX)] }))
+        }
     }
-}
+);
+
+grpc_service!(
+    /// Routers call these without a user.
+    impl Node for ClusterService {
+        async fn get_topology(
+            &self,
+            request: Request<edge::GetTopologyCall>,
+        ) -> RpcResult<edge::Topology> {
+            if let Some(PeerInfo { identity, .. }) = request.extensions().get()
+                && identity.domain == *self.context.domain()
+            {
+                self.machine.note_router(&identity.name);
+            }
+            Ok(Response::new(self.topology(request.get_ref())))
+        }
+
+        async fn echo(&self, request: Request<v1::EchoRequest>) -> RpcResult<v1::EchoResponse> {
+            Probe::echo(self, request).await
+        }
+    }
+);
 
 impl ClusterService {
     /// Whether a node is this one, is connected, or was heard of lately.

@@ -23,6 +23,7 @@ use super::UserService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
+use crate::service::grpc_service::grpc_service;
 
 /// A request of staff, and the user whom it is about.
 struct DeskCall {
@@ -32,40 +33,43 @@ struct DeskCall {
     request: v1::DeskRequest,
 }
 
-#[tonic::async_trait]
-impl Desk for UserService {
-    async fn find(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::UserSummary> {
-        let call = self.open_call("Desk/Find", request).await?;
-        Ok(Response::new(self.summarize_user(&call).await?))
-    }
+grpc_service!(
+    /// Answers `/v1/users` and `/v1/requests`.
+    impl Desk for UserService {
+        async fn find(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::UserSummary> {
+            let call = self.open_call("Desk/Find", request).await?;
+            Ok(Response::new(self.summarize_user(&call).await?))
+        }
 
-    async fn export(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ExportResponse> {
-        let call = self.open_call("Desk/Export", request).await?;
-        let v1::DeskRequest { page, decisions_before, .. } = call.request.clone();
-        let user = self.users.require_stored_user(&call.subject).await?;
-        let request = v1::ExportRequest { page, decisions_before };
-        let export = self.export_user_data(&call.subject, &user, &request).await?;
-        // A later page does not say whether the user was found, and is recorded if it is asked for alone.
-        let case = self.describe_case(&call, &user, CaseKind::Access, export.found != Some(false));
-        self.answer_case(&call.staff, case).await?;
-        Ok(Response::new(export))
-    }
+        async fn export(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ExportResponse> {
+            let call = self.open_call("Desk/Export", request).await?;
+            let v1::DeskRequest { page, decisions_before, .. } = call.request.clone();
+            let user = self.users.require_stored_user(&call.subject).await?;
+            let request = v1::ExportRequest { page, decisions_before };
+            let export = self.export_user_data(&call.subject, &user, &request).await?;
+            // A later page does not say whether the user was found, and is recorded if it is asked for alone.
+            let case =
+                self.describe_case(&call, &user, CaseKind::Access, export.found != Some(false));
+            self.answer_case(&call.staff, case).await?;
+            Ok(Response::new(export))
+        }
 
-    async fn erase(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ErasureReceipt> {
-        let call = self.open_call("Desk/Erase", request).await?;
-        Ok(Response::new(self.erase_named_user(&call).await?))
-    }
+        async fn erase(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ErasureReceipt> {
+            let call = self.open_call("Desk/Erase", request).await?;
+            Ok(Response::new(self.erase_named_user(&call).await?))
+        }
 
-    async fn list(&self, request: Request<v1::ListCasesRequest>) -> RpcResult<v1::DeskCases> {
-        let (staff, _) = self.context.accept(request)?;
-        Ok(Response::new(self.list_cases(&staff).await?))
-    }
+        async fn list(&self, request: Request<v1::ListCasesRequest>) -> RpcResult<v1::DeskCases> {
+            let (staff, _) = self.context.accept(request)?;
+            Ok(Response::new(self.list_cases(&staff).await?))
+        }
 
-    async fn answer(&self, request: Request<v1::AnswerCaseRequest>) -> RpcResult<v1::DeskCase> {
-        let (staff, request) = self.context.accept(request)?;
-        Ok(Response::new(self.answer_complaint(&staff, request).await?))
+        async fn answer(&self, request: Request<v1::AnswerCaseRequest>) -> RpcResult<v1::DeskCase> {
+            let (staff, request) = self.context.accept(request)?;
+            Ok(Response::new(self.answer_complaint(&staff, request).await?))
+        }
     }
-}
+);
 
 fn count_interests(interests: &Option<v1::Interests>) -> usize {
     interests.iter().map(|it| it.categories.len() + it.creators.len() + it.languages.len()).sum()

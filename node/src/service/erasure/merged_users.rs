@@ -11,10 +11,10 @@ use bailiwick_node_users::read::{
 use bailiwick_node_users::{ErasureProgress, GUESTS_MAX, UserErasure};
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::{LinkedErasure, Sealed, UserName};
-use futures::future::join_all;
 use prost::Message as _;
 
 use super::{ErasureReceiptId, ErasureService};
+use crate::join::join_all;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 use crate::service::user::person::CONCURRENT_GUESTS;
@@ -126,7 +126,7 @@ impl ErasureService {
         let mut erased = Vec::new();
         for keys in guests.chunks(CONCURRENT_GUESTS) {
             let calls = keys.iter().map(|key| self.erase_guest(*key, account.key, erase, asked));
-            for erasure in join_all(Vec::from_iter(calls)).await {
+            for erasure in join_all(calls).await {
                 erased.extend(erasure?);
             }
         }

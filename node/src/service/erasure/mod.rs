@@ -32,7 +32,6 @@ use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
-use futures::future::join_all;
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
@@ -40,6 +39,7 @@ use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
 use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
+use crate::join::join_all;
 use crate::learning::FederatedLearning;
 use crate::upkeep::{UpkeepStatus, count_trace_days};
 use merged_users::{LinkedErasures, LocatedErasure};
@@ -298,7 +298,7 @@ impl ErasureService {
 
     async fn are_all_done(&self, erasures: &[LocatedErasure]) -> bool {
         let checks = erasures.iter().map(|own| self.are_members_done(&own.shard, &own.progress));
-        join_all(Vec::from_iter(checks)).await.into_iter().all(|is_done| is_done)
+        join_all(checks).await.into_iter().all(|is_done| is_done)
     }
 
     async fn are_members_done(&self, shard: &UserShard, erasure: &ErasureProgress) -> bool {
@@ -325,7 +325,7 @@ impl ErasureService {
             let answer = self.fetch_erasure_status(&node, request).await;
             MemberStatus { node, role, answer }
         });
-        join_all(Vec::from_iter(members)).await
+        join_all(members).await
     }
 
     /// Fetches the progress of an erasure on a member; `None` if it does not answer.

@@ -14,10 +14,10 @@ use bailiwick_node_users::UserErasure;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};
 use bailiwick_proto::v1;
-use futures::future::join_all;
 use parking_lot::Mutex;
 
 use super::merged_users::LocatedErasure;
+use crate::join::join_all;
 use crate::service::ErasureService;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;

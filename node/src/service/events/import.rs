@@ -31,6 +31,7 @@ use super::orders::OrderLines;
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::grpc::{RpcResult, collect_stream};
+use crate::service::grpc_service::grpc_service;
 use crate::service::log_decision::DecisionSubject;
 use crate::service::user::access::LocalUser;
 
@@ -57,65 +58,75 @@ struct UserRows {
     currencies: OrderCurrencies,
 }
 
-#[tonic::async_trait]
-impl Imports for ImportService {
-    async fn events(
-        &self,
-        request: Request<Streaming<v1::ImportedEvent>>,
-    ) -> RpcResult<ImportEventsResponse> {
-        let (caller, stream) = self.events.context.accept(request)?;
-        self.events.users.require_local_user(&caller).await?;
-        let rows = collect_stream(stream, "events", limits::EVENTS_MAX).await?;
-        let mut report = ImportEventsResponse::default();
-        let token = caller.require_token()?;
-        self.events.users.shards.list_confirmed(COMMAND_TIMEOUT).await?;
-        let now = self.events.clock_monitor.now()?;
-        let users = self.group_by_user(token, rows, now, &mut report);
-        let events =
-            users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
-        let orders = self.events.read_orders(&Vec::from_iter(events)).await?;
-        let imports = users.into_iter().zip(orders);
-        let imports =
-            imports.map(|((subject, rows), lines)| self.import_user(token, subject, rows, lines));
-        let mut parts =
-            futures::stream::iter(Vec::from_iter(imports)).buffer_unordered(CONCURRENT_USERS);
-        // The rows of some users may be stored before a failure.
-        let uncertain = |failure| Failure { kind: ErrorKind::Uncertain, ..failure };
-        let mut lines = Vec::new();
-        let mut buyers = BuyerCensus::default();
-        while let Some(part) = parts.next().await {
-            let (part, stored) = part.map_err(uncertain)?;
-            report.add_part(part, |line| line);
-            buyers.add_user(&stored.linked_purchases, &stored.counted_purchases);
-            lines.extend(stored.lines);
+grpc_service!(
+    /// Answers `/v1/import`.
+    impl Imports for ImportService {
+        async fn events(
+            &self,
+            request: Request<Streaming<v1::ImportedEvent>>,
+        ) -> RpcResult<ImportEventsResponse> {
+            let (caller, stream) = self.events.context.accept(request)?;
+            self.events.users.require_local_user(&caller).await?;
+            let rows = collect_stream(stream, "events", limits::EVENTS_MAX).await?;
+            let mut report = ImportEventsResponse::default();
+            let token = caller.require_token()?;
+            self.events.users.shards.list_confirmed(COMMAND_TIMEOUT).await?;
+            let now = self.events.clock_monitor.now()?;
+            let users = self.group_by_user(token, rows, now, &mut report);
+            let events =
+                users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
+            let orders = self.events.read_orders(&Vec::from_iter(events)).await?;
+            let imports = users.into_iter().zip(orders);
+            let imports = imports
+                .map(|((subject, rows), lines)| self.import_user(token, subject, rows, lines));
+            let mut parts =
+                futures::stream::iter(Vec::from_iter(imports)).buffer_unordered(CONCURRENT_USERS);
+            // The rows of some users may be stored before a failure.
+            let uncertain = |failure| Failure { kind: ErrorKind::Uncertain, ..failure };
+            let mut lines = Vec::new();
+            let mut buyers = BuyerCensus::default();
+            while let Some(part) = parts.next().await {
+                let (part, stored) = part.map_err(uncertain)?;
+                report.add_part(part, |line| line);
+                buyers.add_user(&stored.linked_purchases, &stored.counted_purchases);
+                lines.extend(stored.lines);
+            }
+            // In the order of their hashes, the lines don't show which belong to one user.
+            lines.sort_by(|a, b| a.hash.cmp(&b.hash));
+            self.events
+                .mark_orders(&lines, &buyers.into_joint_buyers())
+                .await
+                .map_err(uncertain)?;
+            Ok(Response::new(report))
         }
-        // In the order of their hashes, the lines don't show which belong to one user.
-        lines.sort_by(|a, b| a.hash.cmp(&b.hash));
-        self.events.mark_orders(&lines, &buyers.into_joint_buyers()).await.map_err(uncertain)?;
-        Ok(Response::new(report))
-    }
 
-    async fn resolve_homes(
-        &self,
-        request: Request<v1::ResolveHomesRequest>,
-    ) -> RpcResult<v1::ResolveHomesResponse> {
-        let (caller, request) = self.events.context.accept(request)?;
-        validate::validate_homes(&request)?;
-        self.events.context.require_policy_lease()?;
-        let no_domain =
-            || Failure::new(ErrorKind::Refused, "no pack names a domain for the token's home");
-        let domain = self.find_domain(caller.home()).ok_or_else(no_domain)?;
-        let resolve = |code: String| {
-            let domain = self.find_domain(&code.parse().ok()?)?;
-            Some((code, domain.to_string()))
-        };
-        Ok(Response::new(v1::ResolveHomesResponse {
-            edge: self.control.view().domains.get(&domain).and_then(|found| found.edge_url.clone()),
-            domain: domain.to_string(),
-            homes: request.homes.into_iter().filter_map(resolve).collect(),
-        }))
+        async fn resolve_homes(
+            &self,
+            request: Request<v1::ResolveHomesRequest>,
+        ) -> RpcResult<v1::ResolveHomesResponse> {
+            let (caller, request) = self.events.context.accept(request)?;
+            validate::validate_homes(&request)?;
+            self.events.context.require_policy_lease()?;
+            let no_domain =
+                || Failure::new(ErrorKind::Refused, "no pack names a domain for the token's home");
+            let domain = self.find_domain(caller.home()).ok_or_else(no_domain)?;
+            let resolve = |code: String| {
+                let domain = self.find_domain(&code.parse().ok()?)?;
+                Some((code, domain.to_string()))
+            };
+            Ok(Response::new(v1::ResolveHomesResponse {
+                edge: self
+                    .control
+                    .view()
+                    .domains
+                    .get(&domain)
+                    .and_then(|found| found.edge_url.clone()),
+                domain: domain.to_string(),
+                homes: request.homes.into_iter().filter_map(resolve).collect(),
+            }))
+        }
     }
-}
+);
 
 impl ImportService {
     fn find_domain(&self, home: &Jurisdiction) -> Option<DomainId> {

@@ -40,6 +40,7 @@ use tonic::{Request, Response};
 
 pub use self::import::ImportService;
 use super::CatalogService;
+use crate::service::grpc_service::grpc_service;
 use crate::service::log_decision::DecisionSubject;
 use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
 use bailiwick_node_ranking::catalog::ItemCatalog;
@@ -129,29 +130,37 @@ pub struct EventService {
     pub(crate) catalog: Arc<CatalogService>,
 }
 
-#[tonic::async_trait]
-impl Events for EventService {
-    async fn record(
-        &self,
-        request: Request<v1::RecordEventsRequest>,
-    ) -> RpcResult<v1::RecordEventsResponse> {
-        let stated = read_caller(request.metadata())?;
-        let request = request.into_inner();
-        let caller = self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
-        if caller.verified.is_none() {
-            return Ok(Response::new(self.record_guest_events(&caller, request).await?));
-        }
-        let within = self.context.time_limits.events_timeout;
-        Ok(Response::new(match self.users.forward_call(&caller, stated, &request, within).await {
-            ForwardOutcome::Answered(answer) => answer,
-            ForwardOutcome::Declined => self.record_for(&caller, request, EventsWay::Group).await?,
-            ForwardOutcome::Uncertain => {
-                let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
-                buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+grpc_service!(
+    /// Answers `/v1/events`.
+    impl Events for EventService {
+        async fn record(
+            &self,
+            request: Request<v1::RecordEventsRequest>,
+        ) -> RpcResult<v1::RecordEventsResponse> {
+            let stated = read_caller(request.metadata())?;
+            let request = request.into_inner();
+            let caller =
+                self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
+            if caller.verified.is_none() {
+                return Ok(Response::new(self.record_guest_events(&caller, request).await?));
             }
-        }))
+            let within = self.context.time_limits.events_timeout;
+            Ok(Response::new(
+                match self.users.forward_call(&caller, stated, &request, within).await {
+                    ForwardOutcome::Answered(answer) => answer,
+                    ForwardOutcome::Declined => {
+                        self.record_for(&caller, request, EventsWay::Group).await?
+                    }
+                    ForwardOutcome::Uncertain => {
+                        let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
+                        buffered
+                            .map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+                    }
+                },
+            ))
+        }
     }
-}
+);
 
 impl EventService {
     /// Records a user's events, and counts their reactions to lists.

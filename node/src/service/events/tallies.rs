@@ -13,6 +13,7 @@ use bailiwick_raft::types::LogVersion;
 
 use super::EventService;
 use super::from_abroad::error_to_failure;
+use crate::join::join_all;
 use crate::keys::LIST_GRACE_MS;
 use crate::service::caller::VerifiedCaller;
 
@@ -119,7 +120,7 @@ impl EventService {
         let proposals =
             by_group.iter().map(|(group, changes)| self.propose_tallies(*group, changes, &[]));
         let mut total = CommandOutcome::default();
-        for outcome in futures::future::join_all(Vec::from_iter(proposals)).await {
+        for outcome in join_all(proposals).await {
             let outcome = outcome?;
             total.accepted += outcome.accepted;
             total.duplicates += outcome.duplicates;

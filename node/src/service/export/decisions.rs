@@ -17,10 +17,10 @@ use bailiwick_node_users::read::{read_decision_subjects, read_unlinked_at};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
-use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;
+use crate::join::join_all;
 use crate::keys::ClusterKeyRing;
 use crate::service::UserAccess;
 use crate::service::user::access::LocalUser;

@@ -11,11 +11,11 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ReplayAnswer, ReplayRequest};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
-use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::LawService;
 use super::replay::{ChangeCounts, LawComparison};
+use crate::join::join_all;
 
 const DAYS_DEFAULT: u32 = 7;
 /// A node begins no further file of its log after this time.

@@ -25,6 +25,7 @@ use tonic::{Request, Response};
 pub(crate) use self::rollout::LawRollout;
 use super::ServiceContext;
 use super::grpc::RpcResult;
+use crate::service::grpc_service::grpc_service;
 use crate::upkeep::Upkeep;
 
 /// The time limit for asking the control group's leader, which may be far away.
@@ -44,76 +45,81 @@ pub struct LawService {
 
 type SignedCall = Request<v1::SignedRequest>;
 
-#[tonic::async_trait]
-impl Law for LawService {
-    async fn status(&self, request: Request<v1::LawStatusRequest>) -> RpcResult<v1::LawStatus> {
-        self.context.accept(request)?;
-        let ledger = self.read_ledger().await;
-        let positions = self.rollout.fetch_positions(&ledger, 0).await.into_iter();
-        let nodes = positions.map(|(node, position)| v1::NodePosition {
-            node: node.name.into(),
-            domain: node.domain.into(),
-            position,
-        });
-        let status = ledger.report_status(self.context.domain(), self.context.now());
-        Ok(Response::new(v1::LawStatus { nodes: nodes.collect(), ..status }))
-    }
+grpc_service!(
+    /// Answers staff's routes under `/v1/policies`.
+    impl Law for LawService {
+        async fn status(&self, request: Request<v1::LawStatusRequest>) -> RpcResult<v1::LawStatus> {
+            self.context.accept(request)?;
+            let ledger = self.read_ledger().await;
+            let positions = self.rollout.fetch_positions(&ledger, 0).await.into_iter();
+            let nodes = positions.map(|(node, position)| v1::NodePosition {
+                node: node.name.into(),
+                domain: node.domain.into(),
+                position,
+            });
+            let status = ledger.report_status(self.context.domain(), self.context.now());
+            Ok(Response::new(v1::LawStatus { nodes: nodes.collect(), ..status }))
+        }
 
-    async fn log(&self, request: Request<v1::LawLogRequest>) -> RpcResult<v1::LawLog> {
-        let (_, request) = self.context.accept(request)?;
-        Ok(Response::new(self.read_ledger().await.report_log(request.after().into())))
-    }
+        async fn log(&self, request: Request<v1::LawLogRequest>) -> RpcResult<v1::LawLog> {
+            let (_, request) = self.context.accept(request)?;
+            Ok(Response::new(self.read_ledger().await.report_log(request.after().into())))
+        }
 
-    async fn create_draft(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
-        self.change_draft("Law/CreateDraft", request).await
-    }
+        async fn create_draft(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+            self.change_draft("Law/CreateDraft", request).await
+        }
 
-    async fn get_draft(&self, request: Request<v1::GetDraftRequest>) -> RpcResult<v1::PolicyDraft> {
-        let (_, request) = self.context.accept(request)?;
-        self.report_draft(&*self.read_ledger().await, &request.id)
-    }
+        async fn get_draft(
+            &self,
+            request: Request<v1::GetDraftRequest>,
+        ) -> RpcResult<v1::PolicyDraft> {
+            let (_, request) = self.context.accept(request)?;
+            self.report_draft(&*self.read_ledger().await, &request.id)
+        }
 
-    async fn get_effect(
-        &self,
-        request: Request<v1::DraftEffectRequest>,
-    ) -> RpcResult<v1::DraftEffect> {
-        let (_, request) = self.context.accept(request)?;
-        Ok(Response::new(self.measure_effect(request).await?))
-    }
+        async fn get_effect(
+            &self,
+            request: Request<v1::DraftEffectRequest>,
+        ) -> RpcResult<v1::DraftEffect> {
+            let (_, request) = self.context.accept(request)?;
+            Ok(Response::new(self.measure_effect(request).await?))
+        }
 
-    async fn submit(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
-        self.change_draft("Law/Submit", request).await
-    }
+        async fn submit(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+            self.change_draft("Law/Submit", request).await
+        }
 
-    async fn approve(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
-        self.change_draft("Law/Approve", request).await
-    }
+        async fn approve(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+            self.change_draft("Law/Approve", request).await
+        }
 
-    async fn activate(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
-        self.change_draft("Law/Activate", request).await
-    }
+        async fn activate(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+            self.change_draft("Law/Activate", request).await
+        }
 
-    async fn discard(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
-        self.change_draft("Law/Discard", request).await
-    }
+        async fn discard(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+            self.change_draft("Law/Discard", request).await
+        }
 
-    async fn suspend(&self, request: SignedCall) -> RpcResult<v1::PolicySuspension> {
-        let (id, _) = self.commit_signed("Law/Suspend", request).await?;
-        let mut all = self.rollout.ledger().report_suspensions().into_iter();
-        Ok(Response::new(all.find(|suspension| suspension.id == id).ok_or_else(lost_failure)?))
-    }
+        async fn suspend(&self, request: SignedCall) -> RpcResult<v1::PolicySuspension> {
+            let (id, _) = self.commit_signed("Law/Suspend", request).await?;
+            let mut all = self.rollout.ledger().report_suspensions().into_iter();
+            Ok(Response::new(all.find(|suspension| suspension.id == id).ok_or_else(lost_failure)?))
+        }
 
-    async fn change_key(&self, request: SignedCall) -> RpcResult<v1::PolicyKey> {
-        let key = match self.commit_signed("Law/ChangeKey", request).await? {
-            (_, StaffAction::AddKey(grant)) => Some(grant.key),
-            (_, StaffAction::RevokeKey { key }) => Some(key),
-            _ => None,
-        };
-        let report =
-            key.and_then(|key| self.rollout.ledger().report_key(self.context.domain(), &key));
-        Ok(Response::new(report.ok_or_else(lost_failure)?))
+        async fn change_key(&self, request: SignedCall) -> RpcResult<v1::PolicyKey> {
+            let key = match self.commit_signed("Law/ChangeKey", request).await? {
+                (_, StaffAction::AddKey(grant)) => Some(grant.key),
+                (_, StaffAction::RevokeKey { key }) => Some(key),
+                _ => None,
+            };
+            let report =
+                key.and_then(|key| self.rollout.ledger().report_key(self.context.domain(), &key));
+            Ok(Response::new(report.ok_or_else(lost_failure)?))
+        }
     }
-}
+);
 
 impl LawService {
     pub(crate) fn new(

@@ -18,11 +18,11 @@ use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::DomainStatement;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::mutant::{Mutant, is_planted};
-use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::domain_order::DomainOrder;
+use crate::join::join_all;
 use crate::service::ServiceContext;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -22,6 +22,7 @@ use tonic::{Request, Response};
 use super::ServiceContext;
 use super::grpc::RpcResult;
 use crate::learning::FederatedLearning;
+use crate::service::grpc_service::grpc_service;
 
 /// The default delta: the probability that a run reveals more than its epsilon allows.
 const DELTA_DEFAULT: f64 = 1e-6;
@@ -32,48 +33,50 @@ pub struct TrainingService {
     pub(crate) learning: Arc<FederatedLearning>,
 }
 
-#[tonic::async_trait]
-impl Learning for TrainingService {
-    async fn start(
-        &self,
-        request: Request<v1::StartLearningRequest>,
-    ) -> RpcResult<v1::LearningStatus> {
-        let (caller, request) = self.context.accept(request)?;
-        self.start_learning(request, &caller.describe_grant(TokenScope::ClusterAdmin)?).await?;
-        Ok(Response::new(self.report_status().await))
-    }
+grpc_service!(
+    /// Answers `/v1/learning`.
+    impl Learning for TrainingService {
+        async fn start(
+            &self,
+            request: Request<v1::StartLearningRequest>,
+        ) -> RpcResult<v1::LearningStatus> {
+            let (caller, request) = self.context.accept(request)?;
+            self.start_learning(request, &caller.describe_grant(TokenScope::ClusterAdmin)?).await?;
+            Ok(Response::new(self.report_status().await))
+        }
 
-    async fn status(
-        &self,
-        request: Request<v1::LearningStatusRequest>,
-    ) -> RpcResult<v1::LearningStatus> {
-        let (caller, _) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ClusterAdmin)?;
-        Ok(Response::new(self.report_status().await))
-    }
+        async fn status(
+            &self,
+            request: Request<v1::LearningStatusRequest>,
+        ) -> RpcResult<v1::LearningStatus> {
+            let (caller, _) = self.context.accept(request)?;
+            caller.require_scope(TokenScope::ClusterAdmin)?;
+            Ok(Response::new(self.report_status().await))
+        }
 
-    async fn release(
-        &self,
-        request: Request<v1::ReleaseModelRequest>,
-    ) -> RpcResult<v1::LearningStatus> {
-        let (caller, request) = self.context.accept(request)?;
-        self.release_model(&request, &caller.describe_grant(TokenScope::ClusterAdmin)?).await?;
-        Ok(Response::new(self.report_status().await))
-    }
+        async fn release(
+            &self,
+            request: Request<v1::ReleaseModelRequest>,
+        ) -> RpcResult<v1::LearningStatus> {
+            let (caller, request) = self.context.accept(request)?;
+            self.release_model(&request, &caller.describe_grant(TokenScope::ClusterAdmin)?).await?;
+            Ok(Response::new(self.report_status().await))
+        }
 
-    async fn roll_back(
-        &self,
-        request: Request<v1::RollBackModelRequest>,
-    ) -> RpcResult<v1::LearningStatus> {
-        let (caller, request) = self.context.accept(request)?;
-        self.roll_back_model(
-            request.from.as_deref(),
-            &caller.describe_grant(TokenScope::ClusterAdmin)?,
-        )
-        .await?;
-        Ok(Response::new(self.report_status().await))
+        async fn roll_back(
+            &self,
+            request: Request<v1::RollBackModelRequest>,
+        ) -> RpcResult<v1::LearningStatus> {
+            let (caller, request) = self.context.accept(request)?;
+            self.roll_back_model(
+                request.from.as_deref(),
+                &caller.describe_grant(TokenScope::ClusterAdmin)?,
+            )
+            .await?;
+            Ok(Response::new(self.report_status().await))
+        }
     }
-}
+);
 
 impl TrainingService {
     async fn start_learning(

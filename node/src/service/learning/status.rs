@@ -10,10 +10,10 @@ use bailiwick_proto::peer::Serving;
 use bailiwick_proto::store::{self, LearningPhase, ModelManifest};
 use bailiwick_proto::v1;
 use data_encoding::HEXLOWER;
-use futures::future::join_all;
 
 use super::TrainingService;
 use super::card::{model_to_proto, model_with_card};
+use crate::join::join_all;
 use crate::learning::circles::{CircleView, terms_from_proto};
 use crate::learning::privacy_budget;
 

@@ -7,8 +7,8 @@ use bailiwick_net::rpc;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerErasureRequest, SliceErasureRequest};
 use bailiwick_raft::types::LogVersion;
-use futures::future::join_all;
 
+use crate::join::join_all;
 use crate::service::caller::VerifiedCaller;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;

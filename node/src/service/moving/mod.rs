@@ -25,13 +25,13 @@ use bailiwick_proto::peer::{Handover, HandoverRequest, Instruction, SliceErasure
 use bailiwick_proto::store::{ConsentRow, MergedRow};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
-use futures::future::join_all;
 
 use self::history::{HistorySource, MovedHistory};
 use super::caller::VerifiedCaller;
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::{RemoteDomainClient, UserService};
+use crate::join::join_all;
 
 /// A former home may have to read a million events for one answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);

@@ -7,8 +7,8 @@ use bailiwick_net::{VerifiedPeer, rpc};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerHomeAnswer, FormerHomeRequest};
 use bailiwick_proto::v1;
-use futures::future::join_all;
 
+use crate::join::join_all;
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 

@@ -45,6 +45,7 @@ use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
 use crate::keys::TOKEN_GRACE_MS;
+use crate::service::grpc_service::grpc_service;
 use crate::shards::{ForwardOutcome, OpenUser};
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
@@ -105,31 +106,35 @@ pub struct RecommendService {
     pub(crate) ranking: RankingConfig,
 }
 
-#[tonic::async_trait]
-impl Recommendations for RecommendService {
-    async fn recommend(
-        &self,
-        request: Request<v1::RecommendRequest>,
-    ) -> RpcResult<v1::RecommendResponse> {
-        let stated = read_caller(request.metadata())?;
-        let request = request.into_inner();
-        let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
-        let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
-        let within = self.context.time_limits.read_timeout;
-        Ok(Response::new(match self.users.forward_call(&caller, stated, &request, within).await {
-            ForwardOutcome::Answered(answer) => answer,
-            _ => self.recommend_for(&caller, request).await?,
-        }))
-    }
+grpc_service!(
+    /// Answers `/v1/recommendations`.
+    impl Recommendations for RecommendService {
+        async fn recommend(
+            &self,
+            request: Request<v1::RecommendRequest>,
+        ) -> RpcResult<v1::RecommendResponse> {
+            let stated = read_caller(request.metadata())?;
+            let request = request.into_inner();
+            let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
+            let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
+            let within = self.context.time_limits.read_timeout;
+            Ok(Response::new(
+                match self.users.forward_call(&caller, stated, &request, within).await {
+                    ForwardOutcome::Answered(answer) => answer,
+                    _ => self.recommend_for(&caller, request).await?,
+                },
+            ))
+        }
 
-    async fn recommend_batch(
-        &self,
-        request: Request<v1::RecommendBatchRequest>,
-    ) -> RpcResult<v1::RecommendBatchResponse> {
-        let (caller, batch) = self.context.accept(request)?;
-        Ok(Response::new(self.answer_batch(&caller, batch).await?))
+        async fn recommend_batch(
+            &self,
+            request: Request<v1::RecommendBatchRequest>,
+        ) -> RpcResult<v1::RecommendBatchResponse> {
+            let (caller, batch) = self.context.accept(request)?;
+            Ok(Response::new(self.answer_batch(&caller, batch).await?))
+        }
     }
-}
+);
 
 impl RecommendService {
     /// Answers one request.

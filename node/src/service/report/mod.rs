@@ -27,6 +27,7 @@ use self::experiments::report_experiments;
 use super::grpc::RpcResult;
 use super::recommend::label::shorten_row_name;
 use super::{EventService, UserShard};
+use crate::service::grpc_service::grpc_service;
 
 const DAYS_DEFAULT: u32 = 30;
 
@@ -55,14 +56,16 @@ fn tally_to_line(tally: &Tally) -> v1::ReportLine {
     }
 }
 
-#[tonic::async_trait]
-impl Reports for EventService {
-    async fn get(&self, request: Request<v1::GetReportRequest>) -> RpcResult<v1::Report> {
-        let (_, request) = self.context.accept(request)?;
-        request.check()?;
-        Ok(Response::new(self.build_report(&request).await?))
+grpc_service!(
+    /// Answers `/v1/report`.
+    impl Reports for EventService {
+        async fn get(&self, request: Request<v1::GetReportRequest>) -> RpcResult<v1::Report> {
+            let (_, request) = self.context.accept(request)?;
+            request.check()?;
+            Ok(Response::new(self.build_report(&request).await?))
+        }
     }
-}
+);
 
 impl EventService {
     async fn build_report(&self, request: &v1::GetReportRequest) -> Result<v1::Report, Failure> {

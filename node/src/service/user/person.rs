@@ -13,9 +13,9 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
-use futures::future::join_all;
 
 use super::access::LocalUser;
+use crate::join::join_all;
 use crate::service::UserAccess;
 
 /// The guests whose commands are under way at once.
