@@ -182,7 +182,7 @@ async fn every_route_of_the_table_is_served_and_refuses_a_damaged_message() {
     let mut call = async |operation: Operation, message: Bytes| {
         grpc.ready().await.unwrap();
         let path = operation.grpc_path().parse().unwrap();
-        grpc.unary(asked(&rig, ("EU-DE", ALL), message), path, BytesCodec).await
+        grpc.unary(asked(&rig, "EU-DE", ALL, message), path, BytesCodec).await
     };
     // A batch needs a server key, which only a real node can issue.
     for operation in Operation::ALL.into_iter().filter(|op| *op != Operation::RecommendBatch) {
