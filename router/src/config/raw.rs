@@ -144,6 +144,7 @@ impl RawConfig {
     ///
     /// # Errors
     /// [`ConfigErrors`] for a field that is unknown, missing or of the wrong type.
+    #[inline] // The large reader is then compiled with the command line, which is not optimized for speed.
     pub fn read(file: &Path) -> Result<Self, ConfigErrors> {
         if !file.is_file() {
             let problem = "there is no such file".to_owned();
