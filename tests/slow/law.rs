@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog;
-use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};
+use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_NODES, PATIENT_ROUTERS};
 use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
@@ -106,7 +106,7 @@ fn write_germany(version: u32, rule: &str) -> String {
 async fn staff_change_the_law_by_command_line() {
     let folder = tempfile::tempdir().unwrap();
     let state = folder.path().join(".bailiwick");
-    let settings = [("BAILIWICK_DEV_POLICY_WAIT", "2"), PATIENT_ROUTERS];
+    let settings = [("BAILIWICK_DEV_POLICY_WAIT", "2"), PATIENT_NODES, PATIENT_ROUTERS];
     let cluster =
         Cluster::start_with_state(BINARY.as_ref(), ClusterMode::SingleProcess, &state, &settings);
     let desk = StaffDesk { cluster, folder };

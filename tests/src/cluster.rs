@@ -21,6 +21,9 @@ use crate::wait::eventually;
 /// A setting for tests that measure no time. A busy machine can stall for longer than the second of a request.
 pub const PATIENT_ROUTERS: (&str, &str) = ("BAILIWICK_ROUTER_LIMITS__REQUEST_TIMEOUT_MS", "10000");
 
+/// The same for nodes, which would take such a stall for a lost quorum. Tests that cause faults need the default.
+pub const PATIENT_NODES: (&str, &str) = ("BAILIWICK_NODE_CLUSTER__REQUEST_TIMEOUT_MS", "10000");
+
 /// The time limit for a start. A busy machine is slow, and only a broken cluster takes longer.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -61,12 +64,17 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster without data, with [`PATIENT_ROUTERS`], and waits until all of it is ready.
+    /// Starts a cluster without data, with [`PATIENT_ROUTERS`], and waits until all of it is ready. In a single
+    /// process no node fails alone, so it also has [`PATIENT_NODES`].
     ///
     /// # Panics
     /// If the cluster does not become ready.
     pub fn start(binary: &str, mode: ClusterMode) -> Self {
-        Self::start_with_settings(binary, mode, &[PATIENT_ROUTERS])
+        let settings: &[_] = match mode {
+            ClusterMode::SingleProcess => &[PATIENT_ROUTERS, PATIENT_NODES],
+            ClusterMode::ManyProcesses => &[PATIENT_ROUTERS],
+        };
+        Self::start_with_settings(binary, mode, settings)
     }
 
     /// As [`Cluster::start`], with other environment variables.
@@ -86,7 +94,7 @@ impl Cluster {
             mode,
             dir,
             state,
-            &[PATIENT_ROUTERS],
+            &[PATIENT_ROUTERS, PATIENT_NODES],
             Vec::new(),
             flags,
         )

@@ -13,6 +13,9 @@ const ABSENCE_SECONDS_DEFAULT: u32 = 300;
 const CERTIFICATE_SECONDS_DEFAULT: u32 = 7 * 24 * 60 * 60;
 /// Shorter times would end before the checks that they start.
 const SECONDS_MIN: u32 = 10;
+const REQUEST_TIMEOUT_MS_DEFAULT: u32 = 1000;
+/// The longest timeout that a router accepts.
+const REQUEST_TIMEOUT_MS_MAX: u32 = 60_000;
 
 /// The table `[cluster]` as it is written.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
@@ -33,6 +36,10 @@ pub struct RawCluster {
     /// that, and until then the former release can be put back.
     #[schemars(extend("default" = false))]
     pub finalize_upgrades: Option<bool>,
+    /// The time that routers give a request. The node waits 0.3 of it for a leader, 0.7 before it buffers events, and
+    /// twice as long for other writes. Raise it together with the routers' setting if disks or links are slow.
+    #[schemars(extend("default" = REQUEST_TIMEOUT_MS_DEFAULT))]
+    pub request_timeout_ms: Option<u32>,
 }
 
 /// The checked settings of the cluster's life. [`RawCluster`] explains them.
@@ -46,6 +53,8 @@ pub struct ClusterSettings {
     pub certificate_lifetime: Duration,
     /// True if upgrades need no operator.
     pub finalize_upgrades: bool,
+    /// The time that routers give a request.
+    pub request_timeout: Duration,
     /// The Vault that wraps epoch keys.
     pub vault: Option<VaultTransit>,
 }
@@ -63,6 +72,12 @@ pub(super) fn parse_cluster(
 ) -> ClusterSettings {
     errors
         .ok_or_record("vault.address", vault.as_ref().map_or(Ok(()), VaultTransit::check_address));
+    let timeout_ms = raw.request_timeout_ms.unwrap_or(REQUEST_TIMEOUT_MS_DEFAULT);
+    if !(REQUEST_TIMEOUT_MS_DEFAULT..=REQUEST_TIMEOUT_MS_MAX).contains(&timeout_ms) {
+        errors.0.push(format!(
+            "  cluster.request_timeout_ms: {timeout_ms} is not from {REQUEST_TIMEOUT_MS_DEFAULT} to {REQUEST_TIMEOUT_MS_MAX}"
+        ));
+    }
     let mut to_time = |name: &str, seconds: u32| {
         if seconds < SECONDS_MIN {
             errors.0.push(format!("  cluster.{name}: {seconds} is not {SECONDS_MIN} or more"));
@@ -80,6 +95,7 @@ pub(super) fn parse_cluster(
             raw.certificate_seconds.unwrap_or(CERTIFICATE_SECONDS_DEFAULT),
         ),
         finalize_upgrades: raw.finalize_upgrades.unwrap_or_default(),
+        request_timeout: Duration::from_millis(timeout_ms.into()),
         vault,
     }
 }

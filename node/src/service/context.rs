@@ -31,19 +31,20 @@ pub struct TimeLimits {
     pub read_timeout: Duration,
     /// The limit of a write.
     pub write_timeout: Duration,
-    /// Events are buffered if their group has not taken them within this time. It is well below the second
+    /// Events are buffered if their group has not taken them within this time. It is well below the time
     /// that a router gives a request.
     pub events_timeout: Duration,
 }
 
-impl Default for TimeLimits {
-    fn default() -> Self {
+impl TimeLimits {
+    /// Returns the limits for the time that a router gives a request.
+    pub fn from_request_timeout(timeout: Duration) -> Self {
         Self {
             consent_age_max: Duration::from_secs(1),
             policy_lease: Duration::from_secs(60),
-            read_timeout: Duration::from_millis(300),
-            write_timeout: Duration::from_secs(2),
-            events_timeout: Duration::from_millis(700),
+            read_timeout: timeout * 3 / 10,
+            write_timeout: timeout * 2,
+            events_timeout: timeout * 7 / 10,
         }
     }
 }

@@ -409,7 +409,7 @@ impl StartContext<'_> {
         token_verifier: TokenVerifier,
     ) -> Result<ServiceContext, StartError> {
         let domain = &self.identity.domain;
-        let time_limits = TimeLimits::default();
+        let time_limits = TimeLimits::from_request_timeout(self.config.cluster.request_timeout);
         let control = Arc::clone(&derived.control);
         let Environment { clock, entropy, offload, .. } = self.environment.clone();
         let leases = LawLeases::new(control_group, time_limits.policy_lease, Arc::clone(&clock));
