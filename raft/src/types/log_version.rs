@@ -103,8 +103,11 @@ impl LogVersion {
     /// Users groups that a restore has divided.
     pub const DIVIDED_GROUPS: Self = Self(13);
 
+    /// The times of an item's earlier purchases in a profile.
+    pub const PURCHASE_TIMES: Self = Self(14);
+
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self(13);
+    pub const NEWEST: Self = Self(14);
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     pub fn from_number(number: u32) -> Self {
