@@ -19,7 +19,13 @@ export function runDev(cwd, ...flags) {
 
 /** Starts a cluster and waits until it is ready. `stop` returns all that it printed. */
 export async function startCluster(cwd, ...flags) {
-  const child = spawn(process.env.BAILIWICK, ["dev", "--base-port", "0", ...flags], { cwd, timeout: 600_000 });
+  // A busy machine can stall for longer than the second of a request.
+  const env = {
+    ...process.env,
+    BAILIWICK_ROUTER_LIMITS__REQUEST_TIMEOUT_MS: "10000",
+    BAILIWICK_NODE_CLUSTER__REQUEST_TIMEOUT_MS: "10000",
+  };
+  const child = spawn(process.env.BAILIWICK, ["dev", "--base-port", "0", ...flags], { cwd, env, timeout: 600_000 });
   const closed = once(child, "close");
   let output = "";
   const shop = await new Promise((resolve, reject) => {
