@@ -33,7 +33,8 @@ pub use lists::home_neighbors::HomeNeighbors;
 pub use lists::together::{NeighborOptions, build_neighbors};
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
-    CountedItem, DomainLists, OrderCounts, OrderPair, RoughCounts, count_proven_users,
+    CountedItem, DomainLists, DomainOrders, DomainSales, ItemSales, OrderCounts, OrderPair,
+    Purchase, RoughCounts, count_proven_users, fade_purchase, split_orders,
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;

@@ -149,7 +149,7 @@ class Upgrade(unittest.TestCase):
         for domain in ["eu", "us", "in"]:
             done = self.operate(domain, "finalize-upgrade")
             self.assertEqual(done.returncode, 0, done.stderr)
-        eventually(lambda: self.log_versions() == {13})
+        eventually(lambda: self.log_versions() == {14})
         again.finish()
         self.assertTrue(load.check_stored() and back.check_stored())
         eventually(self.check_replicas)
@@ -171,7 +171,7 @@ class Upgrade(unittest.TestCase):
         self.swap(abroad, PROGRAM)
         for domain in ["eu", "us", "in"]:
             eventually(lambda: self.operate(domain, "finalize-upgrade").returncode == 0)  # noqa: B023
-        eventually(lambda: self.log_versions() == {13})
+        eventually(lambda: self.log_versions() == {14})
         self.assertIn("receipt key 1", self.operate("eu", "new-keys").stdout)
         load.finish(failures_allowed=math.inf)
         eventually(self.check_replicas)
@@ -214,7 +214,7 @@ class Upgrade(unittest.TestCase):
                 self.wait_until_ready()
             for domain in ["eu", "us", "in"]:
                 eventually(lambda: self.operate(domain, *words).returncode == 0)  # noqa: B023
-            eventually(lambda: self.log_versions() == {13})
+            eventually(lambda: self.log_versions() == {14})
         load.finish(failures_allowed=math.inf)
         self.assertEqual(read_all(), before)
         eventually(self.check_replicas)

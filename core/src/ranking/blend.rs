@@ -1,9 +1,9 @@
 //! The blend: the weight of each kind of evidence in a score. Each domain learns one for each occasion.
 
-use crate::ranking::ScoreWeights;
-
 /// The share of its prior weight that a part keeps in any blend.
 const PRIOR_SHARE_MIN: f32 = 0.1;
+/// The largest factor by which scales raise a fit. The words of a search must still outweigh it.
+const SCALE_FACTOR_MAX: f32 = 2.0;
 
 /// A kind of evidence for an item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,11 +30,21 @@ pub enum BlendPart {
     Rising,
     /// The novelty.
     New,
+    /// The items that complete a whole basket, by the model of baskets.
+    Baskets,
+    /// The kinds that users buy with those of the seeds.
+    Kinds,
+    /// The number of the user's own purchases.
+    Repeats,
+    /// The same, with the last weeks counting most.
+    RecentRepeats,
+    /// The sales of the last weeks.
+    Sales,
 }
 
 impl BlendPart {
     /// All parts, in the order of a blend's weights.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 16] = [
         Self::Model,
         Self::Vectors,
         Self::Together,
@@ -46,6 +56,11 @@ impl BlendPart {
         Self::Popular,
         Self::Rising,
         Self::New,
+        Self::Baskets,
+        Self::Kinds,
+        Self::Repeats,
+        Self::RecentRepeats,
+        Self::Sales,
     ];
 
     /// Returns the weights of a blend. A part that is not named weighs 0.
@@ -67,6 +82,11 @@ impl BlendPart {
             Self::Popular => "popular",
             Self::Rising => "rising",
             Self::New => "new",
+            Self::Baskets => "baskets",
+            Self::Kinds => "kinds",
+            Self::Repeats => "repeats",
+            Self::RecentRepeats => "recent_repeats",
+            Self::Sales => "sales",
         }
     }
 
@@ -77,11 +97,56 @@ impl BlendPart {
 
     /// Returns whether the part measures how well an item fits other items. The rest are the same for everybody.
     pub fn is_fit(self) -> bool {
-        !matches!(self, Self::Popular | Self::Rising | Self::New)
+        !matches!(self, Self::Popular | Self::Rising | Self::New | Self::Sales)
     }
 }
 
-/// The items that lead a slate.
+/// A fact about an item that multiplies its fits. A blend has a power for each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FitScale {
+    /// The recent sales.
+    Sales,
+    /// The recent sales per buyer of all times. It is high in an item's season.
+    Momentum,
+    /// The need for a second item of a kind that the seeds have.
+    Variety,
+}
+
+impl FitScale {
+    /// All scales, in the order of [`FitScales`].
+    pub const ALL: [Self; 3] = [Self::Sales, Self::Momentum, Self::Variety];
+
+    /// Returns the scale's name in the status of learning.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Sales => "sales",
+            Self::Momentum => "momentum",
+            Self::Variety => "variety",
+        }
+    }
+}
+
+/// A number for each [`FitScale`]: the logarithms of an item's scales, or a blend's powers.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct FitScales(pub [f32; FitScale::ALL.len()]);
+
+impl FitScales {
+    /// Returns the number of a scale.
+    pub fn get(&self, scale: FitScale) -> f32 {
+        self.0.get(scale as usize).copied().unwrap_or_default()
+    }
+
+    /// Replaces the number of a scale.
+    #[must_use]
+    pub fn with(mut self, scale: FitScale, value: f32) -> Self {
+        if let Some(own) = self.0.get_mut(scale as usize) {
+            *own = value;
+        }
+        self
+    }
+}
+
+/// The question that a slate answers. The first four ask for the next item, and are named after their seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occasion {
     /// No items: nothing is known of the user. The status of learning calls it `guest`.
@@ -92,11 +157,28 @@ pub enum Occasion {
     Session,
     /// The item in view.
     InView,
+    /// The rest of an order with the item in view.
+    Together,
+    /// The item that a cart lacks.
+    Cart,
+    /// The user's own items that the next order has.
+    Again,
+    /// All of the user's next order.
+    NextOrder,
 }
 
 impl Occasion {
     /// All occasions.
-    pub const ALL: [Self; 4] = [Self::NoSeeds, Self::Profile, Self::Session, Self::InView];
+    pub const ALL: [Self; 8] = [
+        Self::NoSeeds,
+        Self::Profile,
+        Self::Session,
+        Self::InView,
+        Self::Together,
+        Self::Cart,
+        Self::Again,
+        Self::NextOrder,
+    ];
 
     /// Returns the occasion's name in the status of learning.
     pub fn as_str(self) -> &'static str {
@@ -105,87 +187,33 @@ impl Occasion {
             Self::Profile => "profile",
             Self::Session => "session",
             Self::InView => "in_view",
+            Self::Together => "together",
+            Self::Cart => "cart",
+            Self::Again => "again",
+            Self::NextOrder => "next_order",
         }
     }
 }
 
 /// The weights of one occasion.
 ///
-/// `score = (stale + (1 - stale) * currency) * sum of the weighted fits + sum of the other weighted parts`
+/// `score = (stale + (1 - stale) * currency) * scales^powers * sum of the weighted fits + sum of the other weighted parts`
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Blend {
     /// The weight of each part, in the order of [`BlendPart::ALL`]. They sum to 1.
     pub weights: [f32; BlendPart::ALL.len()],
     /// The share of its fit that an item keeps if it is neither new nor taken lately. It is small for news.
     pub stale: f32,
+    /// The power of each of an item's scales.
+    pub powers: FitScales,
 }
 
 impl Blend {
-    /// Returns the blend of a domain that has too few users to learn one.
-    pub fn prior(occasion: Occasion) -> Self {
-        use BlendPart::*;
-        let weights = match occasion {
-            Occasion::NoSeeds => {
-                BlendPart::list_weights(&[(Popular, 0.5), (Rising, 0.35), (New, 0.15)])
-            }
-            Occasion::Profile => BlendPart::list_weights(&[
-                (Model, 0.15),
-                (Vectors, 0.3),
-                (Together, 0.04),
-                (Texts, 0.02),
-                (RecentTexts, 0.17),
-                (Next, 0.6),
-                (Adjacent, 0.12),
-                (Orders, 0.1),
-                (Popular, 0.01),
-                (Rising, 0.02),
-                (New, 0.03),
-            ]),
-            Occasion::Session => BlendPart::list_weights(&[
-                (Model, 0.1),
-                (Vectors, 0.3),
-                (RecentTexts, 0.17),
-                (Next, 0.65),
-                (Adjacent, 0.12),
-                (Orders, 0.15),
-                (Popular, 0.01),
-                (Rising, 0.02),
-                (New, 0.03),
-            ]),
-            Occasion::InView => BlendPart::list_weights(&[
-                (Model, 0.1),
-                (Vectors, 0.3),
-                (RecentTexts, 0.15),
-                (Next, 0.2),
-                (Adjacent, 0.6),
-                (Orders, 0.5),
-                (Popular, 0.02),
-                (Rising, 0.02),
-                (New, 0.03),
-            ]),
-        };
-        Self { weights, stale: 0.6 }.normalized()
-    }
-
-    /// Returns the blend for histories whose order says nothing. It has the weights that were learned with the model.
-    pub fn for_taste(model: ScoreWeights) -> Self {
-        use BlendPart::*;
-        let weights = BlendPart::list_weights(&[
-            (Model, model.embedding),
-            (Vectors, 0.3),
-            (Together, model.taken_together()),
-            (Texts, model.texts),
-            (Orders, 0.1),
-            (New, 0.03),
-        ]);
-        Self { weights, stale: 0.9 }.normalized()
-    }
-
     /// Raises the parts that can find an item today to a share of their prior weight. The cases that a blend was learned
     /// from may have had no rare item, no new one and no order.
     #[must_use]
-    pub fn with_minimums(mut self, occasion: Occasion) -> Self {
-        let parts = BlendPart::ALL.into_iter().zip(Self::prior(occasion).weights);
+    pub fn with_minimums(mut self, prior: &Self) -> Self {
+        let parts = BlendPart::ALL.into_iter().zip(prior.weights);
         for (weight, (part, prior)) in self.weights.iter_mut().zip(parts) {
             if !part.is_slow() {
                 *weight = weight.max(PRIOR_SHARE_MIN * prior);
@@ -204,6 +232,19 @@ impl Blend {
     #[inline]
     pub fn fit_factor(&self, currency: f32) -> f32 {
         self.stale + (1.0 - self.stale) * currency
+    }
+
+    /// Returns whether any scale counts.
+    #[inline]
+    pub fn has_powers(&self) -> bool {
+        self.powers != FitScales::default()
+    }
+
+    /// Returns the further factor of an item's fits, from the logarithms of its scales.
+    #[inline]
+    pub fn scale_factor(&self, logarithms: FitScales) -> f32 {
+        let terms = self.powers.0.into_iter().zip(logarithms.0).map(|(power, own)| power * own);
+        terms.sum::<f32>().exp().min(SCALE_FACTOR_MAX)
     }
 
     pub(super) fn normalized(self) -> Self {
@@ -226,5 +267,12 @@ impl Blends {
     /// Returns the blend of an occasion.
     pub fn get(&self, occasion: Occasion) -> Blend {
         self.0.get(occasion as usize).copied().unwrap_or_else(|| Blend::prior(occasion))
+    }
+
+    /// Replaces the blend of an occasion.
+    pub fn set(&mut self, occasion: Occasion, blend: Blend) {
+        if let Some(own) = self.0.get_mut(occasion as usize) {
+            *own = blend;
+        }
     }
 }

@@ -4,13 +4,14 @@
 
 use std::ops::Range;
 
-use super::{Blend, BlendPart};
+use super::{Blend, BlendPart, FitScale, FitScales};
 use crate::math::add_scaled;
 
 const PART_COUNT: usize = BlendPart::ALL.len();
 /// The tested weights of one part. All other parts together count 1.
 const WEIGHTS: [f32; 12] = [0.0, 0.01, 0.02, 0.04, 0.07, 0.12, 0.2, 0.3, 0.5, 0.8, 1.5, 4.0];
 const STALE_SHARES: [f32; 7] = [1.0, 0.6, 0.35, 0.2, 0.1, 0.04, 0.01];
+const POWERS: [f32; 7] = [0.0, 0.1, 0.2, 0.35, 0.5, 0.75, 1.0];
 const SWEEPS_MAX: usize = 4;
 /// The cost of leaving the first blend, in hits per squared distance. Few cases then move it little.
 const DISTANCE_COST: f32 = 8.0;
@@ -30,27 +31,41 @@ pub struct PartScores {
     pub scores: [f32; PART_COUNT],
     /// The item's currency, as in [`Blend::fit_factor`].
     pub currency: f32,
+    /// The logarithms of the item's scales, as in [`Blend::scale_factor`].
+    pub scales: FitScales,
 }
 
-/// The cases of one occasion. In each, a user took one of the candidates next. They are personal data.
+/// One question with its right answers.
+struct TrialCase {
+    candidates: Range<usize>,
+    /// The positions of the candidates that the user took.
+    taken: Vec<usize>,
+}
+
+/// The cases of one occasion. In each, a user took some of the candidates next. They are personal data.
 #[derive(Default)]
 pub struct BlendTrial {
     /// The scores of all candidates, part by part.
     columns: [Vec<f32>; PART_COUNT],
     currencies: Vec<f32>,
-    /// The candidates of each case, and the position of the one that was taken.
-    cases: Vec<(Range<usize>, usize)>,
+    scales: Vec<FitScales>,
+    cases: Vec<TrialCase>,
 }
 
 impl BlendTrial {
-    /// Adds a case in which the user took the candidate at `taken`.
-    pub fn add_case(&mut self, candidates: &[PartScores], taken: usize) {
+    /// Adds a case in which the user took the candidates at `taken`.
+    pub fn add_case(&mut self, candidates: &[PartScores], taken: &[usize]) {
+        if taken.is_empty() {
+            return;
+        }
         let start = self.currencies.len();
         for candidate in candidates {
             self.columns.iter_mut().zip(candidate.scores).for_each(|(all, score)| all.push(score));
             self.currencies.push(candidate.currency);
+            self.scales.push(candidate.scales);
         }
-        self.cases.push((start..self.currencies.len(), start + taken));
+        let taken = taken.iter().map(|place| start + place).collect();
+        self.cases.push(TrialCase { candidates: start..self.currencies.len(), taken });
     }
 
     /// Returns the best blend near `prior`. It starts at `rival` instead if that is clearly better.
@@ -66,6 +81,13 @@ impl BlendTrial {
             for stale in STALE_SHARES {
                 let tried = Blend { stale, ..best.0 };
                 keep_better(&mut best, tried, judge(&tried, &self.score_all(&tried)));
+            }
+            let is_known = |scale: &FitScale| self.scales.iter().any(|own| own.get(*scale) != 0.0);
+            for scale in FitScale::ALL.into_iter().filter(is_known) {
+                for power in POWERS {
+                    let tried = Blend { powers: best.0.powers.with(scale, power), ..best.0 };
+                    keep_better(&mut best, tried, judge(&tried, &self.score_all(&tried)));
+                }
             }
             let parts = BlendPart::ALL.into_iter().zip(&self.columns);
             for (part, _) in parts.filter(|(_, column)| column.iter().any(|score| *score > 0.0)) {
@@ -111,6 +133,12 @@ impl BlendTrial {
             .iter_mut()
             .zip(&self.currencies)
             .for_each(|(fit, now)| *fit *= blend.fit_factor(*now));
+        if blend.has_powers() {
+            scores
+                .iter_mut()
+                .zip(&self.scales)
+                .for_each(|(fit, own)| *fit *= blend.scale_factor(*own));
+        }
         add_parts(&mut scores, false);
         scores
     }
@@ -119,9 +147,10 @@ impl BlendTrial {
         self.list_worths(scores).sum()
     }
 
-    /// Returns the worth of each case's hit. An item gets the middle place among its equals.
+    /// Returns the worth of each case's hits. An item gets the middle place among its equals. Each hit in an order of
+    /// `n` items counts `1 / sqrt(n)`, so that a few large orders don't decide.
     fn list_worths<'a>(&'a self, scores: &'a [f32]) -> impl Iterator<Item = f32> + 'a {
-        let worth = move |(candidates, taken): &(Range<usize>, usize)| {
+        let worth = move |candidates: &Range<usize>, taken: &usize| {
             let own = *scores.get(*taken).filter(|own| **own > 0.0)?;
             let halves = |score: &f32| u32::from(*score > own) + u32::from(*score >= own);
             let halves =
@@ -129,7 +158,10 @@ impl BlendTrial {
             let place = (halves - 1) as f32 / 2.0;
             Some((1.0 / (place + 2.0).log2() + HIT_WORTH) / (1.0 + (place / SLATE_END).powi(4)))
         };
-        self.cases.iter().map(move |case| worth(case).unwrap_or(0.0))
+        self.cases.iter().map(move |TrialCase { candidates, taken }| {
+            let worths = taken.iter().filter_map(|taken| worth(candidates, taken));
+            worths.sum::<f32>() / (taken.len() as f32).sqrt()
+        })
     }
 }
 
@@ -150,7 +182,10 @@ fn move_blend(first: &Blend, found: &Blend, share: f32) -> Blend {
         0.0 if part.is_slow() => 0.0,
         weight => between(first.weight(part), weight),
     });
-    Blend { weights, stale: between(first.stale, found.stale) }.normalized()
+    let powers = FitScale::ALL
+        .map(|scale| (1.0 - share) * first.powers.get(scale) + share * found.powers.get(scale));
+    Blend { weights, stale: between(first.stale, found.stale), powers: FitScales(powers) }
+        .normalized()
 }
 
 fn keep_better(best: &mut (Blend, f32), tried: Blend, worth: f32) {
@@ -165,10 +200,12 @@ fn time_cost(blend: &Blend) -> f32 {
     SLOW_PART_COST * used.count() as f32
 }
 
-/// Returns the cost of the Hellinger distance between two blends.
+/// Returns the cost of the distance between two blends: Hellinger's for the shares, and Euclid's for the powers.
 fn distance_cost(one: &Blend, other: &Blend) -> f32 {
     let pairs = one.weights.into_iter().zip(other.weights).chain([(one.stale, other.stale)]);
-    DISTANCE_COST * pairs.map(|(a, b)| (a.sqrt() - b.sqrt()).powi(2)).sum::<f32>()
+    let of_shares = pairs.map(|(a, b)| (a.sqrt() - b.sqrt()).powi(2));
+    let of_powers = one.powers.0.into_iter().zip(other.powers.0).map(|(a, b)| (a - b).powi(2));
+    DISTANCE_COST * of_shares.chain(of_powers).sum::<f32>()
 }
 
 #[cfg(test)]
@@ -183,12 +220,15 @@ mod tests {
         let mut rng = SplitMix64::new(7);
         let mut draw = || (rng.next_f64() as f32).powi(3);
         for _ in 0..cases {
-            let mut candidate =
-                |_| PartScores { scores: [0; PART_COUNT].map(|_| draw()), currency: draw() };
+            let mut candidate = |_| PartScores {
+                scores: [0; PART_COUNT].map(|_| draw()),
+                currency: draw(),
+                scales: FitScales::default().with(FitScale::Momentum, -3.0 * draw()),
+            };
             let candidates: Vec<_> = (0..100).map(&mut candidate).collect();
             let taken =
                 (0..100).max_by(|a, b| appeal(&candidates[*a]).total_cmp(&appeal(&candidates[*b])));
-            trial.add_case(&candidates, taken.unwrap());
+            trial.add_case(&candidates, taken.as_slice());
         }
         trial
     }
@@ -200,6 +240,15 @@ mod tests {
         let blend =
             trial(300, next_and_current).search_blend(Blend::prior(Occasion::Session), None);
         assert!(blend.stale <= 0.1 && blend.weight(BlendPart::Next) > 0.6, "{blend:?}");
+    }
+
+    #[test]
+    fn a_shop_with_seasons_learns_that_momentum_scales_a_fit() {
+        let in_season = |item: &PartScores| {
+            item.scores[BlendPart::Next as usize] * item.scales.get(FitScale::Momentum).exp()
+        };
+        let blend = trial(300, in_season).search_blend(Blend::prior(Occasion::Session), None);
+        assert!(blend.powers.get(FitScale::Momentum) > 0.6, "{blend:?}");
     }
 
     #[test]

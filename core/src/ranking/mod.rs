@@ -6,6 +6,7 @@
 
 mod attributes;
 mod blend;
+mod blend_priors;
 mod blend_search;
 mod calibration;
 mod candidate;
@@ -25,7 +26,7 @@ mod source;
 mod tests;
 
 pub use attributes::{AttributeCondition, AttributeFilter, AttributeRef, AttributeValue};
-pub use blend::{Blend, BlendPart, Blends, Occasion};
+pub use blend::{Blend, BlendPart, Blends, FitScale, FitScales, Occasion};
 pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
 pub use candidate::{Candidate, CandidateTable, SourceScore};

@@ -7,7 +7,9 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_learning::{DomainLists, EventTimeline, LearningError, OrderCounts, TimedHistory};
+use bailiwick_learning::{
+    CountedItem, DomainLists, DomainOrders, EventTimeline, LearningError, OrderCounts, TimedHistory,
+};
 use clap::Args;
 
 use crate::memory::memory_peak_bytes;
@@ -16,6 +18,7 @@ use crate::memory::memory_peak_bytes;
 const HISTORY_ITEMS_MAX: f64 = 200.0;
 const SPAN_MS: i64 = 90 * DAY_MS;
 const CLICK_MS: i64 = 60_000;
+const KIND_ITEMS: u32 = 100;
 
 /// Measure one build of a domain's lists, in this process and on one thread.
 #[derive(Debug, Args)]
@@ -26,6 +29,9 @@ pub struct ListsArgs {
     /// Number of items.
     #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u32).range(2..=10_000_000))]
     items: u32,
+    /// Count each history as one order too.
+    #[arg(long)]
+    orders: bool,
 }
 
 impl ListsArgs {
@@ -38,7 +44,10 @@ impl ListsArgs {
             Vec::from_iter(users.iter().map(|(items, times)| TimedHistory { items, times }));
         let began = Instant::now();
         let now = UnixMillis(SPAN_MS);
-        let lists = DomainLists::build(items, &histories, &OrderCounts::default(), floor)?;
+        let mut lists = DomainLists::build(items, &histories, floor)?;
+        if self.orders {
+            lists = self.add_orders(lists, &histories);
+        }
         let timeline = EventTimeline::new(items, &histories, Vec::new(), floor.item_min);
         std::hint::black_box(timeline.trends_at(now, now, &[]));
         let seconds = began.elapsed().as_secs_f64();
@@ -51,6 +60,19 @@ impl ListsArgs {
             users.len(),
             memory.unwrap_or_default()
         ))
+    }
+
+    fn add_orders(&self, lists: DomainLists, histories: &[TimedHistory<'_>]) -> DomainLists {
+        let to_item =
+            |item| CountedItem { kind: Some(item / KIND_ITEMS), ..CountedItem::default() };
+        let to_order = |own: &TimedHistory<'_>| own.events().map(|(item, at)| (at, item)).collect();
+        let uncounted = OrderCounts { pairs: Vec::new(), item_users: vec![0; self.items as usize] };
+        lists.with_orders(&DomainOrders {
+            items: &Vec::from_iter((0..self.items).map(to_item)),
+            by_item: &uncounted,
+            by_kind: &uncounted,
+            customers: &Vec::from_iter(histories.iter().map(to_order)),
+        })
     }
 
     /// Makes the histories. The `n`th item is taken in proportion to `1 / n`, or because it lies near the item before.
@@ -88,7 +110,7 @@ mod tests {
 
     #[test]
     fn the_made_up_histories_have_the_asked_events_and_give_lists() {
-        let args = ListsArgs { events: 5000, items: 50 };
+        let args = ListsArgs { events: 5000, items: 50, orders: true };
         assert_eq!(args.make_users().iter().map(|(items, _)| items.len()).sum::<usize>(), 5000);
         assert!(args.run().unwrap().contains("lists for 50 items"));
     }

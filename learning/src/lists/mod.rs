@@ -5,10 +5,13 @@
 //! INVARIANT: a list holds an item only if `item_min` users took it, and a pair only if `pair_min` users took both.
 //! Events about rarer items count only for their kind.
 
+mod baskets;
 pub(crate) mod history;
 pub(crate) mod home_neighbors;
 mod orders;
+mod purchases;
 mod rough;
+mod sales;
 mod sequence;
 #[cfg(test)]
 mod tests;
@@ -16,10 +19,13 @@ pub(crate) mod together;
 pub(crate) mod trends;
 
 pub use orders::{OrderCounts, OrderPair, count_proven_users};
+pub use purchases::{Purchase, fade_purchase, split_orders};
 pub use rough::{CountedItem, RoughCounts};
+pub use sales::{DomainSales, ItemSales};
 
 use bailiwick_core::policy::{LimitKind, SupportFloor};
 
+use self::baskets::PairMatrix;
 use self::history::{TimedHistory, count_users};
 use crate::{HomeNeighbors, InteractionMatrix, ItemNeighbors, LearningError};
 
@@ -38,8 +44,24 @@ pub struct DomainLists {
     pub adjacent: ItemNeighbors,
     /// The items that users buy in one order.
     pub orders: ItemNeighbors,
+    /// The model of baskets. These lists are made to be added up over a cart.
+    pub baskets: ItemNeighbors,
+    /// The sales. A request reads them through [`DomainLists::find_sales`].
+    pub sales: DomainSales,
     /// The counts below `k_min`. A request reads them through [`DomainLists::find_rough`].
     pub rough: RoughCounts,
+}
+
+/// The orders of a domain, without their sensitive items.
+pub struct DomainOrders<'a> {
+    /// The facts about each item.
+    pub items: &'a [CountedItem],
+    /// The aggregate orders by item.
+    pub by_item: &'a OrderCounts,
+    /// The aggregate orders by kind.
+    pub by_kind: &'a OrderCounts,
+    /// The linked purchases of each customer, oldest first.
+    pub customers: &'a [Vec<Purchase>],
 }
 
 impl DomainLists {
@@ -50,7 +72,7 @@ impl DomainLists {
     pub fn build(
         items: usize,
         histories: &[TimedHistory<'_>],
-        orders: &OrderCounts,
+
         floor: SupportFloor,
     ) -> Result<Self, LearningError> {
         let mut users = InteractionMatrix::new(items).with_support_floor(floor);
@@ -58,16 +80,21 @@ impl DomainLists {
         let user_counts = count_users(items, histories, floor.item_min);
         let [next, adjacent] = sequence::build_lists(histories, &user_counts, floor.pair_min);
         let taste = HomeNeighbors::build(&users);
-        let orders = orders.build_lists(items, floor);
-        Ok(Self {
-            floor,
-            user_counts,
-            taste,
-            next,
-            adjacent,
-            orders,
-            rough: RoughCounts::default(),
-        })
+        Ok(Self { floor, user_counts, taste, next, adjacent, ..Self::default() })
+    }
+
+    /// Adds all that rests on counters and orders.
+    #[must_use]
+    pub fn with_orders(self, orders: &DomainOrders<'_>) -> Self {
+        let DomainOrders { items, by_item, by_kind, customers } = *orders;
+        let floor = self.floor;
+        let to_kind = |&(at, item): &Purchase| Some((at, items.get(item as usize)?.kind?));
+        let kinds =
+            Vec::from_iter(customers.iter().map(|own| own.iter().filter_map(to_kind).collect()));
+        let rough = RoughCounts::build(items, &by_kind.find_supported(&kinds, floor), floor);
+        let sales = DomainSales::build(by_item, customers, &rough, floor);
+        let pairs = PairMatrix::from_pairs(items.len(), &by_item.find_supported(customers, floor));
+        Self { orders: pairs.build_pair_lists(), baskets: pairs.fit_model(), sales, rough, ..self }
     }
 
     /// Returns the fewest users behind an entry that a request with this floor may use. A pair's users took both
@@ -86,6 +113,11 @@ impl DomainLists {
             && wanted.item_min <= self.floor.item_min
             && wanted.pair_min <= self.floor.pair_min;
         is_allowed.then_some(&self.rough)
+    }
+
+    /// Returns the sales, if a request may read counts below `k_min`.
+    pub fn find_sales(&self, wanted: SupportFloor, k_min: u32) -> Option<&DomainSales> {
+        self.find_rough(wanted, k_min).and(Some(&self.sales))
     }
 
     /// Returns the number of users of an item, or 0 below the floor.

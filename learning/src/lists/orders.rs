@@ -1,21 +1,19 @@
-//! The items that users buy in one order. The lists rest on aggregate counts, and on linked purchases.
+//! The pairs in a domain's orders: the sum of aggregate counts and linked purchases, as far as it keeps the floor.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::limits::ORDER_LINES_MAX;
 use bailiwick_core::policy::SupportFloor;
 
-use crate::neighbors::{ItemNeighbors, Neighbor};
+use super::purchases::{Purchase, count_buyers, fade_purchase, find_newest_time, split_orders};
 
-const LENGTH_MAX: usize = 100;
-/// A neighbor with `n` users counts `n^-ITEM_EXPONENT`. Otherwise best sellers would head every list.
-const ITEM_EXPONENT: f32 = 0.3;
-/// Linked purchases with a shorter pause between them are one order. No row keeps the order's id.
-const ORDER_PAUSE_MS: i64 = 10 * 60 * 1000;
+/// A longer linked order counts in parts of this length, since its pairs grow with the square.
+const PART_LINES_MAX: usize = 100;
+/// An order of `n` lines weighs `(2 / n)^SIZE_EXPONENT`. Two lines of a large order have little to do with each other.
+const SIZE_EXPONENT: f32 = 0.75;
+const HALF_LIFE_DAYS: f32 = 30.0;
+/// The share of its weight that a linked order keeps at any age. A small shop needs the orders of a whole year.
+const LASTING_SHARE: f32 = 0.1;
 
 /// Two items that were bought in one order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct OrderPair {
     /// The items, the lower number first.
     pub items: [u32; 2],
@@ -25,6 +23,8 @@ pub struct OrderPair {
     pub orders: u32,
     /// The most different buyers in one import, with the linked ones.
     pub joint_users: u32,
+    /// The sum of the orders' weights by size and age. An item's pair with itself has that of all its orders.
+    pub weight: f32,
 }
 
 /// Returns the number of people who are proven to be different. Linked and counted users may be the same people, so they
@@ -42,73 +42,149 @@ pub struct OrderCounts {
     pub item_users: Vec<u32>,
 }
 
+/// The pairs that keep a floor. Lists learn about orders from nothing else.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SupportedPairs {
+    pub(super) pairs: Vec<OrderPair>,
+    /// The weight of all orders with each item. It is 0 below the floor.
+    pub(super) item_weights: Vec<f32>,
+}
+
+/// A linked order, or a part of a long one.
+struct LinkedOrder {
+    customer: usize,
+    /// The items, ascending. A kind can stand twice.
+    items: Vec<u32>,
+    weight: f32,
+}
+
+/// The sums of one pair.
+#[derive(Clone, Copy, Default)]
+struct PairSum {
+    pair: OrderPair,
+    linked_users: u32,
+    last_customer: Option<usize>,
+}
+
 impl OrderCounts {
-    /// Adds the linked purchases of each user, oldest first. A user counts once for an item and for a pair.
-    #[must_use]
-    pub fn with_purchases(&self, users: impl Iterator<Item = Vec<(UnixMillis, u32)>>) -> Self {
-        let mut buyers = vec![0; self.item_users.len()];
-        let mut linked = BTreeMap::new();
-        for purchases in users {
-            for item in BTreeSet::from_iter(purchases.iter().map(|(_, item)| *item)) {
-                if let Some(count) = buyers.get_mut(item as usize) {
-                    *count += 1;
-                }
-            }
-            list_pairs(&purchases)
-                .into_iter()
-                .for_each(|pair| *linked.entry(pair).or_insert(0) += 1);
-        }
-        let mut pairs = Vec::new();
-        for counted in &self.pairs {
-            let [one, other] = counted.items;
-            let items = [one.min(other), one.max(other)];
-            let linked = linked.remove(&items).unwrap_or_default();
-            let users = count_proven_users(linked, counted.users, counted.joint_users);
-            pairs.push(OrderPair { items, users, orders: counted.orders + linked, ..*counted });
-        }
-        let to_pair = |(items, users)| OrderPair { items, users, orders: users, joint_users: 0 };
-        pairs.extend(linked.into_iter().map(to_pair));
-        let item_users = buyers.into_iter().zip(&self.item_users).map(|(a, b)| a.max(*b)).collect();
-        Self { pairs, item_users }
-    }
-
-    /// Returns the pairs that keep the floor. A pair's users took both of its parts.
-    pub(super) fn list_supported(&self, floor: SupportFloor) -> impl Iterator<Item = &OrderPair> {
-        self.pairs.iter().filter(move |pair| {
-            let has_users = |item: &u32| self.users_of(*item).max(pair.users) >= floor.item_min;
-            pair.users >= floor.pair_min && pair.items.iter().all(has_users)
-        })
-    }
-
-    fn users_of(&self, item: u32) -> u32 {
-        self.item_users.get(item as usize).copied().unwrap_or_default()
-    }
-
-    pub(super) fn build_lists(&self, items: usize, floor: SupportFloor) -> ItemNeighbors {
-        let mut lists = vec![Vec::new(); items];
-        for &OrderPair { items: [one, other], users, orders, .. } in self.list_supported(floor) {
-            for (from, item) in [(one, other), (other, one)] {
-                // Repeated orders count, but one buyer's can't outweigh many buyers.
-                let weight = (orders as f32 * users as f32).sqrt()
-                    / (self.users_of(item).max(users) as f32).powf(ITEM_EXPONENT);
-                if let Some(list) = lists.get_mut(from as usize) {
-                    list.push(Neighbor { item, weight, users });
+    /// Adds the linked purchases of each customer, and keeps the pairs that reach the floor. The pairs are added up item
+    /// by item, so those below the floor take no memory.
+    pub(super) fn find_supported(
+        &self,
+        customers: &[Vec<Purchase>],
+        floor: SupportFloor,
+    ) -> SupportedPairs {
+        let count = self.item_users.len();
+        let item_users = self.count_item_users(customers);
+        let is_supported = |item: u32| item_users.get(item as usize) >= Some(&floor.item_min);
+        let orders = list_linked_orders(customers, is_supported);
+        let mut linked_by_item = vec![Vec::new(); count];
+        for order in &orders {
+            for item in order.items.chunk_by(u32::eq).filter_map(<[u32]>::first) {
+                if let Some(own) = linked_by_item.get_mut(*item as usize) {
+                    own.push(order);
                 }
             }
         }
-        ItemNeighbors::from_lists(lists, LENGTH_MAX)
+        let mut counted_by_item = vec![Vec::new(); count];
+        for pair in self.pairs.iter().filter(|pair| pair.items.into_iter().all(is_supported)) {
+            let [lower, _] = pair.items;
+            if let Some(own) = counted_by_item.get_mut(lower as usize) {
+                own.push(pair);
+            }
+        }
+        let mut sums = PartnerSums { sums: vec![None; count], partners: Vec::new() };
+        let mut supported = SupportedPairs::default();
+        for (item, (linked, counted)) in (0..).zip(linked_by_item.iter().zip(&counted_by_item)) {
+            counted.iter().for_each(|pair| sums.set_counted(pair));
+            linked.iter().for_each(|order| sums.add_linked(item, order));
+            supported
+                .pairs
+                .extend(sums.take_pairs(item).filter(|pair| pair.users >= floor.pair_min));
+            let own = counted.iter().filter(|pair| pair.items == [item; 2]).map(|pair| pair.weight);
+            supported.item_weights.push(linked.iter().map(|order| order.weight).chain(own).sum());
+        }
+        supported
+    }
+
+    /// A pair's users took both of its items.
+    fn count_item_users(&self, customers: &[Vec<Purchase>]) -> Vec<u32> {
+        let mut users = count_buyers(self.item_users.len(), customers);
+        let by_pairs = self.pairs.iter().flat_map(|pair| pair.items.map(|item| (item, pair.users)));
+        for (item, proven) in (0..).zip(self.item_users.iter().copied()).chain(by_pairs) {
+            if let Some(own) = users.get_mut(item as usize) {
+                *own = proven.max(*own);
+            }
+        }
+        users
     }
 }
 
-/// Returns the pairs in the orders of one user.
-fn list_pairs(purchases: &[(UnixMillis, u32)]) -> BTreeSet<[u32; 2]> {
-    let mut pairs = BTreeSet::new();
-    for order in purchases.chunk_by(|a, b| b.0 <= a.0.plus_ms(ORDER_PAUSE_MS)) {
-        for (line, &(_, one)) in order.iter().enumerate().take(ORDER_LINES_MAX) {
-            pairs.extend(
-                order.iter().take(line).map(|&(_, other)| [one.min(other), one.max(other)]),
-            );
+/// Returns the orders as if the items below the floor had never been bought.
+fn list_linked_orders(
+    customers: &[Vec<Purchase>],
+    is_supported: impl Fn(u32) -> bool,
+) -> Vec<LinkedOrder> {
+    let mut customers = customers.to_vec();
+    customers.iter_mut().for_each(|own| own.retain(|(_, item)| is_supported(*item)));
+    let now = find_newest_time(&customers);
+    let mut orders = Vec::new();
+    for (customer, purchases) in customers.iter().enumerate() {
+        for order in split_orders(purchases) {
+            let faded = order.last().map_or(0.0, |(at, _)| fade_purchase(*at, now, HALF_LIFE_DAYS));
+            let by_age = LASTING_SHARE + (1.0 - LASTING_SHARE) * faded;
+            let weight = by_age * (2.0 / order.len().max(2) as f32).powf(SIZE_EXPONENT);
+            for part in order.chunks(PART_LINES_MAX) {
+                let mut items = Vec::from_iter(part.iter().map(|(_, item)| *item));
+                items.sort_unstable();
+                orders.push(LinkedOrder { customer, items, weight });
+            }
         }
     }
-    pairs
+    orders
+}
+
+/// The sums of one item's pairs with itself and with higher numbers.
+struct PartnerSums {
+    sums: Vec<Option<PairSum>>,
+    partners: Vec<u32>,
+}
+
+impl PartnerSums {
+    fn find_sum(&mut self, partner: u32) -> Option<&mut PairSum> {
+        Some(self.sums.get_mut(partner as usize)?.get_or_insert_with(|| {
+            self.partners.push(partner);
+            PairSum::default()
+        }))
+    }
+
+    fn set_counted(&mut self, pair: &OrderPair) {
+        let [_, partner] = pair.items;
+        if let Some(sum) = self.find_sum(partner) {
+            sum.pair = *pair;
+        }
+    }
+
+    /// The orders of one customer must come one after the other.
+    fn add_linked(&mut self, item: u32, order: &LinkedOrder) {
+        let own_line = order.items.partition_point(|other| *other < item);
+        let later = order.items.get(own_line + 1..).unwrap_or_default();
+        for partner in later.chunk_by(u32::eq).filter_map(<[u32]>::first) {
+            let Some(sum) = self.find_sum(*partner) else { continue };
+            sum.linked_users += u32::from(sum.last_customer != Some(order.customer));
+            sum.last_customer = Some(order.customer);
+            sum.pair.orders += 1;
+            sum.pair.weight += order.weight;
+        }
+    }
+
+    /// Returns the pairs of `item`, and starts afresh.
+    fn take_pairs(&mut self, item: u32) -> impl Iterator<Item = OrderPair> {
+        let Self { sums, partners } = self;
+        partners.drain(..).filter_map(move |partner| {
+            let PairSum { pair, linked_users, .. } = sums.get_mut(partner as usize)?.take()?;
+            let users = count_proven_users(linked_users, pair.users, pair.joint_users);
+            Some(OrderPair { items: [item, partner], users, ..pair })
+        })
+    }
 }

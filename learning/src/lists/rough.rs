@@ -7,10 +7,10 @@ use std::cmp::Reverse;
 
 use bailiwick_core::policy::SupportFloor;
 
-use super::OrderCounts;
-use crate::neighbors::{ItemNeighbors, Neighbor};
+use super::orders::SupportedPairs;
+use crate::neighbors::{ItemNeighbors, Neighbor, keep_heaviest};
 
-/// The most kinds that complete one kind.
+/// The most other kinds that complete one kind.
 const COMPLEMENTS_MAX: usize = 12;
 
 /// Rounds a count down to a multiple of its support.
@@ -43,13 +43,17 @@ pub struct RoughCounts {
 
 impl RoughCounts {
     /// Rounds the counts of `items`, and those of the orders by kind.
-    pub fn build(items: &[CountedItem], kinds: &OrderCounts, floor: SupportFloor) -> Self {
+    pub(super) fn build(
+        items: &[CountedItem],
+        kinds: &SupportedPairs,
+        floor: SupportFloor,
+    ) -> Self {
         let round_item = |item: &CountedItem| {
             let count = round_count(item.users.max(item.weight as u32), floor.item_min);
             if item.users >= floor.item_min { count } else { 0 }
         };
-        let mut lists = vec![Vec::new(); kinds.item_users.len()];
-        for pair in kinds.list_supported(floor) {
+        let mut lists = vec![Vec::new(); kinds.item_weights.len()];
+        for pair in &kinds.pairs {
             let [one, other] = pair.items;
             let users = round_count(pair.users.max(pair.orders), floor.pair_min);
             let directions = [(one, other), (other, one)];
@@ -59,10 +63,15 @@ impl RoughCounts {
                 }
             }
         }
+        for (kind, list) in (0..).zip(&mut lists) {
+            let with_itself = list.extract_if(.., |other| other.item == kind).next();
+            keep_heaviest(list, COMPLEMENTS_MAX);
+            list.extend(with_itself);
+        }
         Self::from_parts(
             items.iter().map(round_item).collect(),
             items.iter().map(|item| item.kind).collect(),
-            ItemNeighbors::from_lists(lists, COMPLEMENTS_MAX),
+            ItemNeighbors::from_lists(lists, usize::MAX),
         )
     }
 
@@ -122,15 +131,17 @@ impl RoughCounts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::OrderPair;
+    use crate::{OrderCounts, OrderPair};
 
     #[test]
     fn nine_buyers_look_like_five_and_two_busy_ones_like_none() {
         let item = |users, weight, kind| CountedItem { users, weight, kind: Some(kind) };
         let items = [item(5, 5.0, 0), item(9, 9.0, 0), item(14, 14.0, 1), item(2, 90.0, 2)];
-        let pair = |items, users, orders| OrderPair { items, users, orders, joint_users: 0 };
+        let pair =
+            |items, users, orders| OrderPair { items, users, orders, ..OrderPair::default() };
         let pairs = vec![pair([0, 1], 8, 8), pair([0, 2], 2, 90), pair([0, 0], 3, 3)];
         let kinds = OrderCounts { pairs, item_users: vec![14, 14, 2] };
+        let kinds = kinds.find_supported(&[], SupportFloor::default());
         let rough = RoughCounts::build(&items, &kinds, SupportFloor::default());
         assert_eq!([0, 1, 2, 3].map(|item| rough.count_users(item)), [5, 5, 10, 0]);
         assert_eq!(rough.popular_items(), [2, 0, 1]);
@@ -143,9 +154,10 @@ mod tests {
             vec![(bailiwick_core::ids::UnixMillis(0), 0), (bailiwick_core::ids::UnixMillis(0), 1)]
         };
         let users = |joint_users, linked| {
-            let pair = OrderPair { items: [0, 1], users: 2, orders: 2, joint_users };
+            let pair = OrderPair { items: [0, 1], users: 2, orders: 2, joint_users, weight: 2.0 };
             let counts = OrderCounts { pairs: vec![pair], item_users: vec![2, 2] };
-            counts.with_purchases(std::iter::repeat_with(bought).take(linked)).pairs[0].users
+            let floor = SupportFloor { item_min: 1, pair_min: 1 };
+            counts.find_supported(&vec![bought(); linked], floor).pairs[0].users
         };
         assert_eq!([users(0, 1), users(3, 1), users(3, 0)], [2, 3, 2], "the last was erased");
     }

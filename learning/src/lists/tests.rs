@@ -8,6 +8,8 @@ use bailiwick_testseed::properties::*;
 use super::*;
 use crate::{DailyCount, EventTimeline, count_test_items};
 
+mod orders;
+
 const ITEMS: usize = 24;
 const HOUR_MS: i64 = DAY_MS / 24;
 
@@ -28,8 +30,7 @@ fn histories<'a>(groups: impl IntoIterator<Item = &'a Vec<TestUser>>) -> Vec<Tim
 }
 
 fn build<'a>(groups: impl IntoIterator<Item = &'a Vec<TestUser>>) -> DomainLists {
-    DomainLists::build(ITEMS, &histories(groups), &OrderCounts::default(), SupportFloor::default())
-        .unwrap()
+    DomainLists::build(ITEMS, &histories(groups), SupportFloor::default()).unwrap()
 }
 
 fn names(lists: &ItemNeighbors, item: u32) -> Vec<u32> {
@@ -76,15 +77,6 @@ fn a_request_under_a_stricter_pack_gets_only_better_supported_pairs() {
         lists.adjacent.supported_neighbors(0, users_min).count()
     };
     assert_eq!([found(5, 3), found(5, 6), found(6, 3), found(5, 10)], [2, 1, 1, 0]);
-}
-
-#[test]
-fn one_buyer_s_many_orders_pass_no_floor() {
-    let pair = |items, users, orders| OrderPair { items, users, orders, joint_users: 0 };
-    let pairs = vec![pair([0, 1], 3, 3), pair([0, 2], 1, 900), pair([0, 3], 4, 4)];
-    let orders = OrderCounts { pairs, item_users: vec![9, 5, 9, 4] };
-    let lists = DomainLists::build(ITEMS, &[], &orders, SupportFloor::default()).unwrap();
-    assert_eq!([names(&lists.orders, 0), names(&lists.orders, 1)], [[1], [0]]);
 }
 
 #[test]

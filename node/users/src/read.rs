@@ -96,10 +96,8 @@ pub struct ProfileEntry {
     pub kind: String,
     /// The kinds of the item's other events.
     pub other_kinds: EventKindSet,
-    /// The time of the last purchase, if there is one.
-    pub bought_at: Option<UnixMillis>,
-    /// Whether the user bought the item at two times.
-    pub is_bought_again: bool,
+    /// The time of each purchase, oldest first. The last stands twice if only the fact of an earlier one is known.
+    pub purchase_times: Vec<UnixMillis>,
 }
 
 /// The profile used for recommendations, newest entries first.
@@ -392,10 +390,15 @@ impl TryFrom<store::Interaction> for ProfileEntry {
     type Error = IdError;
 
     fn try_from(entry: store::Interaction) -> Result<Self, IdError> {
+        let last = super::rows::profile::last_purchase_ms(&entry);
+        let mut times = entry.earlier_bought_ms;
+        if times.is_empty() && entry.is_bought_again {
+            times.extend(last);
+        }
         Ok(Self {
-            bought_at: super::rows::profile::last_purchase_ms(&entry).map(UnixMillis),
+            purchase_times: times.into_iter().chain(last).map(UnixMillis).collect(),
             other_kinds: EventKindSet(entry.other_kinds),
-            is_bought_again: entry.is_bought_again,
+
             item: ItemId::new(entry.item)?,
             weight: entry.weight,
             at: UnixMillis(entry.at_ms),

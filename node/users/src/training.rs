@@ -115,7 +115,7 @@ pub struct UserHistory {
     pub items: Vec<u32>,
     /// The time at which the user last took each of them.
     pub times: Vec<UnixMillis>,
-    /// The items that the user bought, each with the time of its last purchase, oldest first.
+    /// The user's purchases, oldest first.
     pub purchases: Vec<(UnixMillis, u32)>,
 }
 
@@ -176,12 +176,8 @@ impl DomainHistories {
                 };
                 let (times, items): (_, Vec<_>) =
                     liked_items(&person.profile, user_tag(&key), find_number).into_iter().unzip();
-                let bought = person.profile.behavior.iter();
-                let mut purchases = Vec::from_iter(
-                    bought.filter_map(|own| Some((own.bought_at?, find_number(&own.item)?))),
-                );
-                purchases.sort_unstable();
-                interactions += items.len().max(1);
+                let purchases = list_purchases(&person.profile, find_number);
+                interactions += items.len().max(purchases.len()).max(1);
                 found.kept.push(UserHistory {
                     purchases,
                     tag: user_tag(&key),
@@ -230,6 +226,20 @@ fn exclude_random_users(kept: &mut Vec<UserHistory>, departed: &DepartedUsers<'_
 /// The tag that seeds a user's draws. It is a part of the keyed hash that stands for the user, and stays at home too.
 fn user_tag(person: &UserKey) -> u64 {
     person.as_bytes().iter().take(8).fold(0, |tag, &byte| tag << 8 | u64::from(byte))
+}
+
+fn list_purchases(
+    profile: &UserProfile,
+    find_number: impl Fn(&ItemId) -> Option<u32>,
+) -> Vec<(UnixMillis, u32)> {
+    let mut purchases = Vec::new();
+    for entry in profile.behavior.iter().filter(|entry| !entry.purchase_times.is_empty()) {
+        let Some(item) = find_number(&entry.item) else { continue };
+        purchases.extend(entry.purchase_times.iter().map(|at| (*at, item)));
+    }
+    purchases.sort_unstable();
+    purchases.dedup();
+    purchases
 }
 
 /// The items that a user liked or used, oldest first, without those that the user dislikes. The user's `tag`

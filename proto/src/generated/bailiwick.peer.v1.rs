@@ -790,6 +790,21 @@ pub struct SharedLists {
     /// The kinds that are bought together, as `ItemNeighbors::to_bytes` writes them.
     #[prost(bytes = "vec", tag = "16")]
     pub kind_pairs: ::prost::alloc::vec::Vec<u8>,
+    /// The model of baskets, in the same form.
+    #[prost(bytes = "vec", tag = "17")]
+    pub baskets: ::prost::alloc::vec::Vec<u8>,
+    /// The sales of each item. Empty if the domain has none.
+    #[prost(message, repeated, tag = "18")]
+    pub sales: ::prost::alloc::vec::Vec<SharedSales>,
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct SharedSales {
+    #[prost(uint32, tag = "1")]
+    pub buyers: u32,
+    #[prost(float, tag = "2")]
+    pub recent: f32,
+    #[prost(float, tag = "3")]
+    pub repeat_rate: f32,
 }
 /// The sum of an item's counters in all groups of a domain. It may rest on fewer users than a pack releases.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -820,6 +835,8 @@ pub struct SharedBlend {
     pub weights: ::prost::alloc::vec::Vec<f32>,
     #[prost(float, tag = "2")]
     pub stale: f32,
+    #[prost(float, repeated, tag = "3")]
+    pub powers: ::prost::alloc::vec::Vec<f32>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -1784,6 +1784,12 @@ pub struct PackedProfile {
     /// From log version 13 on: the day of each item of `ProfileRow.older`, as the difference to the one before.
     #[prost(sint64, repeated, tag = "9")]
     pub older_days: ::prost::alloc::vec::Vec<i64>,
+    /// For each entry that was bought again: the length of its `earlier_bought_ms`. Empty if all are 0.
+    #[prost(uint32, repeated, tag = "10")]
+    pub earlier_counts: ::prost::alloc::vec::Vec<u32>,
+    /// Those times, each as the difference to the one before.
+    #[prost(sint64, repeated, tag = "11")]
+    pub earlier_bought_ms: ::prost::alloc::vec::Vec<i64>,
 }
 /// Some events of a user, in columns, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1950,6 +1956,9 @@ pub struct Interaction {
     /// True if the user bought the item at two times.
     #[prost(bool, tag = "7")]
     pub is_bought_again: bool,
+    /// From log version 14 on: the times of the purchases before the last, oldest first. They expire with their events.
+    #[prost(int64, repeated, tag = "8")]
+    pub earlier_bought_ms: ::prost::alloc::vec::Vec<i64>,
 }
 /// The tombstone of an erased user. Events and requests from before the erasure no longer count, however late they
 /// arrive.

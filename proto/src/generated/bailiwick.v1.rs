@@ -2292,7 +2292,7 @@ pub struct LearnedLists {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OccasionWeights {
-    /// guest, profile, session or in_view.
+    /// guest, profile, session, in_view, together, cart, again or next_order.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub occasion: ::prost::alloc::string::String,
@@ -2307,6 +2307,13 @@ pub struct OccasionWeights {
     #[prost(double, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub stale: f64,
+    /// The power of each factor of an item's score: sales, momentum and variety.
+    #[prost(btree_map = "string, double", tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub powers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f64,
+    >,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -17,7 +17,7 @@ const TEXTS = {
   heading: "Recommended for you",
   previous: "Previous items",
   next: "More items",
-  completes: "often bought with this kind of item",
+  completes: "of a kind that goes with this kind",
   less: "Less of this",
   hidden: "{title} is hidden.",
   undo: "Undo",

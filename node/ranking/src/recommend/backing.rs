@@ -16,7 +16,8 @@ pub(super) fn is_evidence(kind: RowKind, score: &SourceScore) -> bool {
         && score.score >= KINSHIP_MIN;
     match kind {
         RowKind::Together | RowKind::Cart => {
-            let by_users = [BlendPart::Orders, BlendPart::Next, BlendPart::Adjacent];
+            let by_users =
+                [BlendPart::Orders, BlendPart::Baskets, BlendPart::Next, BlendPart::Adjacent];
             is_kin || fit.is_some_and(|fit| by_users.contains(&fit.part))
         }
         RowKind::Similar | RowKind::Related => is_kin || fit.is_some(),
@@ -31,4 +32,12 @@ pub(super) fn is_evidence(kind: RowKind, score: &SourceScore) -> bool {
 /// Returns whether a score keeps its item in a row that may not be filled.
 pub(super) fn is_backing(kind: RowKind, score: &SourceScore) -> bool {
     is_evidence(kind, score) || [source_table::BOOST, source_table::QUERY].contains(&score.source)
+}
+
+/// Returns whether a score says that orders have its item together with one in view.
+pub(super) fn is_bought_together(score: &SourceScore) -> bool {
+    FitKind::from_name(score.source).is_some_and(|fit| {
+        fit.occasion == Occasion::InView
+            && matches!(fit.part, BlendPart::Orders | BlendPart::Baskets)
+    })
 }

@@ -1,14 +1,16 @@
 //! The catalog and all that the domain has learned, as far as one request's floors allow it.
 
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::{RowId, ScoreWeights};
-use bailiwick_learning::{ItemTrend, ItemTrends, RoughCounts};
+use bailiwick_core::ranking::{FitScales, RowId, ScoreWeights};
+use bailiwick_learning::{DomainSales, ItemTrend, ItemTrends, RoughCounts};
 
 use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedLists;
 
 /// An item of this liveliness counts as fully current when it leads a slate. That is a news item of about a day.
 const CURRENT_LIVELINESS: f32 = 0.2;
+/// The least share of returning buyers who must buy an item again, before a row offers it to its own buyer.
+const REPEAT_RATE_MIN: f32 = 0.05;
 
 /// The data that the sources of one ranking read.
 pub(super) struct Evidence<'a> {
@@ -34,6 +36,28 @@ impl<'a> Evidence<'a> {
     /// Returns the counts below `k_min`, if this request may use them.
     pub(super) fn rough_counts(&self) -> Option<&'a RoughCounts> {
         self.lists?.lists.find_rough(self.floor, self.k_min)
+    }
+
+    /// Returns the sales, if this request may use them.
+    pub(super) fn sales(&self) -> Option<&'a DomainSales> {
+        self.lists?.lists.find_sales(self.floor, self.k_min)
+    }
+
+    /// Returns the logarithms of the scales that an item has from its sales.
+    pub(super) fn sales_scales(&self, row: RowId) -> FitScales {
+        let item = self.lists.and_then(|lists| lists.row_to_number(row));
+        self.sales().map(|sales| sales.scales_of(item)).unwrap_or_default()
+    }
+
+    /// Returns the share of returning customers who buy such an item again. It is 0 if nothing is known.
+    pub(super) fn repeat_rate(&self, row: RowId) -> f32 {
+        let find = || self.sales()?.items().get(self.lists?.row_to_number(row)? as usize);
+        find().map_or(0.0, |sales| sales.repeat_rate)
+    }
+
+    /// Returns whether the shop's customers buy such an item again.
+    pub(super) fn is_bought_again(&self, row: RowId) -> bool {
+        self.repeat_rate(row) >= REPEAT_RATE_MIN
     }
 
     /// Returns the number of the kind under which orders count an item.

@@ -9,6 +9,7 @@ use bailiwick_core::ranking::{
 use bailiwick_proto::validate::{EventKind, RowKind};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
+use super::evidence::Evidence;
 use super::row::{HiddenEvents, RequestedRow};
 use super::{RecommendationInput, items_to_rows};
 use crate::catalog::{CatalogView, PassingRows};
@@ -67,9 +68,10 @@ fn find_blocked_rows(request: &RecommendationInput<'_>, catalog: &CatalogView<'_
 pub(super) fn build_filters(
     request: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
-    catalog: &CatalogView<'_>,
+    evidence: &Evidence<'_>,
     passing: Option<PassingRows>,
 ) -> Vec<Box<dyn CandidateFilter>> {
+    let catalog = evidence.catalog;
     let query = request.query;
     let mut named = items_to_rows(catalog, &query.exclude);
     if query.candidates.is_none() {
@@ -87,6 +89,17 @@ pub(super) fn build_filters(
         HiddenEvents::All => find_seen_rows(request, row, catalog).unwrap_or_default(),
         HiddenEvents::Kinds(kinds) => {
             find_usable_set(request, catalog, request.history.list_items_with(kinds))
+        }
+        HiddenEvents::LastingPurchases => {
+            let bought =
+                request.history.list_items_with([EventKind::Purchase].into_iter().collect());
+            let bought = find_usable_set(request, catalog, bought);
+            bought
+                .as_slice()
+                .iter()
+                .copied()
+                .filter(|row| !evidence.is_bought_again(*row))
+                .collect()
         }
     };
     let mut filters: Vec<Box<dyn CandidateFilter>> =

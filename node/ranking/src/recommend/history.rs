@@ -15,8 +15,8 @@ pub struct PastInteraction {
     pub at: UnixMillis,
     /// The kinds of the item's other events.
     pub other_kinds: EventKindSet,
-    /// Whether the user bought the item at two times.
-    pub is_bought_again: bool,
+    /// The time of each purchase.
+    pub purchase_times: Vec<UnixMillis>,
 }
 
 impl PastInteraction {
@@ -28,7 +28,7 @@ impl PastInteraction {
             weight,
             at,
             other_kinds: EventKindSet::default(),
-            is_bought_again: false,
+            purchase_times: Vec::from_iter((kind == EventKind::Purchase).then_some(at)),
         }
     }
 

@@ -19,7 +19,7 @@ mod seeds;
 mod source_table;
 mod sources;
 
-pub use blend_learning::BlendLesson;
+pub use blend_learning::{BlendLesson, HeldBackOrder, OrderLesson, choose_order_priors};
 pub use explain::{
     HistoryDisclosure, explored_to_proto, items_to_proto, main_parameters,
     unmet_constraints_to_proto,
@@ -152,13 +152,11 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         },
         pins: row.list_pins(request, catalog),
     };
-    let blends = row.choose_blends(
-        plan.occasion(),
-        evidence.lists.map(|lists| lists.blends).unwrap_or_default(),
-    );
+    let blends =
+        row.choose_blends(&plan, evidence.lists.map(|lists| lists.blends).unwrap_or_default());
     let scorer = plan.build_scorer(&blends).for_request(request, &row);
     let mut sources = plan.build_sources(request, &blends);
-    let filters = build_filters(request, &row, catalog, plan.passing.clone());
+    let filters = build_filters(request, &row, &evidence, plan.passing.clone());
     let mut result = if row::is_led_by_follows(request, row.kind)
         && let follows = request.find_usable_rows(catalog, &request.history.follows)
         && let Some(followed) =

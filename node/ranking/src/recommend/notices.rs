@@ -8,7 +8,7 @@ use bailiwick_proto::v1;
 use bailiwick_proto::validate::{EventKindSet, RecommendQuery, RowKind};
 
 use super::RecommendationInput;
-use super::backing::is_evidence;
+use super::backing::{is_bought_together, is_evidence};
 use super::row::{
     RequestedRow, can_show_history, find_definition, leading_signal, would_hiding_tell,
 };
@@ -58,6 +58,14 @@ fn lacks_users(request: &RecommendationInput<'_>, kind: RowKind, ranking: &Ranki
         && request.decision.variant.required_signals().contains(Signal::Aggregate)
         && (query.candidates.is_none() && query.words.is_none() && query.page.is_none())
         && !scores.any(|(score, _)| is_evidence(kind, score))
+}
+
+/// Returns whether a row about orders begins with nothing but guesses.
+fn lacks_pairs(query: &RecommendQuery, kind: RowKind, ranking: &RankingResult) -> bool {
+    let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
+    matches!(kind, RowKind::Together | RowKind::Cart)
+        && query.page.is_none()
+        && !scores.any(|(score, _)| is_bought_together(score))
 }
 
 /// Returns the ways in which a slate is not what its request asked for.
@@ -119,6 +127,11 @@ pub fn list_notices(
         add(
             "too_few_users",
             format!("this row has no data yet: an item needs {items} users, and a pair {pairs}"),
+        );
+    } else if lacks_pairs(query, row.kind, ranking) {
+        add(
+            "no_pairs",
+            "too few orders have any of these items together with those in view".into(),
         );
     }
     let conditions = || query.filter.attributes.iter().chain(&row.definition.filter.conditions);

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AlgorithmVariant, Signal, SignalSet};
 use bailiwick_core::ranking::{
-    BlendPart, Blends, CandidateSource, CategoryDistribution, Occasion, RowSet,
+    BlendPart, Blends, CandidateSource, CategoryDistribution, FitScale, FitScales, Occasion, RowId,
+    RowSet,
 };
 use bailiwick_proto::validate::{RowBoost, RowKind};
 
@@ -16,9 +18,10 @@ use super::row::RequestedRow;
 use super::seeds::SeedItems;
 use super::sources::{
     AgainSource, BoostSource, CategorySource, EditorialSource, InterestSource, KindSource,
-    LatestSource, PopularSource, QuerySource, RowKinship, TrendSource,
+    LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, RowKinship, SalesSource,
+    TrendSource,
 };
-use super::{RecommendationInput, items_to_rows};
+use super::{PastInteraction, RecommendationInput, items_to_rows};
 use crate::catalog::PassingRows;
 use crate::recommend::source_table::{FIT_KINDS, FitKind};
 
@@ -38,6 +41,8 @@ pub(super) struct RankingPlan<'a> {
     pub(super) passing: Option<PassingRows>,
     pub(super) row_kind: RowKind,
     pub(super) kinship: Option<RowKinship<'a>>,
+    /// The user's purchases that may raise their items.
+    pub(super) purchases: OwnPurchases,
     pub(super) boosts: &'a [&'a RowBoost],
     /// The share in which today's trends count.
     pub(super) trend_share: f32,
@@ -56,6 +61,7 @@ impl<'a> RankingPlan<'a> {
             passing: None,
             row_kind: RowKind::ForYou,
             kinship: None,
+            purchases: OwnPurchases::default(),
             boosts: &[],
             trend_share,
         }
@@ -77,16 +83,54 @@ impl<'a> RankingPlan<'a> {
         if row.kind == RowKind::ForYou && seed_sets.len() > 1 {
             seed_sets.retain(|seeds| seeds.occasion != Occasion::InView);
         }
-        let has_kinds = matches!(row.kind, RowKind::Similar | RowKind::Together | RowKind::Cart);
-        let in_view =
-            seed_sets.first().filter(|seeds| has_kinds && seeds.occasion == Occasion::InView);
-        Self {
-            kinship: in_view.map(|seeds| RowKinship::new(row.kind, evidence, seeds)),
+        let plan = Self {
             passing: find_passing_rows(request, row, evidence.catalog),
             seen: find_seen_rows(request, row, evidence.catalog),
-            row_kind: row.kind,
             boosts: &row.boosts,
-            ..Self::new(evidence, seed_sets)
+            ..Self::new(evidence, seed_sets).for_row(row.kind)
+        };
+        if !row.ranks_by_purchases(request) {
+            return plan;
+        }
+        let can_use = |row| request.can_use_row(evidence.catalog, row);
+        plan.with_purchases(&request.history.behavior, request.faded_to(), can_use)
+    }
+
+    pub(super) fn for_row(self, row_kind: RowKind) -> Self {
+        let has_kinds = matches!(row_kind, RowKind::Similar | RowKind::Together | RowKind::Cart);
+        let in_view =
+            self.seed_sets.first().filter(|seeds| has_kinds && seeds.occasion == Occasion::InView);
+        let kinship = in_view.map(|seeds| RowKinship::new(row_kind, self.evidence, seeds));
+        Self { kinship, row_kind, ..self }
+    }
+
+    /// Adds the user's purchases. Only `again` wants those that other customers don't repeat.
+    pub(super) fn with_purchases(
+        self,
+        history: &[PastInteraction],
+        now: UnixMillis,
+        can_use: impl Fn(RowId) -> bool,
+    ) -> Self {
+        let is_wanted = |row| {
+            can_use(row) && (self.row_kind == RowKind::Again || self.evidence.is_bought_again(row))
+        };
+        let purchases = OwnPurchases::from_history(history, self.evidence, now, &is_wanted);
+        Self { purchases, ..self }
+    }
+
+    /// Returns the logarithms of an item's scales.
+    pub(super) fn find_scales(&self, row: RowId) -> FitScales {
+        let need = self.kinship.as_ref().map_or(1.0, |kinship| kinship.find_need(row));
+        self.evidence.sales_scales(row).with(FitScale::Variety, need.ln())
+    }
+
+    /// Returns the weight of a part whose source has no seeds of its own.
+    pub(super) fn weigh_part(&self, part: BlendPart, blends: &Blends) -> f32 {
+        match self.occasion() {
+            Occasion::Session if RepeatSource::PARTS.contains(&part) => {
+                BESIDE_SESSION_SHARE * blends.get(Occasion::Profile).weight(part)
+            }
+            leading => blends.get(leading).weight(part),
         }
     }
 
@@ -159,7 +203,10 @@ impl<'a> RankingPlan<'a> {
         popular: Arc<PopularRows>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
-        let has_weight = |part| blends.get(self.occasion()).weight(part) > 0.0;
+        let has_weight = |part| self.weigh_part(part, blends) > 0.0;
+        if let Some(kinship) = &self.kinship {
+            sources.push(Box::new(KindSource::new(kinship, self.passing.as_ref())));
+        }
         if has_weight(BlendPart::Popular) {
             sources.push(Box::new(PopularSource(popular)));
         }
@@ -168,6 +215,19 @@ impl<'a> RankingPlan<'a> {
         }
         if has_weight(BlendPart::New) {
             sources.push(Box::new(TrendSource::for_new(self.evidence)));
+        }
+        if has_weight(BlendPart::Sales) {
+            sources.push(Box::new(SalesSource(self.evidence)));
+        }
+        for part in RepeatSource::PARTS {
+            if !self.purchases.is_empty() && has_weight(part) {
+                let only_scores = self.occasion() == Occasion::InView;
+                sources.push(Box::new(RepeatSource {
+                    part,
+                    purchases: &self.purchases,
+                    only_scores,
+                }));
+            }
         }
         for (kind, seeds) in self.list_fits().filter(|(kind, _)| self.weigh_fit(kind, blends) > 0.0)
         {
@@ -199,11 +259,7 @@ impl<'a> RankingPlan<'a> {
             _ => vec![Box::new(EditorialSource { catalog, passing })],
         };
         if self.row_kind == RowKind::Again {
-            sources.push(Box::new(AgainSource::new(
-                request,
-                catalog,
-                request.decision.variant.required_signals(),
-            )));
+            sources.push(Box::new(AgainSource::new(request, self, &blends.get(Occasion::Again))));
             // The other sources would bring items that are not the user's.
             if request.query.candidates.is_none() {
                 return sources;
@@ -221,9 +277,7 @@ impl<'a> RankingPlan<'a> {
                 sources.push(Box::new(CategorySource { catalog, category, popular: popular() }));
             }
         }
-        if let Some(kinship) = &self.kinship {
-            sources.push(Box::new(KindSource::new(kinship, passing)));
-        }
+
         if let Some(words) = &request.query.words {
             sources.push(Box::new(QuerySource::new(catalog.texts(), words, passing)));
         }

@@ -14,7 +14,9 @@ pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sen
         (BlendPart::Together | BlendPart::Next | BlendPart::Adjacent, _) => {
             ("taken_with", "people here took it along with")
         }
-        (BlendPart::Orders, _) => ("bought_with", "people here bought it together with"),
+        (BlendPart::Orders | BlendPart::Baskets, _) => {
+            ("bought_with", "people here bought it together with")
+        }
         (BlendPart::Texts | BlendPart::RecentTexts, _) => {
             ("shares_with", "has something in common with")
         }
@@ -41,7 +43,7 @@ pub(super) fn sentence_without_title(source: &str) -> Sentence {
         Some((_, BlendPart::Next | BlendPart::Adjacent)) => {
             ("taken_with_in_view", "people here took it along with the item in view")
         }
-        Some((_, BlendPart::Orders)) => {
+        Some((_, BlendPart::Orders | BlendPart::Baskets)) => {
             ("bought_with_in_view", "people here bought it together with the item in view")
         }
         Some(_) => ("similar_to_in_view", "similar to the item in view"),

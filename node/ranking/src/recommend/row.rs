@@ -8,6 +8,7 @@ use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
 };
 
+use super::plan::RankingPlan;
 use super::{HistoryDisclosure, RecommendationInput, items_to_rows};
 use crate::catalog::CatalogView;
 
@@ -16,6 +17,8 @@ use crate::catalog::CatalogView;
 pub(super) enum HiddenEvents {
     All,
     Kinds(EventKindSet),
+    /// The purchases of items that the shop's customers don't buy again.
+    LastingPurchases,
 }
 
 /// A row with its definition.
@@ -107,8 +110,26 @@ impl<'a> RequestedRow<'a> {
                 HiddenEvents::Kinds(none)
             }
             (None, RowKind::ForYou | RowKind::Related) => HiddenEvents::All,
+            (None, RowKind::Together | RowKind::Cart) if can_show_history(request) => {
+                HiddenEvents::LastingPurchases
+            }
             (None, _) => HiddenEvents::Kinds(none.with(EventKind::Purchase)),
         }
+    }
+
+    /// Returns whether the user's own purchases may raise items.
+    pub(super) fn ranks_by_purchases(&self, request: &RecommendationInput<'_>) -> bool {
+        let are_shown = match self.hidden_events(request) {
+            HiddenEvents::All => false,
+            HiddenEvents::Kinds(kinds) => !kinds.contains(EventKind::Purchase),
+            HiddenEvents::LastingPurchases => true,
+        };
+        are_shown
+            && can_show_history(request)
+            && matches!(
+                self.kind,
+                RowKind::ForYou | RowKind::Again | RowKind::Together | RowKind::Cart
+            )
     }
 
     /// Returns whether the row is ranked by one count or date, so that the user's taste has no say.
@@ -158,8 +179,12 @@ impl<'a> RequestedRow<'a> {
     }
 
     /// Replaces the learned weights of the leading occasion. They find the next item, and most rows ask for another.
-    pub(super) fn choose_blends(&self, leading: Occasion, mut learned: Blends) -> Blends {
+    pub(super) fn choose_blends(&self, plan: &RankingPlan<'_>, mut learned: Blends) -> Blends {
         use BlendPart::*;
+        let leading = plan.occasion();
+        if self.kind == RowKind::ForYou && !plan.purchases.is_empty() {
+            learned.set(Occasion::Profile, learned.get(Occasion::NextOrder));
+        }
         let weights = match (self.kind, leading) {
             (RowKind::Similar, Occasion::InView) => BlendPart::list_weights(&[
                 (Model, 0.1),
@@ -170,25 +195,18 @@ impl<'a> RequestedRow<'a> {
                 (Rising, 0.001),
                 (New, 0.001),
             ]),
-            (RowKind::Together | RowKind::Cart, Occasion::InView) => BlendPart::list_weights(&[
-                (Model, 0.02),
-                (Vectors, 0.005),
-                (RecentTexts, 0.005),
-                (Next, 0.04),
-                (Adjacent, 0.12),
-                (Orders, 0.5),
-                (Popular, 0.002),
-                (Rising, 0.001),
-                (New, 0.001),
-            ]),
+            (RowKind::Together | RowKind::Cart, Occasion::InView) => {
+                let own =
+                    if self.kind == RowKind::Cart { Occasion::Cart } else { Occasion::Together };
+                learned.set(leading, learned.get(own));
+                return learned;
+            }
             (RowKind::Popular, _) => BlendPart::list_weights(&[(Popular, 1.0)]),
             (RowKind::Trending, _) => BlendPart::list_weights(&[(Popular, 0.002), (Rising, 1.0)]),
             (RowKind::New | RowKind::Again, _) => Default::default(),
             _ => return learned,
         };
-        if let Some(blend) = learned.0.get_mut(leading as usize) {
-            *blend = Blend { weights, ..*blend };
-        }
+        learned.set(leading, Blend { weights, ..learned.get(leading) });
         learned
     }
 }

@@ -4,8 +4,8 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use bailiwick_core::ranking::{
-    Blend, Blends, Candidate, CandidateScorer, CandidateTable, ItemLookup as _, LinearScorer,
-    Occasion, RankingParameter, RowId, SourceScore,
+    Blend, Blends, Candidate, CandidateScorer, CandidateTable, FitScale, ItemLookup as _,
+    LinearScorer, Occasion, RankingParameter, RowId, SourceScore,
 };
 use bailiwick_proto::validate::RowKind;
 
@@ -14,18 +14,23 @@ use super::backing::is_backing;
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
 use super::source_table::{self, NO_SEEDS_SHARE, SOURCE_KINDS, SourceKind, SourceWeight};
-use super::sources::BoostSource;
+use super::sources::{BoostSource, share_with_itself};
 
 /// The weight below which a source is minor, beside seeds whose stale items count in full.
 const MINOR_WEIGHT_MAX: f32 = 0.25;
+const MOMENTUM_LIFT: f32 = 4.0;
 /// The least score of its kind with which an item takes turns. Weaker kinds come with the seeds by chance.
 const COMPLEMENT_SCORE_MIN: f32 = 0.12;
-/// An item with a smaller factor is of a kind that the cart has already.
-const COMPLEMENT_FACTOR_MIN: f32 = 0.2;
+/// Kinds take turns in a blend with at least this power of variety.
+const TURNS_VARIETY_MIN: f32 = 0.5;
+/// A kind takes no turns if it is bought with itself this often, as a share of its best complement.
+const TURNS_SELF_SHARE_MAX: f32 = 0.5;
+/// An item with a smaller need is of a kind that the cart has already.
+const COMPLEMENT_NEED_MIN: f32 = 0.3;
 /// The claim of the nth item of one kind is `n^-REPEAT_EXPONENT` of its fit. So kinds take turns.
 const REPEAT_EXPONENT: f32 = 1.5;
 /// The further factor of a claim whose kind has half of the slate already.
-const CROWDED_FACTOR: f32 = 0.05;
+const CROWDED_FACTOR: f32 = 0.001;
 /// Each turn scores this share of the one before, so that equal fits keep the order of their turns.
 const TURN_FACTOR: f32 = 0.98;
 
@@ -40,12 +45,15 @@ impl RankingPlan<'_> {
         let to_parameter = |kind: &SourceKind| RankingParameter {
             source: kind.name,
             description: kind.description,
-            weight: self.weigh_source(kind, &blend),
+            weight: self.weigh_source(kind, blends),
         };
-        let is_kinship = |kind: &&SourceKind| kind.weight == SourceWeight::Kinship;
-        let kinship = SOURCE_KINDS.iter().filter(is_kinship).map(to_parameter);
-        let fits: Vec<_> = fits.chain(kinship).filter(|fit| fit.weight > 0.0).collect();
-        let others = SOURCE_KINDS.iter().filter(|kind| !is_kinship(kind)).map(to_parameter);
+        let is_fit = |kind: &&SourceKind| match kind.weight {
+            SourceWeight::Learned(part) => part.is_fit(),
+            weight => weight == SourceWeight::Kinship,
+        };
+        let seedless = SOURCE_KINDS.iter().filter(is_fit).map(to_parameter);
+        let fits: Vec<_> = fits.chain(seedless).filter(|fit| fit.weight > 0.0).collect();
+        let others = SOURCE_KINDS.iter().filter(|kind| !is_fit(kind)).map(to_parameter);
         BlendScorer {
             plan: self,
             blend,
@@ -57,12 +65,12 @@ impl RankingPlan<'_> {
         }
     }
 
-    fn weigh_source(&self, kind: &SourceKind, blend: &Blend) -> f32 {
+    fn weigh_source(&self, kind: &SourceKind, blends: &Blends) -> f32 {
         let has_seeds = self.occasion() != Occasion::NoSeeds;
         match kind.weight {
             SourceWeight::Fixed(weight) => weight,
-            SourceWeight::Learned(part) if has_seeds => blend.weight(part),
-            SourceWeight::Learned(part) => blend.weight(part) * NO_SEEDS_SHARE,
+            SourceWeight::Learned(part) if has_seeds => self.weigh_part(part, blends),
+            SourceWeight::Learned(part) => self.weigh_part(part, blends) * NO_SEEDS_SHARE,
             SourceWeight::Kinship => {
                 let asked = self.kinship.as_ref().map(|kinship| kinship.source_name());
                 f32::from(asked == Some(kind.name))
@@ -122,10 +130,12 @@ impl BlendScorer<'_> {
     ) -> Option<(u32, f32)> {
         let of_kind =
             table.list_scores(row).find(|score| score.source == source_table::COMPLETES)?;
+        let kind = self.plan.evidence.kind_of(row)?;
         let is_complement = of_kind.score >= COMPLEMENT_SCORE_MIN
-            && self.plan.kinship.as_ref()?.fit_factor(row) >= COMPLEMENT_FACTOR_MIN;
+            && self.plan.kinship.as_ref()?.find_need(row) >= COMPLEMENT_NEED_MIN
+            && share_with_itself(self.plan.evidence, kind) < TURNS_SELF_SHARE_MAX;
         let fit = fits * self.fit_factor(row);
-        (is_complement && fit > 0.0).then_some((self.plan.evidence.kind_of(row)?, fit))
+        (is_complement && fit > 0.0).then_some((kind, fit))
     }
 
     /// Returns the factors that let the kinds of complements take turns. The complements only swap their scores, so
@@ -165,8 +175,14 @@ impl BlendScorer<'_> {
         }
         let by_kind = self.plan.kinship.as_ref().map_or(1.0, |kinship| kinship.fit_factor(row));
         let by_turn = self.turn_factors.get().and_then(|all| all.get(&row)).unwrap_or(&1.0);
+        let by_scales = if self.blend.has_powers() {
+            self.blend.scale_factor(self.plan.find_scales(row))
+        } else {
+            1.0
+        };
         by_kind
             * by_turn
+            * by_scales
             * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
     }
 
@@ -215,7 +231,7 @@ impl CandidateScorer for BlendScorer<'_> {
         if !self.can_fill {
             candidates.retain(|(row, _)| table.list_scores(*row).any(|it| is_backing(kind, &it)));
         }
-        if matches!(kind, RowKind::Together | RowKind::Cart) && self.plan.kinship.is_some() {
+        if self.blend.powers.get(FitScale::Variety) >= TURNS_VARIETY_MIN {
             let _ = self.turn_factors.set(self.weigh_turns(table, &candidates));
         }
         candidates.into_iter().map(|(row, sums)| (row, self.combine_sums(row, sums))).collect()
@@ -223,7 +239,9 @@ impl CandidateScorer for BlendScorer<'_> {
 
     fn is_minor(&self, source: &str) -> bool {
         let ScoreSums { fits, others } = self.find_weight(source);
-        fits + others
+        // Momentum lifts items from far down a list.
+        let lift = 1.0 + MOMENTUM_LIFT * self.blend.powers.get(FitScale::Momentum);
+        (fits + others) * lift
             < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { NO_SEEDS_SHARE }
     }
 

@@ -47,8 +47,14 @@ macro_rules! source_kinds {
 source_kinds! {
     SAME_KIND "same_kind" Kinship, "the kind of the item in view",
         ("similar_to_in_view", "similar to the item in view");
-    COMPLETES "completes" Kinship, "the kinds that people here buy with it",
-        ("completes", "often bought with items of this kind");
+    COMPLETES "completes" Learned(BlendPart::Kinds), "the kinds that people here buy with it",
+        ("completes", "of a kind that goes with this kind");
+    REPEATS "repeats" Learned(BlendPart::Repeats), "how often you bought an item",
+        ("bought_before", "you bought it before");
+    RECENT_REPEATS "recent_repeats" Learned(BlendPart::RecentRepeats), "what you bought lately",
+        ("bought_before", "you bought it before");
+    SALES "sales" Learned(BlendPart::Sales), "recent sales here",
+        ("popular", "popular with many people here");
     POPULAR "popular" Learned(BlendPart::Popular), "popularity here",
         ("popular", "popular with many people here");
     /// The items that no editor chose.
@@ -78,6 +84,8 @@ source_kinds! {
         ("seen_before", "you looked at it before");
     BOUGHT_OFTEN "bought_often" Fixed(NO_SEEDS_SHARE), "what you buy repeatedly",
         ("bought_often", "you bought it more than once");
+    BOUGHT_BEFORE "bought_before" Fixed(NO_SEEDS_SHARE), "what you bought once",
+        ("bought_before", "you bought it before");
     LEFT_IN_CART "left_in_cart" Fixed(NO_SEEDS_SHARE), "what you left in the cart",
         ("left_in_cart", "you left it in your cart");
 }
@@ -129,6 +137,7 @@ fit_kinds! {
     InView Next "in_view_next" "what people here took after the item in view",
     InView Adjacent "in_view_adjacent" "what people here took right after the item in view",
     InView Orders "in_view_orders" "what people here bought with the item in view",
+    InView Baskets "in_view_baskets" "what completes such an order here",
 }
 
 impl FitKind {

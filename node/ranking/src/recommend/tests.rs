@@ -39,6 +39,7 @@ use crate::recommend::source_table::{FIT_KINDS, FitKind};
 mod filters;
 mod kept;
 mod next_item;
+mod orders;
 mod rare_items;
 mod rows;
 mod sources;
@@ -83,12 +84,7 @@ fn lists_of(users: &[Vec<u32>]) -> ServedLists {
     let histories = Vec::from_iter(
         users.iter().map(|items| TimedHistory { items, times: &times[..items.len()] }),
     );
-    let lists = DomainLists::build(
-        ITEMS as usize,
-        &histories,
-        &OrderCounts::default(),
-        SupportFloor::default(),
-    );
+    let lists = DomainLists::build(ITEMS as usize, &histories, SupportFloor::default());
     ServedLists {
         numbering: Arc::new(numbering()),
         lists: lists.unwrap(),
@@ -107,9 +103,10 @@ fn lists() -> ServedLists {
     let take = |user: u32| (0..9).map(|at| (user * 37 + at * at * 11) % (ITEMS - 1)).collect();
     let mut lists = lists_of(&Vec::from_iter((0..1200).map(take)));
     let own = model().score_weights();
-    let mut weights = [0.0; 11];
+    let mut weights = [0.0; bailiwick_core::ranking::BlendPart::ALL.len()];
     weights[..4].copy_from_slice(&[own.embedding, 0.0, own.taken_together(), own.texts]);
-    lists.blends.0[Occasion::Profile as usize] = Blend { weights, stale: 1.0 };
+    lists.blends.0[Occasion::Profile as usize] =
+        Blend { weights, stale: 1.0, powers: Default::default() };
     lists
 }
 

@@ -1,15 +1,17 @@
 //! One build of a domain's lists, trends and blends.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::policy::{LimitKind, LimitValues};
+use bailiwick_core::policy::{LimitKind, LimitValues, SupportFloor};
 use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_learning::{
-    DomainLists, EventTimeline, ItemNumbering, OrderCounts, TimedHistory, count_test_items,
+    CountedItem, DomainLists, DomainOrders, EventTimeline, ItemNumbering, OrderCounts, Purchase,
+    TimedHistory, count_test_items,
 };
 use bailiwick_node_ranking::models::ServedLists;
-use bailiwick_node_ranking::recommend::BlendLesson;
+use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
 use bailiwick_node_users::read::{GroupCounts, RowReader, read_counts};
 use bailiwick_node_users::training::{TrainingDataError, UserHistory};
 use bailiwick_node_users::{ItemPopularity, release_popular_items, share_counts};
@@ -17,7 +19,8 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
 use super::counts::DomainCounts;
-use super::rough::{build_rough, number_kinds};
+use super::held_back::{OrderSplit, are_histories_orders};
+use super::rough::{count_items, number_kinds};
 use crate::learning::FederatedLearning;
 use crate::shards::UserShard;
 
@@ -27,6 +30,7 @@ pub(super) struct ListsDraft {
     pub(super) lists: ServedLists,
     users: Vec<UserHistory>,
     counts: DomainCounts,
+    counted_items: Vec<CountedItem>,
     popularity: Vec<Arc<ItemPopularity>>,
     dates: Vec<(UnixMillis, u32)>,
     k_min: u32,
@@ -96,20 +100,23 @@ impl FederatedLearning {
         limits: &LimitValues,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
-        let ListSources { items, blends, numbering, users, counts, popularity } = sources;
+        let ListSources { items, blends, numbering, mut users, counts, popularity } = sources;
         let floor = limits.support_floor();
         let now = UnixMillis(stamp.built_ms);
         let kinds = number_kinds(&items);
-        let counts = DomainCounts::from_groups(&counts, &numbering, &kinds);
+        let mut counts = DomainCounts::from_groups(&counts, &numbering, &kinds);
+        let sensitive = items.iter().filter(|item| item.is_sensitive);
+        let sensitive =
+            BTreeSet::from_iter(sensitive.filter_map(|item| numbering.number_of(&item.id)));
+        counts.orders.pairs.retain(|pair| !pair.items.iter().any(|item| sensitive.contains(item)));
+        for user in &mut users {
+            user.purchases.retain(|(_, item)| !sensitive.contains(item));
+        }
+        let counted_items = count_items(&items, &numbering, &kinds, &counts);
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
-        let lists = DomainLists::build(
-            numbering.len(),
-            &histories,
-            &count_orders(&counts, &users, &histories),
-            floor,
-        );
-        let rough = build_rough(&items, &numbering, &kinds, &counts, &users, floor);
-        let lists = DomainLists { rough, ..lists.map_err(TrainingDataError::from)? };
+        let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
+        let lists = ListRecipe { counts: &counts, items: &counted_items, floor }
+            .build(&histories, &customers)?;
         let dates = Vec::from_iter(
             items.iter().filter_map(|item| item.date.zip(numbering.number_of(&item.id))),
         );
@@ -131,6 +138,7 @@ impl FederatedLearning {
             lists,
             users,
             counts,
+            counted_items,
             popularity,
             dates,
             k_min: limits.get(LimitKind::KMin),
@@ -152,21 +160,39 @@ impl FederatedLearning {
         (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())
     }
 
-    /// Builds the lists again without the users' last items, and learns the blends that find these. Computes for long.
+    /// Learns the blends of all occasions. Computes for long.
     pub(super) fn learn_blends(&self, draft: &ListsDraft) -> Result<Blends, Failure> {
+        let blends =
+            choose_order_priors(self.learn_next_items(draft)?, &draft.lists, &self.catalog);
+        let numbering = Arc::clone(&draft.lists.numbering);
+        let Some(split) = OrderSplit::from_users(&draft.users, &numbering) else {
+            return Ok(blends);
+        };
+        let histories = Vec::from_iter(split.earlier.iter().map(UserHistory::timed));
+        let customers = Vec::from_iter(split.earlier.iter().map(|user| user.purchases.clone()));
+        let lists = draft.recipe().build(&histories, &customers)?;
+        let lesson = OrderLesson {
+            lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
+            orders: split.held_back,
+            teaches_profile: are_histories_orders(&draft.users),
+            k_min: draft.k_min,
+        };
+        Ok(lesson.improve_blends(blends, &self.catalog))
+    }
+
+    /// Builds the lists again without the users' last items, and learns the blends that find these.
+    fn learn_next_items(&self, draft: &ListsDraft) -> Result<Blends, Failure> {
         let numbering = Arc::clone(&draft.lists.numbering);
         let floor = draft.lists.lists.floor;
         let histories: Vec<_> = draft.users.iter().map(UserHistory::timed).collect();
         let tested = || histories.iter().copied().zip(count_test_items(&histories));
         let known: Vec<TimedHistory<'_>> =
             tested().map(|(user, count)| user.without_last(count)).collect();
-        let lists = DomainLists::build(
-            numbering.len(),
-            &known,
-            &count_orders(&draft.counts, &draft.users, &known),
-            floor,
-        );
-        let lists = lists.map_err(TrainingDataError::from)?;
+        let customers = Vec::from_iter(draft.users.iter().zip(&known).map(|(user, known)| {
+            let left_out = user.items.get(known.items.len()..).unwrap_or_default();
+            user.purchases.iter().copied().filter(|(_, item)| !left_out.contains(item)).collect()
+        }));
+        let lists = draft.recipe().build(&known, &customers)?;
         let groups = draft.popularity.iter().map(Arc::as_ref);
         let lesson = BlendLesson {
             timeline: &EventTimeline::new(
@@ -186,14 +212,35 @@ impl FederatedLearning {
     }
 }
 
-/// Returns the counts of orders, with the linked purchases among the items of `histories`.
-fn count_orders(
-    counts: &DomainCounts,
-    users: &[UserHistory],
-    histories: &[TimedHistory<'_>],
-) -> OrderCounts {
-    counts.orders.with_purchases(users.iter().zip(histories).map(|(user, known)| {
-        let left_out = user.items.get(known.items.len()..).unwrap_or_default();
-        user.purchases.iter().copied().filter(|(_, item)| !left_out.contains(item)).collect()
-    }))
+/// The parts of a build that stay the same when events are held back.
+struct ListRecipe<'a> {
+    counts: &'a DomainCounts,
+    items: &'a [CountedItem],
+    floor: SupportFloor,
+}
+
+impl ListsDraft {
+    fn recipe(&self) -> ListRecipe<'_> {
+        ListRecipe {
+            counts: &self.counts,
+            items: &self.counted_items,
+            floor: self.lists.lists.floor,
+        }
+    }
+}
+
+impl ListRecipe<'_> {
+    fn build(
+        &self,
+        histories: &[TimedHistory<'_>],
+        customers: &[Vec<Purchase>],
+    ) -> Result<DomainLists, TrainingDataError> {
+        let orders = DomainOrders {
+            items: self.items,
+            by_item: &self.counts.orders,
+            by_kind: &self.counts.kind_orders,
+            customers,
+        };
+        Ok(DomainLists::build(self.items.len(), histories, self.floor)?.with_orders(&orders))
+    }
 }

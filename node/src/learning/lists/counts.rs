@@ -73,6 +73,7 @@ impl CounterSums {
             users: sum.users.max(sum.former_users),
             orders: (sum.weight.round() as u32).max(sum.users.max(sum.former_users).min(1)),
             joint_users: sum.joint_users,
+            weight: sum.weight,
         };
         OrderCounts {
             pairs: self.pairs.iter().map(to_pair).collect(),

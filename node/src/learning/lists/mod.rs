@@ -6,6 +6,7 @@
 
 mod build;
 mod counts;
+mod held_back;
 mod rough;
 mod transfer;
 
@@ -128,6 +129,8 @@ impl ListsBuilder {
         let pause = learning.pause_after(began.elapsed());
         let learn = move |learning: &FederatedLearning| {
             let ListsStamp { interactions, blends_interactions, .. } = draft.lists.stamp;
+            // Orders without consent are no interactions, but their pairs choose blends too.
+            let interactions = interactions + draft.lists.lists.orders.count_pairs() as u64;
             if !are_blends_recent || interactions > blends_interactions * 3 / 2 {
                 draft.lists.blends = learning.learn_blends(&draft)?;
                 let stamp = &mut draft.lists.stamp;

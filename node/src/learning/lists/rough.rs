@@ -1,4 +1,4 @@
-//! Builds the rough counts of a domain: those of its items, and those of its orders by kind.
+//! The facts about a domain's items from which its rough counts are built.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,13 @@ pub(super) fn number_kinds(items: &[ListedItem]) -> BTreeMap<u64, u32> {
     kinds
 }
 
-pub(super) fn build_rough(
+/// Returns the facts about each item, by its number. A sensitive item has none.
+pub(super) fn count_items(
     items: &[ListedItem],
     numbering: &ItemNumbering,
     kinds: &BTreeMap<u64, u32>,
     counts: &DomainCounts,
-    users: &[UserHistory],
-    floor: SupportFloor,
-) -> RoughCounts {
+) -> Vec<CountedItem> {
     let mut counted = vec![CountedItem::default(); numbering.len()];
     for item in items.iter().filter(|item| !item.is_sensitive) {
         let Some(number) = numbering.number_of(&item.id).map(|it| it as usize) else { continue };
@@ -34,10 +33,5 @@ pub(super) fn build_rough(
             kind: item.kind.and_then(|hash| kinds.get(&hash).copied()),
         };
     }
-    let list_kinds = |user: &UserHistory| {
-        let kind_of = |item: u32| counted.get(item as usize)?.kind;
-        user.purchases.iter().filter_map(|&(at, item)| Some((at, kind_of(item)?))).collect()
-    };
-    let orders = counts.kind_orders.with_purchases(users.iter().map(list_kinds));
-    RoughCounts::build(&counted, &orders, floor)
+    counted
 }

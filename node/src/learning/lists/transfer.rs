@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::{Blend, Blends};
+use bailiwick_core::ranking::{Blend, Blends, FitScales};
 use bailiwick_learning::{
-    DomainLists, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemTrend, ItemTrends, RoughCounts,
+    DomainLists, DomainSales, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend,
+    ItemTrends, RoughCounts,
 };
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedTrend};
+use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedSales, SharedTrend};
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -25,7 +26,7 @@ use crate::learning::learner::CALL_TIMEOUT;
 const OVERLAP_MS_MAX: i64 = 30_000;
 
 /// The version of the lists and of the meaning of their weights.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 const NO_KIND: u32 = u32::MAX;
 const CHUNK_BYTES: usize = 1 << 20;
 /// The time after which a silent peer is given up.
@@ -116,7 +117,8 @@ impl FederatedLearning {
 }
 
 fn lists_to_proto(served: &ServedLists) -> SharedLists {
-    let DomainLists { floor, user_counts, taste, next, adjacent, orders, rough } = &served.lists;
+    let DomainLists { floor, user_counts, taste, next, adjacent, orders, baskets, sales, rough } =
+        &served.lists;
     let (rough_users, kinds, kind_pairs) = rough.to_parts();
     let to_trend = |&ItemTrend { item, users, rate, liveliness, novelty }| SharedTrend {
         item,
@@ -125,6 +127,8 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         liveliness,
         novelty,
     };
+    let to_sales =
+        |&ItemSales { buyers, recent, repeat_rate }| SharedSales { buyers, recent, repeat_rate };
     SharedLists {
         stamp: Some(served.stamp.clone()),
         popular: served.popular.clone(),
@@ -137,6 +141,8 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         next: next.to_bytes(),
         adjacent: adjacent.to_bytes(),
         orders: orders.to_bytes(),
+        baskets: baskets.to_bytes(),
+        sales: sales.items().iter().map(to_sales).collect(),
         rough_users: rough_users.into(),
         kinds: kinds.iter().map(|kind| kind.unwrap_or(NO_KIND)).collect(),
         kind_pairs: kind_pairs.to_bytes(),
@@ -144,7 +150,11 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         blends: served
             .blends
             .0
-            .map(|Blend { weights, stale }| SharedBlend { weights: weights.into(), stale })
+            .map(|Blend { weights, stale, powers }| SharedBlend {
+                weights: weights.into(),
+                stale,
+                powers: powers.0.into(),
+            })
             .into(),
     }
 }
@@ -158,8 +168,15 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
         liveliness,
         novelty,
     };
-    let to_blend =
-        |SharedBlend { weights, stale }| Some(Blend { weights: weights.try_into().ok()?, stale });
+    let to_blend = |SharedBlend { weights, stale, powers }| {
+        Some(Blend {
+            weights: weights.try_into().ok()?,
+            stale,
+            powers: FitScales(powers.try_into().ok()?),
+        })
+    };
+    let to_sales =
+        |SharedSales { buyers, recent, repeat_rate }| ItemSales { buyers, recent, repeat_rate };
     if shared.trends.iter().any(|trend| trend.item as usize >= shared.items.len()) {
         return None;
     }
@@ -181,6 +198,8 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
             next: read(&shared.next)?,
             adjacent: read(&shared.adjacent)?,
             orders: read(&shared.orders)?,
+            baskets: read(&shared.baskets)?,
+            sales: DomainSales::from_items(shared.sales.into_iter().map(to_sales).collect()),
             rough: RoughCounts::from_parts(
                 shared.rough_users,
                 kinds.collect(),

@@ -313,7 +313,7 @@ fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
         weight: entry.weight,
         at: entry.at,
         other_kinds: entry.other_kinds,
-        is_bought_again: entry.is_bought_again,
+        purchase_times: entry.purchase_times.clone(),
     };
     // Profiles from before log version 4 hold blocks. A block only takes its own item away.
     entries.iter().filter(|entry| entry.kind != EventKind::Block.as_str()).map(touch).collect()

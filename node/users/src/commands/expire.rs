@@ -125,6 +125,9 @@ fn expire_user(
     if let Some(record) = writer.record.as_mut().filter(|record| record.has_expired_items(limits)) {
         record.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
         record.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        for entry in &mut record.profile.behaviour {
+            entry.earlier_bought_ms.retain(|at_ms| *at_ms >= limits.events_before_ms);
+        }
         record.expire_older_items(limits.unused_before_ms);
     }
     writer.finish(batch).map(|()| progress.outcome.is_unfinished |= !is_finished)

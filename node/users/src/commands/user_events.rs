@@ -73,8 +73,8 @@ pub(super) fn apply(
     }
     let mut outcome = CommandOutcome::default();
     let key = writer.key.clone();
-    let mut profile = ProfileBuilder::new(writer.read_profile(batch)?)
-        .with_all_kinds(batch.log_version() >= LogVersion::PROFILE_KINDS);
+    let mut profile =
+        ProfileBuilder::new(writer.read_profile(batch)?).with_log_version(batch.log_version());
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     for event in events {

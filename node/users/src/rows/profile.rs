@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use bailiwick_proto::store::{Interaction, ProfileRow};
 use bailiwick_proto::validate::EventKindSet;
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::event::{EventKind, ProfileSection, UserEvent, profile_section};
@@ -17,6 +18,8 @@ use super::schema::FORMAT;
 pub(super) const ENTRIES_MAX: usize = 500;
 /// The most follows. With the longest ids they take two thirds of a profile.
 const FOLLOWS_MAX: usize = 200;
+/// The most purchases of one item that are kept besides the last.
+const EARLIER_PURCHASES_MAX: usize = 31;
 /// The most bytes of the encoded profile.
 pub(super) const PROFILE_BYTES_MAX: usize = 48 << 10;
 
@@ -24,17 +27,17 @@ pub(super) const PROFILE_BYTES_MAX: usize = 48 << 10;
 pub(crate) struct ProfileBuilder {
     row: ProfileRow,
     changed: bool,
-    /// Whether an entry keeps the kinds of all its events. It does from log version 8 on.
-    keeps_kinds: bool,
+    /// The version that says what an entry keeps.
+    log_version: LogVersion,
 }
 
 impl ProfileBuilder {
     pub(crate) fn new(row: Option<ProfileRow>) -> Self {
-        Self { row: row.unwrap_or_default(), changed: false, keeps_kinds: false }
+        Self { row: row.unwrap_or_default(), changed: false, log_version: LogVersion::FIRST }
     }
 
-    pub(crate) fn with_all_kinds(self, keeps_kinds: bool) -> Self {
-        Self { keeps_kinds, ..self }
+    pub(crate) fn with_log_version(self, log_version: LogVersion) -> Self {
+        Self { log_version, ..self }
     }
 
     /// Removes what the events of one kind have made of an item: its whole entry in their section. Returns whether the
@@ -85,7 +88,14 @@ impl ProfileBuilder {
             ..Interaction::default()
         };
         match part.iter_mut().find(|old| old.item == new.item) {
-            Some(old) if self.keeps_kinds => merge_with_kinds(old, new, event.kind),
+            Some(old) if self.log_version >= LogVersion::PURCHASE_TIMES => {
+                let earlier = list_earlier_purchases(old, &new);
+                merge_with_kinds(old, new, event.kind);
+                old.earlier_bought_ms = earlier;
+            }
+            Some(old) if self.log_version >= LogVersion::PROFILE_KINDS => {
+                merge_with_kinds(old, new, event.kind)
+            }
             Some(old) => merge_interaction(old, new, profile_section(event.kind)),
             None => part.push(new),
         }
@@ -159,6 +169,16 @@ fn encoded_id_len(item: &str) -> usize {
 /// Returns the time of an entry's last purchase.
 pub(crate) fn last_purchase_ms(entry: &Interaction) -> Option<i64> {
     (entry.kind == EventKind::Purchase.as_str()).then(|| entry.bought_ms.unwrap_or(entry.at_ms))
+}
+
+/// Returns the times of the purchases of both entries, except the last. Two lines of one moment are one purchase.
+fn list_earlier_purchases(old: &Interaction, new: &Interaction) -> Vec<i64> {
+    let mut times = old.earlier_bought_ms.clone();
+    times.extend([old, new].into_iter().filter_map(last_purchase_ms));
+    times.sort_unstable();
+    times.dedup();
+    times.pop();
+    times.split_off(times.len().saturating_sub(EARLIER_PURCHASES_MAX))
 }
 
 /// Merges as [`merge_interaction`] does, and keeps what that drops: the other kinds, and the times of purchases.
@@ -288,6 +308,19 @@ mod tests {
         let again = builder.into_row().unwrap();
         assert_eq!(again.explicit[0].item, row.older[0]);
         assert!(!again.older.contains(&row.older[0]));
+    }
+
+    #[test]
+    fn purchases_count_once_each_in_whatever_order_they_come_and_the_newest_stay() {
+        let earlier = |version, times: &[i64]| {
+            let mut builder = ProfileBuilder::new(None).with_log_version(version);
+            times.iter().for_each(|at| builder.add_event(&event("a", EventKind::Purchase, *at)));
+            builder.add_event(&event("a", EventKind::View, 500));
+            builder.into_row().unwrap().behaviour.remove(0).earlier_bought_ms
+        };
+        assert_eq!(earlier(LogVersion::NEWEST, &[7, 3, 9, 3, 9]), [3, 7]);
+        assert_eq!(earlier(LogVersion::NEWEST, &Vec::from_iter(0..100)), Vec::from_iter(68..99));
+        assert!(earlier(LogVersion::SALES, &[7, 3, 9]).is_empty(), "older replicas keep none");
     }
 
     #[test]

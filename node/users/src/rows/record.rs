@@ -132,6 +132,11 @@ impl StoredUserRecord {
     pub(crate) fn has_expired_items(&self, limits: RetentionLimits) -> bool {
         let mut times = self.entries().map(|entry| entry.at_ms).chain(self.older_ms);
         times.any(|at_ms| at_ms < limits.unused_before_ms)
+            || self.list_earlier_purchases().any(|at_ms| at_ms < limits.events_before_ms)
+    }
+
+    fn list_earlier_purchases(&self) -> impl Iterator<Item = i64> {
+        self.entries().flat_map(|entry| entry.earlier_bought_ms.iter().copied())
     }
 
     /// Keeps `older_ms` true. An item that is only listed by its id was an entry of `before`, or has an event.
@@ -175,8 +180,13 @@ impl StoredUserRecord {
             weights: entries().map(|entry| entry.weight).collect(),
             bought_ms: entries().filter_map(|entry| entry.bought_ms).collect(),
             older_days: times_to_steps(self.older_days.iter().copied()),
+            earlier_bought_ms: times_to_steps(self.list_earlier_purchases()),
             ..PackedProfile::default()
         };
+        if !packed.earlier_bought_ms.is_empty() {
+            let repeated = self.entries().filter(|entry| entry.is_bought_again);
+            packed.earlier_counts.extend(repeated.map(|it| it.earlier_bought_ms.len() as u32));
+        }
         for entry in entries() {
             let kind = entry.kind.parse().map_or(0, |kind: EventKind| kind as u64 + 1);
             let again = if entry.is_bought_again { IS_BOUGHT_AGAIN } else { 0 };
@@ -199,6 +209,8 @@ impl StoredUserRecord {
         let mut counted_days = BTreeMap::new();
         let items = &mut &packed.items[..];
         let mut bought = packed.bought_ms.iter().copied();
+        let mut earlier_counts = packed.earlier_counts.iter();
+        let mut earlier_times = steps_to_times(&packed.earlier_bought_ms);
         let columns = packed.kinds.iter().zip(&packed.weights).zip(&packed.counted_days);
         let entries =
             columns.zip(steps_to_times(&packed.times)).map(|(((kinds, weight), day), at_ms)| {
@@ -209,6 +221,9 @@ impl StoredUserRecord {
                 let kind = (kinds & KIND_BITS)
                     .checked_sub(1)
                     .and_then(|number| EventKind::ALL.get(number as usize));
+                let is_bought_again = kinds & IS_BOUGHT_AGAIN != 0;
+                let earlier_count = if is_bought_again { earlier_counts.next() } else { None };
+                let earlier_count = earlier_count.map_or(0, |count| *count as usize);
                 Some(Interaction {
                     item,
                     weight: *weight,
@@ -216,7 +231,8 @@ impl StoredUserRecord {
                     kind: kind.map_or("", |kind| kind.as_str()).to_owned(),
                     other_kinds: (kinds >> OTHER_KINDS_SHIFT) as u32,
                     bought_ms: (kinds & HAS_BOUGHT_MS != 0).then(|| bought.next()).flatten(),
-                    is_bought_again: kinds & IS_BOUGHT_AGAIN != 0,
+                    is_bought_again,
+                    earlier_bought_ms: earlier_times.by_ref().take(earlier_count).collect(),
                 })
             });
         let mut entries = entries.collect::<Option<Vec<_>>>()?.into_iter();

@@ -18,13 +18,15 @@ pub(super) struct ListSums {
     next: OnceLock<NeighborScores>,
     adjacent: OnceLock<NeighborScores>,
     orders: OnceLock<NeighborScores>,
+    baskets: OnceLock<NeighborScores>,
     taste: OnceLock<Vec<(NeighborScores, f32)>>,
 }
 
 impl ListSums {
     pub(super) fn count_bytes(&self) -> usize {
-        let latest =
-            [&self.next, &self.adjacent, &self.orders].into_iter().filter_map(OnceLock::get);
+        let latest = [&self.next, &self.adjacent, &self.orders, &self.baskets]
+            .into_iter()
+            .filter_map(OnceLock::get);
         let taste = self.taste.get().into_iter().flatten().map(|(sums, _)| sums);
         latest.chain(taste).map(NeighborScores::count_bytes).sum()
     }
@@ -55,7 +57,7 @@ impl<'a> ListScores<'a> {
             let sums = kept.get_or_init(|| NeighborScores::sum_lists(kind, latest, users_min));
             (Cow::Borrowed(sums), sums.find_unit(shown))
         };
-        let ListSums { next, adjacent, orders, taste } = &seeds.sums.lists;
+        let ListSums { next, adjacent, orders, baskets, taste } = &seeds.sums.lists;
         let (sums, unit) = match part {
             BlendPart::Next => sum_latest(next, &lists.next, 30, |place| {
                 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()
@@ -66,6 +68,7 @@ impl<'a> ListScores<'a> {
             BlendPart::Orders => {
                 sum_latest(orders, &lists.orders, 10, |place| (-place / 2.0).exp())
             }
+            BlendPart::Baskets => sum_latest(baskets, &lists.baskets, usize::MAX, |_| 1.0),
             _ => {
                 let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
                 let weights = learned.unwrap_or(ScoreWeights::DEFAULT);

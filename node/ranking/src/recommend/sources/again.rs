@@ -1,14 +1,14 @@
-//! The row `again`: the user's own items. Those left in the cart come first, then those bought repeatedly, then those
-//! viewed. An item that was only bought once is not wanted again.
+//! The row `again`: the user's own items. Those left in the cart come first, then those bought, then those viewed.
+//! The domain's blend orders the purchases.
 
 use std::collections::BTreeSet;
 
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{Blend, CandidateSource, RowFilter, RowId, SourceScore};
 use bailiwick_proto::validate::EventKind;
 
-use super::CandidateResult;
-use crate::catalog::CatalogView;
+use super::{CandidateResult, RepeatSource};
+use crate::recommend::plan::RankingPlan;
 use crate::recommend::row::can_show_history;
 use crate::recommend::source_table;
 use crate::recommend::{PastInteraction, RecommendationInput};
@@ -19,10 +19,11 @@ const HALVING_PLACES: f32 = 10.0;
 /// The items of the history and of the session, best first.
 pub(in crate::recommend) struct AgainSource(Vec<(RowId, SourceScore)>);
 
-/// The cause for which an item is wanted again, the weakest first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// The cause for which an item is wanted again.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum AgainCause {
     Viewed,
+    BoughtOnce,
     BoughtOften,
     LeftInCart,
 }
@@ -32,8 +33,10 @@ impl AgainCause {
         let has = |kind| interaction.kinds().contains(kind);
         if has(EventKind::Cart) && !has(EventKind::Purchase) {
             Some(Self::LeftInCart)
-        } else if has(EventKind::Purchase) && interaction.is_bought_again {
+        } else if interaction.purchase_times.len() > 1 {
             Some(Self::BoughtOften)
+        } else if has(EventKind::Purchase) {
+            Some(Self::BoughtOnce)
         } else {
             (has(EventKind::View) || has(EventKind::Play)).then_some(Self::Viewed)
         }
@@ -42,20 +45,29 @@ impl AgainCause {
     fn source_name(self) -> &'static str {
         match self {
             Self::Viewed => source_table::SEEN_BEFORE,
+            Self::BoughtOnce => source_table::BOUGHT_BEFORE,
             Self::BoughtOften => source_table::BOUGHT_OFTEN,
             Self::LeftInCart => source_table::LEFT_IN_CART,
         }
     }
 }
 
+struct OwnItem {
+    row: RowId,
+    cause: AgainCause,
+    signal: Signal,
+    weight: f32,
+}
+
 impl AgainSource {
     pub(in crate::recommend) fn new(
         request: &RecommendationInput<'_>,
-        catalog: &CatalogView<'_>,
-        granted: SignalSet,
+        plan: &RankingPlan<'_>,
+        blend: &Blend,
     ) -> Self {
+        let catalog = plan.evidence.catalog;
         let mut found = Vec::new();
-        if granted.contains(Signal::Session) {
+        if request.decision.variant.required_signals().contains(Signal::Session) {
             let session = request.query.session.iter().rev();
             found.extend(session.map(|item| (item, AgainCause::Viewed, Signal::Session)));
         }
@@ -64,11 +76,23 @@ impl AgainSource {
                 Some((&own.item, AgainCause::from_interaction(own)?, Signal::Behavior))
             }));
         }
-        found.sort_by_key(|(_, cause, _)| std::cmp::Reverse(*cause));
+        let weigh = |row, cause| match cause {
+            AgainCause::Viewed => f32::NEG_INFINITY,
+            AgainCause::BoughtOnce | AgainCause::BoughtOften => {
+                let fits = RepeatSource::PARTS
+                    .map(|part| blend.weight(part) * plan.purchases.score(part, row));
+                fits.iter().sum::<f32>() * blend.scale_factor(plan.find_scales(row))
+            }
+            AgainCause::LeftInCart => f32::INFINITY,
+        };
+        let mut found = Vec::from_iter(found.into_iter().filter_map(|(item, cause, signal)| {
+            let row = catalog.find_row(item)?;
+            Some(OwnItem { row, cause, signal, weight: weigh(row, cause) })
+        }));
+        found.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         let mut seen = BTreeSet::new();
         let mut scored = Vec::new();
-        for (item, cause, signal) in found {
-            let Some(row) = catalog.find_row(item) else { continue };
+        for OwnItem { row, cause, signal, .. } in found {
             if request.can_use_row(catalog, row) && seen.insert(row) {
                 let score = SourceScore {
                     source: cause.source_name(),

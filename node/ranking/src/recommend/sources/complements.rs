@@ -14,6 +14,9 @@ const SALES_SHARE: f32 = 0.1;
 const HALF_SALES_USERS: f32 = 10.0;
 /// A kind that is bought with the seeds this much less often than the first one is mere chance.
 const KIND_SHARE_MIN: f32 = 0.15;
+/// From this share of its best complement on, a kind goes well with itself.
+const SECOND_ITEM_SHARE: f32 = 0.3;
+const SECOND_ITEM_NEED_MIN: f32 = 0.01;
 
 /// The kinds that complete the seeds.
 pub(super) struct CountedComplements<'a> {
@@ -21,6 +24,8 @@ pub(super) struct CountedComplements<'a> {
     rough: &'a RoughCounts,
     /// The share of each kind. The first has 1.
     shares: BTreeMap<u32, f32>,
+    /// The need for a second item of each of the seeds' kinds, 0 to 1.
+    second_needs: BTreeMap<u32, f32>,
 }
 
 impl<'a> CountedComplements<'a> {
@@ -28,9 +33,12 @@ impl<'a> CountedComplements<'a> {
     pub(super) fn from_seeds(evidence: &'a Evidence<'a>, seeds: &SeedItems) -> Option<Self> {
         let rough = evidence.rough_counts()?;
         let mut shares = BTreeMap::<u32, f32>::new();
+        let mut second_needs = BTreeMap::new();
         for kind in seeds.items.iter().filter_map(|seed| evidence.kind_of(seed.row)) {
             let complements = rough.complements_of(kind);
             let Some((_, most)) = complements.first() else { continue };
+            let need = (share_with_itself(evidence, kind) / SECOND_ITEM_SHARE).powi(2);
+            second_needs.insert(kind, need.clamp(SECOND_ITEM_NEED_MIN, 1.0));
             for (other, count) in complements {
                 *shares.entry(*other).or_default() += count / most;
             }
@@ -38,7 +46,12 @@ impl<'a> CountedComplements<'a> {
         let most = shares.values().copied().reduce(f32::max)?;
         shares.values_mut().for_each(|share| *share /= most);
         shares.retain(|_, share| *share >= KIND_SHARE_MIN);
-        Some(Self { evidence, rough, shares })
+        Some(Self { evidence, rough, shares, second_needs })
+    }
+
+    /// Returns 1, or less for an item of a seed's kind. A second novel goes with a first, but a second tent does not.
+    pub(super) fn find_need(&self, row: RowId) -> f32 {
+        *self.evidence.kind_of(row).and_then(|kind| self.second_needs.get(&kind)).unwrap_or(&1.0)
     }
 
     pub(super) fn score(&self, row: RowId) -> Option<f32> {
@@ -60,4 +73,12 @@ impl<'a> CountedComplements<'a> {
         }
         rows
     }
+}
+
+/// Returns how often orders have a kind twice, as a share of those with its best complement. The count is rounded up, so
+/// that few orders say nothing against a second item.
+pub(in crate::recommend) fn share_with_itself(evidence: &Evidence<'_>, kind: u32) -> f32 {
+    let complements = evidence.rough_counts().map_or(&[][..], |rough| rough.complements_of(kind));
+    let own = complements.iter().find(|(other, _)| *other == kind).map_or(0.0, |(_, count)| *count);
+    complements.first().map_or(1.0, |(_, most)| (own + evidence.floor.pair_min as f32) / most)
 }

@@ -25,11 +25,10 @@ const KIN_WEIGHT: f32 = 0.3;
 const COMPLEMENTS_MAX: usize = 16;
 /// If a filter leaves at most so many rows, each is scored and no kind is searched.
 const SCORED_ROWS_MAX: usize = 1000;
-/// The share of its fits that an item loses in the wrong row. A second novel may go with a first, but a cart with a
-/// sleeping bag needs no other.
+/// The share of its fits that a complement loses in `similar`.
 const BOUGHT_WITH_LOSS: f32 = 0.8;
-const SAME_KIND_LOSS: f32 = 0.6;
-const KIND_IN_CART_LOSS: f32 = 0.9;
+/// The need that an item of a seed's kind loses, where no counts of kinds say more.
+const UNCOUNTED_KIND_LOSS: f32 = 0.75;
 
 /// The kinds behind a row `similar`, `together` or `cart`.
 pub(in crate::recommend) struct RowKinship<'a> {
@@ -97,18 +96,24 @@ impl<'a> RowKinship<'a> {
         Self { bought_with: Some(scores), ..kinship }
     }
 
-    /// Returns the factor of an item's fits. It is small for an item that belongs in the other row.
+    /// Returns the factor of an item's fits. In `similar` it is small for a complement.
     pub(in crate::recommend) fn fit_factor(&self, row: RowId) -> f32 {
+        if self.row_kind != RowKind::Similar {
+            return 1.0;
+        }
         let bought_with =
             || Some(self.bought_with.as_ref()?.score(self.evidence.lists?.row_to_number(row)?));
-        1.0 - match self.row_kind {
-            RowKind::Similar => {
-                BOUGHT_WITH_LOSS
-                    * bought_with().unwrap_or_default().sqrt()
-                    * (1.0 - self.own.kinship(row))
-            }
-            RowKind::Cart => KIND_IN_CART_LOSS * self.own.kinship(row),
-            _ => SAME_KIND_LOSS * self.own.kinship(row),
+        1.0 - BOUGHT_WITH_LOSS
+            * bought_with().unwrap_or_default().sqrt()
+            * (1.0 - self.own.kinship(row))
+    }
+
+    /// Returns the need for an item beside the seeds, 0 to 1. It is small if they have its kind, and one is enough.
+    pub(in crate::recommend) fn find_need(&self, row: RowId) -> f32 {
+        match &self.counted {
+            Some(counted) => counted.find_need(row),
+            None if self.row_kind == RowKind::Similar => 1.0,
+            None => 1.0 - UNCOUNTED_KIND_LOSS * self.own.kinship(row).min(1.0),
         }
     }
 }

@@ -6,13 +6,16 @@ mod boosts;
 mod complements;
 mod following;
 mod kinship;
+mod purchases;
 mod query;
 mod trending;
 
 pub(super) use again::AgainSource;
 pub(super) use boosts::BoostSource;
+pub(super) use complements::share_with_itself;
 pub(super) use following::FollowedSource;
 pub(super) use kinship::{KindSource, RowKinship};
+pub(super) use purchases::{OwnPurchases, RepeatSource, SalesSource};
 pub(super) use query::QuerySource;
 pub(super) use trending::TrendSource;
 

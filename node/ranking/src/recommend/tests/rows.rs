@@ -71,7 +71,10 @@ fn busy_history() -> UserHistory {
     let behavior = vec![
         event("toast", EventKind::View, 3),
         event("eggs", EventKind::Cart, 2),
-        PastInteraction { is_bought_again: true, ..event("soup", EventKind::Purchase, 1) },
+        PastInteraction {
+            purchase_times: vec![UnixMillis(0), UnixMillis(1)],
+            ..event("soup", EventKind::Purchase, 1)
+        },
     ];
     UserHistory { behavior, blocked: vec!["cake".parse().unwrap()], ..UserHistory::default() }
 }

@@ -14,18 +14,20 @@ use bailiwick_core::ranking::{
 use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_proto::validate::EventKind;
 
-use super::evidence::Evidence;
-use super::history::PastInteraction;
-use super::plan::RankingPlan;
-use super::popular::PopularItems;
-use super::seeds::SeedItems;
-use super::source_table::{SourceKind, SourceWeight};
+use super::{CASES_MIN, TrialQuestion};
 use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
 use crate::models::ServedLists;
+use crate::recommend::evidence::Evidence;
+use crate::recommend::history::PastInteraction;
+use crate::recommend::plan::RankingPlan;
+use crate::recommend::popular::PopularItems;
+use crate::recommend::seeds::SeedItems;
 use crate::recommend::source_table::FitKind;
+use crate::recommend::source_table::{SourceKind, SourceWeight};
 
-/// With fewer cases the priors stay.
-const CASES_MIN: usize = 50;
+/// The occasions that ask for the next item.
+const OCCASIONS: [Occasion; 4] =
+    [Occasion::NoSeeds, Occasion::Profile, Occasion::Session, Occasion::InView];
 /// The last items of a history that stand for a session.
 const SESSION_ITEMS: usize = 5;
 /// Cases within this time share their trends. Served trends are a few minutes old too.
@@ -74,7 +76,7 @@ impl BlendLesson<'_> {
         }
         self.cases.sort_by_key(|case| case.times.last());
         let lists = catalog.view().bind_lists(Arc::clone(&self.lists));
-        let mut trials = Occasion::ALL.map(|_| BlendTrial::default());
+        let mut trials = OCCASIONS.map(|_| BlendTrial::default());
         let mut trends = ItemTrends::default();
         let mut trends_until = UnixMillis(i64::MIN);
         for case in &self.cases {
@@ -95,35 +97,34 @@ impl BlendLesson<'_> {
                 floor,
                 k_min,
             };
-            for (occasion, trial) in Occasion::ALL.into_iter().zip(&mut trials) {
-                if let Some((candidates, taken)) = self.ask_case(&evidence, occasion, *case) {
-                    trial.add_case(&candidates, taken);
-                }
+            for (occasion, trial) in OCCASIONS.into_iter().zip(&mut trials) {
+                self.ask_case(&evidence, occasion, *case, trial);
             }
         }
         let catalog = catalog.view();
         let model = catalog.served_model().map(|model| model.embeddings().score_weights());
         drop(catalog);
-        Blends(Occasion::ALL.map(|occasion| {
+        let mut blends = Blends::default();
+        for (occasion, trial) in OCCASIONS.into_iter().zip(trials) {
             let prior = Blend::prior(occasion);
             let taste = if occasion == Occasion::Profile { model } else { None };
-            let trial = trials.get(occasion as usize);
-            trial.map_or(prior, |trial| {
-                trial.search_blend(prior, taste.map(Blend::for_taste)).with_minimums(occasion)
-            })
-        }))
+            let learned = trial.search_blend(prior, taste.map(Blend::for_taste));
+            blends.set(occasion, learned.with_minimums(&prior));
+        }
+        blends
     }
 
-    /// Returns the scores of a case's candidates, and the place of the item that the user took, if it is among them.
+    /// Adds a case to the trial of an occasion.
     fn ask_case(
         &self,
         evidence: &Evidence<'_>,
         occasion: Occasion,
         case: TimedHistory<'_>,
-    ) -> Option<(Vec<PartScores>, usize)> {
-        let lists = evidence.lists?;
-        let (taken, moment) = case.events().next_back()?;
-        let taken = lists.number_to_row(taken)?;
+        trial: &mut BlendTrial,
+    ) {
+        let Some(lists) = evidence.lists else { return };
+        let Some((taken, moment)) = case.events().next_back() else { return };
+        let Some(taken) = lists.number_to_row(taken) else { return };
         let seeds = build_seeds(occasion, case.without_last(1), moment, lists, evidence.catalog);
         // A request without a token does not say what the user took before.
         let seen = seeds.items.iter().map(|seed| seed.row).collect();
@@ -132,20 +133,19 @@ impl BlendLesson<'_> {
             Box::new(LaterItemsFilter { lists, timeline: self.timeline, moment }),
             Box::new(ExcludedRowsFilter { reason: "seen", rows: seen }),
         ];
-        let rules = RankingRequest {
-            granted_signals: AlgorithmVariant::ProfileStandard.required_signals(),
-            limit: 20,
-            constraints: Default::default(),
-            objectives: Default::default(),
-            exploration: Default::default(),
-            pins: Vec::new(),
-        };
+
         let plan = RankingPlan::new(evidence, vec![seeds.into()]);
         let popular = self.popular.find_rows(evidence.catalog);
         let sources = plan.build_blend_sources(&Blends::default(), popular);
-        let candidates = collect_scores(&rules, &sources, &filters, evidence.catalog);
-        let place = candidates.iter().position(|candidate| candidate.row == taken)?;
-        Some((candidates.iter().map(|candidate| to_part_scores(&plan, candidate)).collect(), place))
+        let describe = |row| PartScores {
+            currency: evidence.currency(row, plan.trend_share),
+            ..PartScores::default()
+        };
+        TrialQuestion { sources: &sources, filters: &filters, taken: &[taken] }.add_to(
+            trial,
+            evidence.catalog,
+            describe,
+        );
     }
 }
 
@@ -162,9 +162,11 @@ fn build_seeds(
     };
     match occasion {
         Occasion::NoSeeds => SeedItems::from_viewed_items(None),
-        Occasion::InView => SeedItems::from_viewed_items(last_rows(1)),
+        Occasion::InView | Occasion::Together | Occasion::Cart => {
+            SeedItems::from_viewed_items(last_rows(1))
+        }
         Occasion::Session => SeedItems::from_session(&last_rows(SESSION_ITEMS)),
-        Occasion::Profile => {
+        Occasion::Profile | Occasion::Again | Occasion::NextOrder => {
             let to_interaction = |(item, at): (u32, UnixMillis)| {
                 let item = lists.numbering.item_ids().get(item as usize)?.clone();
                 Some(PastInteraction::new(item, EventKind::View, 1.0, at))
@@ -173,19 +175,4 @@ fn build_seeds(
             SeedItems::from_history(Signal::Behavior, history.iter(), catalog, moment)
         }
     }
-}
-
-fn to_part_scores(plan: &RankingPlan<'_>, candidate: &Candidate) -> PartScores {
-    let currency = plan.evidence.currency(candidate.row, plan.trend_share);
-    let mut parts = PartScores { currency, ..PartScores::default() };
-    for score in &candidate.source_scores {
-        let part = match SourceKind::from_name(score.source).map(|kind| kind.weight) {
-            Some(SourceWeight::Learned(part)) => Some(part),
-            _ => FitKind::from_name(score.source).map(|kind| kind.part),
-        };
-        if let Some(own) = part.and_then(|part| parts.scores.get_mut(part as usize)) {
-            *own = score.score;
-        }
-    }
-    parts
 }

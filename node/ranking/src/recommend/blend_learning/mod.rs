@@ -1,0 +1,70 @@
+//! Learns the blends of a domain. Events are held back from the lists, and then asked for with the sources that serve
+//! requests.
+
+mod next_items;
+mod order_priors;
+mod orders;
+
+pub use next_items::BlendLesson;
+pub use order_priors::choose_order_priors;
+pub use orders::{HeldBackOrder, OrderLesson};
+
+use bailiwick_core::policy::AlgorithmVariant;
+use bailiwick_core::ranking::{
+    BlendTrial, Candidate, CandidateFilter, CandidateSource, PartScores, RankingRequest, RowId,
+    collect_scores,
+};
+
+use super::source_table::{FitKind, SourceKind, SourceWeight};
+use crate::catalog::CatalogView;
+
+/// With fewer cases the priors stay.
+const CASES_MIN: usize = 50;
+
+/// A request whose right answers are known.
+struct TrialQuestion<'a> {
+    sources: &'a [Box<dyn CandidateSource + 'a>],
+    filters: &'a [Box<dyn CandidateFilter + 'a>],
+    taken: &'a [RowId],
+}
+
+impl TrialQuestion<'_> {
+    /// Asks the sources, and adds their candidates as one case. `describe` gives the factors of a row's fits.
+    fn add_to(
+        &self,
+        trial: &mut BlendTrial,
+        catalog: &CatalogView<'_>,
+        describe: impl Fn(RowId) -> PartScores,
+    ) {
+        let rules = RankingRequest {
+            granted_signals: AlgorithmVariant::ProfileStandard.required_signals(),
+            limit: 20,
+            constraints: Default::default(),
+            objectives: Default::default(),
+            exploration: Default::default(),
+            pins: Vec::new(),
+        };
+        let candidates = collect_scores(&rules, self.sources, self.filters, catalog);
+        let find_place =
+            |row: &RowId| candidates.iter().position(|candidate| candidate.row == *row);
+        let taken = Vec::from_iter(self.taken.iter().filter_map(find_place));
+        if !taken.is_empty() {
+            let scores =
+                Vec::from_iter(candidates.iter().map(|own| add_scores(describe(own.row), own)));
+            trial.add_case(&scores, &taken);
+        }
+    }
+}
+
+fn add_scores(mut parts: PartScores, candidate: &Candidate) -> PartScores {
+    for score in &candidate.source_scores {
+        let part = match SourceKind::from_name(score.source).map(|kind| kind.weight) {
+            Some(SourceWeight::Learned(part)) => Some(part),
+            _ => FitKind::from_name(score.source).map(|kind| kind.part),
+        };
+        if let Some(own) = part.and_then(|part| parts.scores.get_mut(part as usize)) {
+            *own = score.score;
+        }
+    }
+    parts
+}

@@ -1,0 +1,132 @@
+//! The sources that rest on purchases: the user's own, and the shop's recent ones.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{Signal, SignalSet};
+use bailiwick_core::ranking::{BlendPart, CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_learning::fade_purchase;
+
+use super::{CandidateResult, score_rows, signal_set, to_source_score};
+use crate::recommend::evidence::Evidence;
+use crate::recommend::{PastInteraction, source_table};
+
+const RECENT_HALF_LIFE_DAYS: f32 = 21.0;
+/// A purchase counts `(RATE_OFFSET + rate)^RATE_EXPONENT`, by the rate at which others repeat it.
+const RATE_OFFSET: f32 = 0.05;
+const RATE_EXPONENT: f32 = 0.3;
+
+/// The weight of a user's purchases of one item.
+#[derive(Clone, Copy, Default)]
+struct PurchaseWeights {
+    all: f32,
+    recent: f32,
+}
+
+/// The items that a user has bought.
+#[derive(Default)]
+pub(in crate::recommend) struct OwnPurchases {
+    weights: BTreeMap<RowId, PurchaseWeights>,
+    largest: PurchaseWeights,
+}
+
+impl OwnPurchases {
+    pub(in crate::recommend) fn from_history(
+        history: &[PastInteraction],
+        evidence: &Evidence<'_>,
+        now: UnixMillis,
+        can_use: &dyn Fn(RowId) -> bool,
+    ) -> Self {
+        let mut purchases = Self::default();
+        for own in history.iter().filter(|own| !own.purchase_times.is_empty()) {
+            let Some(row) = evidence.catalog.find_row(&own.item).filter(|row| can_use(*row)) else {
+                continue;
+            };
+            let each = (RATE_OFFSET + evidence.repeat_rate(row)).powf(RATE_EXPONENT);
+            let weights = purchases.weights.entry(row).or_default();
+            for at in &own.purchase_times {
+                weights.all += each;
+                weights.recent += each * fade_purchase(*at, now, RECENT_HALF_LIFE_DAYS);
+            }
+            purchases.largest.all = purchases.largest.all.max(weights.all);
+            purchases.largest.recent = purchases.largest.recent.max(weights.recent);
+        }
+        purchases
+    }
+
+    pub(in crate::recommend) fn is_empty(&self) -> bool {
+        self.weights.is_empty()
+    }
+
+    /// Returns the score of a row by one of the [`RepeatSource::PARTS`]. The best row has 1.
+    pub(super) fn score(&self, part: BlendPart, row: RowId) -> f32 {
+        self.weights.get(&row).map_or(0.0, |own| match part {
+            BlendPart::RecentRepeats => own.recent / self.largest.recent.max(f32::MIN_POSITIVE),
+            _ => own.all / self.largest.all,
+        })
+    }
+}
+
+/// The user's own purchases.
+pub(in crate::recommend) struct RepeatSource<'a> {
+    pub(in crate::recommend) part: BlendPart,
+    pub(in crate::recommend) purchases: &'a OwnPurchases,
+    /// Whether it only scores what other sources bring. A purchase has nothing to do with the item in view.
+    pub(in crate::recommend) only_scores: bool,
+}
+
+impl RepeatSource<'_> {
+    pub(in crate::recommend) const PARTS: [BlendPart; 2] =
+        [BlendPart::Repeats, BlendPart::RecentRepeats];
+}
+
+impl CandidateSource for RepeatSource<'_> {
+    fn name(&self) -> &'static str {
+        match self.part {
+            BlendPart::RecentRepeats => source_table::RECENT_REPEATS,
+            _ => source_table::REPEATS,
+        }
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        signal_set(&[Signal::Behavior, Signal::Aggregate])
+    }
+
+    fn find_candidates(&self, _: usize, filter: &RowFilter<'_>) -> CandidateResult {
+        if self.only_scores {
+            return Ok(Vec::new());
+        }
+        let rows = self.purchases.weights.keys().copied().filter(|row| filter.allows(*row));
+        let mut found = score_rows(self, rows)?;
+        found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
+        Ok(found)
+    }
+
+    fn score(&self, row: RowId) -> Option<SourceScore> {
+        to_source_score(self.name(), Some(Signal::Behavior), self.purchases.score(self.part, row))
+    }
+}
+
+/// The best sellers of the last weeks.
+pub(in crate::recommend) struct SalesSource<'a>(pub(in crate::recommend) &'a Evidence<'a>);
+
+impl CandidateSource for SalesSource<'_> {
+    fn name(&self) -> &'static str {
+        source_table::SALES
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        signal_set(&[Signal::Aggregate])
+    }
+
+    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+        let items = self.0.sales().into_iter().flat_map(|sales| sales.best_sellers());
+        let rows = items.filter_map(|item| self.0.lists?.number_to_row(*item));
+        score_rows(self, filter.select(rows).take(wanted))
+    }
+
+    fn score(&self, row: RowId) -> Option<SourceScore> {
+        let share = self.0.sales()?.share_of(self.0.lists?.row_to_number(row)?);
+        to_source_score(source_table::SALES, Some(Signal::Aggregate), share)
+    }
+}
