@@ -4,31 +4,36 @@ use std::path::PathBuf;
 
 use bailiwick_core::circles::LearningCircles;
 use bailiwick_learning::{DomainBalancing, TrainingOptions};
-use clap::Args;
+use clap::{ArgGroup, Args};
 
-/// Measure how good and how fair the slates are, on a history in time or on a split data set. By default a real cluster
-/// loads the data, trains on it and answers through its public API.
+/// Measure how good and how fair the slates are: on a shop's orders, a history in time or a split data set. By default
+/// a real cluster loads the data, trains on it and answers through its public API.
 #[derive(Debug, Clone, Args)]
+#[command(group(ArgGroup::new("history").conflicts_with_all([
+    "path", "in_process", "central", "domains", "circles", "cluster", "threads", "every", "held_out", "sweep",
+    "epsilon", "balance", "against", "svg",
+])))]
 pub struct EvalArgs {
     /// Folder with `train.tsv.gz` and `test.tsv.gz`. Each has a header and the columns user and item, numbered from
     /// 0. An `items.tsv.gz` may add the columns title, creator, category and language.
-    #[arg(long, required_unless_present = "replay")]
+    #[arg(long, required_unless_present_any = ["replay", "orders"])]
     pub path: Option<PathBuf>,
     /// Replay this file of events in time, and ask for each next item beside three baselines. It may be any file that
     /// `import events` reads. `fading` is a made-up news site, and `small` one with 250 views a day.
-    #[arg(long, value_name = "FILE", conflicts_with_all = [
-        "path", "in_process", "central", "domains", "circles", "cluster", "threads", "every", "held_out", "sweep",
-        "epsilon", "balance", "against", "svg",
-    ])]
+    #[arg(long, value_name = "FILE", group = "history")]
     pub replay: Option<PathBuf>,
-    /// With --replay: a file of items, as `import items` reads it.
-    #[arg(long, value_name = "FILE", requires = "replay")]
+    /// Judge a shop's rows on the last 28 days of this file of orders, beside three baselines. It may be any file that
+    /// `import events` reads.
+    #[arg(long, value_name = "FILE", group = "history", conflicts_with = "days")]
+    pub orders: Option<PathBuf>,
+    /// With --replay or --orders: a file of items, as `import items` reads it.
+    #[arg(long, value_name = "FILE", requires = "history")]
     pub items: Option<PathBuf>,
     /// With --replay: the number of last days that are judged.
     #[arg(long, default_value_t = 5, requires = "replay", value_parser = clap::value_parser!(u16).range(1..=85))]
     pub days: u16,
-    /// With --replay: the most events of a day that are asked for.
-    #[arg(long, default_value_t = 1000, requires = "replay", value_parser = clap::value_parser!(u32).range(1..))]
+    /// With --replay: the most events of a day that are asked for. With --orders: the most cases of a row.
+    #[arg(long, default_value_t = 1000, requires = "history", value_parser = clap::value_parser!(u32).range(1..))]
     pub cases: u32,
     /// Train and rank in this process, without a cluster. The sums and scores are the same, but there are no links,
     /// packs and minimums. --central, --domains, --threads, --held-out, --sweep, --epsilon and --balance imply this
@@ -63,7 +68,7 @@ pub struct EvalArgs {
     /// Evaluate every n-th user only, for a quick look.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub every: u32,
-    /// Seed of the resampling, of the noise and of the held-out items.
+    /// Seed of the resampling, of the noise, of the held-out items and of the cases of --orders.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// Evaluate by this share of every user's training items, instead of the test items. They are left out of

@@ -18,10 +18,24 @@ pub enum EvalError {
     #[error(transparent)]
     Read(#[from] bailiwick_import::ReadError),
     /// The events to replay have no order.
-    #[error(
-        "--replay: the events have no times, or all the same; name a file with a column of times"
-    )]
+    #[error("the events have no times, or all the same; name a file with a column of times")]
     NoTimes,
+    /// The file of orders has no purchase that counts.
+    #[error(
+        "--orders: no row is a purchase with a time and a known item; see `import events --dry-run`, and check that \
+         --items has the same ids"
+    )]
+    NoPurchases,
+    /// No row has enough cases.
+    #[error(
+        "--orders: the last days give {found} cases, and a row needs {needed}; export more orders with several items, \
+         or of returning customers"
+    )]
+    TooFewOrders {
+        /// The most cases of any row.
+        found: usize,
+        needed: usize,
+    },
     /// The model can't be trained.
     #[error("learning stopped: {0}")]
     Learning(#[from] LearningError),
@@ -73,6 +87,8 @@ impl EvalError {
             Self::Learning(error) => error.kind(),
             Self::Read(_)
             | Self::NoTimes
+            | Self::NoPurchases
+            | Self::TooFewOrders { .. }
             | Self::NoTestItems
             | Self::UnknownDomain { .. }
             | Self::TooManyDomains

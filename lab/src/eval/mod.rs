@@ -1,5 +1,5 @@
 //! `bailiwick eval`: measures how good and how fair the slates are, on a public data set with training and test
-//! items. With `--replay` it replays a history in time instead (`replay/`).
+//! items. With `--replay` it replays a history in time instead, and with `--orders` it judges a shop's rows (`replay/`).
 //!
 //! A [`SlateSource`] makes the slates. It is either a real cluster or a model in this process. The cluster is started
 //! for the evaluation and used through its public API. The model is trained on pooled data or circle by circle. The
@@ -23,7 +23,7 @@ mod training;
 pub use args::EvalArgs;
 pub use baseline_comparison::{BaselineComparisons, MeanDifference, PairedComparison};
 pub use error::EvalError;
-pub use replay::{ReplayReport, replay_history};
+pub use replay::{OrdersReport, ReplayReport, judge_orders, replay_history};
 pub use report::fairness::{FairnessReport, GroupMetrics};
 pub use report::times::ElapsedTime;
 pub use report::{DomainMetrics, EvalReport, VariantMetrics};
@@ -167,6 +167,11 @@ fn collect_slates(
 /// Runs the evaluation and prints its report.
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub fn run_and_report(args: &EvalArgs) -> Result<(), EvalError> {
+    if let Some(file) = &args.orders {
+        let report = judge_orders(file, args, |line| eprintln!("{line}"))?;
+        println!("{}", format_report(&report, args));
+        return Ok(());
+    }
     if let Some(file) = &args.replay {
         let report = replay_history(file, args, |line| eprintln!("{line}"))?;
         println!("{}", format_report(&report, args));

@@ -43,6 +43,7 @@ fn args(path: &Path) -> EvalArgs {
     EvalArgs {
         path: Some(path.to_owned()),
         replay: None,
+        orders: None,
         items: None,
         days: 10,
         cases: 500,

@@ -1,19 +1,31 @@
 //! A history to replay: numbered users and items, and their events in the order of time.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_import::{EventFile, EventOptions, ItemFile, ReadOptions};
+use bailiwick_import::{EventFile, EventOptions, ItemFile, ItemRow, ReadOptions, RowReport};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{RATING_MAX, RATING_MIN};
 
 use crate::eval::EvalError;
 
 /// A longer history is compressed into this time, because the law drops older events.
-const SPAN_MAX_MS: i64 = 170 * DAY_MS;
+pub(super) const SPAN_MAX_MS: i64 = 170 * DAY_MS;
+/// The user of all orders that name no customer.
+pub(super) const NO_CUSTOMER: u32 = u32::MAX;
+
+/// The events of a file that a history keeps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EventChoice {
+    /// All events of users. Only their items exist.
+    All,
+    /// The purchases, with their orders. A file of items is the whole catalog, so postage and fees stay out.
+    Purchases,
+}
 
 /// One event.
 #[derive(Clone, Copy)]
@@ -23,11 +35,12 @@ pub(super) struct ReplayEvent {
     pub(super) at: i64,
     pub(super) kind: &'static str,
     pub(super) value: Option<f64>,
+    pub(super) order: Option<u32>,
 }
 
 impl ReplayEvent {
     pub(super) fn view(user: u32, item: u32, at: i64) -> Self {
-        Self { user, item, at, kind: "view", value: None }
+        Self { user, item, at, kind: "view", value: None, order: None }
     }
 
     /// Returns whether the user took the item.
@@ -51,65 +64,67 @@ impl ReplayHistory {
     pub(super) fn read(
         events_file: &Path,
         items_file: Option<&Path>,
+        choice: EventChoice,
         say: &mut impl FnMut(&str),
     ) -> Result<Self, EvalError> {
         let read = ReadOptions::default();
         let mut options = EventOptions::default();
         let items_file = items_file.map(|file| ItemFile::open(file, &read)).transpose()?;
         items_file.iter().for_each(|file| file.update_variants(&mut options.variants));
-        let mut users = HashMap::new();
+        let wants_orders = choice == EventChoice::Purchases;
+        let is_catalog_whole = wants_orders && items_file.is_some();
         let mut numbers = HashMap::new();
-        let mut items = Vec::new();
-        let mut events = Vec::new();
-        let file = EventFile::open(events_file, &read, options)?;
-        let summary = file.read_events(|row| {
-            let Some(at) = row.at.and_then(|at| at.parse::<jiff::Timestamp>().ok()) else {
-                return ControlFlow::Continue(());
-            };
-            let next_user = users.len() as u32;
-            let user = *users.entry(row.person).or_insert(next_user);
-            let item = *numbers.entry(row.item).or_insert_with(|| {
-                items
-                    .push(v1::Item { title: row.title.unwrap_or_default(), ..v1::Item::default() });
-                items.len() as u32 - 1
-            });
-            events.push(ReplayEvent {
-                user,
-                item,
-                at: at.as_millisecond(),
-                kind: row.kind,
-                value: row.value,
-            });
-            ControlFlow::Continue(())
-        })?;
-        let untimed = summary.events - events.len() as u64;
-        say(&format!(
-            "{} rows gave {} events; {untimed} more have no time",
-            file.row_count(),
-            events.len()
-        ));
+        let mut described = HashMap::new();
         if let Some(file) = items_file {
             file.read_items(|row| {
-                if let Some(item) =
-                    numbers.get(&row.item).and_then(|number| items.get_mut(*number as usize))
-                {
-                    let title = row.title;
-                    let category = row.category;
-                    let creator = row.creator;
-                    let language = row.language;
-                    let vector = row.vector;
-                    *item = v1::Item {
-                        title,
-                        category,
-                        creator,
-                        language,
-                        vector,
-                        ..v1::Item::default()
-                    };
+                if is_catalog_whole {
+                    number_id(&mut numbers, row.item.clone());
                 }
+                described.insert(row.item.clone(), row_to_item(row));
                 ControlFlow::Continue(())
             })?;
         }
+        let mut users = HashMap::new();
+        let mut orders = HashMap::new();
+        let mut events = Vec::new();
+        let mut left_out = RowReport::default();
+        let file = EventFile::open(events_file, &read, options)?;
+        let summary = file.read_events(|row| {
+            let has_person = !row.person.is_empty();
+            let mut leave_out = |reason: &str| left_out.add_row(row.line, reason);
+            match row.at.and_then(|at| at.parse::<jiff::Timestamp>().ok()) {
+                None => leave_out("no time"),
+                _ if !wants_orders && !has_person => leave_out("no person id"),
+                _ if wants_orders && row.kind != "purchase" => leave_out("no purchase"),
+                _ if is_catalog_whole && !numbers.contains_key(&row.item) => {
+                    leave_out("--items lacks the item")
+                }
+                Some(at) => {
+                    let title = row.title.unwrap_or_default();
+                    described
+                        .entry(row.item.clone())
+                        .or_insert_with(|| v1::Item { title, ..v1::Item::default() });
+                    let user =
+                        if has_person { number_id(&mut users, row.person) } else { NO_CUSTOMER };
+                    // Without a number, a customer's purchases of one moment are one order.
+                    let order = row.order.unwrap_or_else(|| at.to_string());
+                    events.push(ReplayEvent {
+                        user,
+                        item: number_id(&mut numbers, row.item),
+                        at: at.as_millisecond(),
+                        kind: row.kind,
+                        value: row.value,
+                        order: wants_orders.then(|| number_id(&mut orders, (user, order))),
+                    });
+                }
+            }
+            ControlFlow::Continue(())
+        })?;
+        say(&format!("{} rows gave {} events", file.row_count(), events.len()));
+        left_out.add_report(summary.reported);
+        left_out.groups().iter().for_each(|group| say(&format!("left out: {group}")));
+        let ids = BTreeMap::from_iter(numbers.into_iter().map(|(id, number)| (number, id)));
+        let items = ids.values().map(|id| described.remove(id).unwrap_or_default()).collect();
         Ok(Self { items, user_count: users.len(), events, time_scale: 1.0 })
     }
 
@@ -153,6 +168,18 @@ impl ReplayHistory {
     }
 }
 
+/// Returns the number of an id. A new id gets the next one.
+fn number_id<T: Eq + Hash>(numbers: &mut HashMap<T, u32>, id: T) -> u32 {
+    let next = numbers.len() as u32;
+    *numbers.entry(id).or_insert(next)
+}
+
+/// Keeps the fields that describe an item. Today's stock and dates did not hold in the past.
+fn row_to_item(row: ItemRow) -> v1::Item {
+    let ItemRow { title, description, category, creator, language, vector, .. } = row;
+    v1::Item { title, description, category, creator, language, vector, ..v1::Item::default() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -160,7 +187,8 @@ mod tests {
     fn read(text: &str) -> Result<ReplayHistory, EvalError> {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("orders.csv"), text).unwrap();
-        ReplayHistory::read(&dir.path().join("orders.csv"), None, &mut |_| ())?.ending_at(0)
+        ReplayHistory::read(&dir.path().join("orders.csv"), None, EventChoice::All, &mut |_| ())?
+            .ending_at(0)
     }
 
     #[test]

@@ -12,7 +12,7 @@ use bailiwick_proto::v1;
 use jiff::Timestamp;
 
 use super::RequestKind;
-use super::history::{ReplayEvent, ReplayHistory};
+use super::history::{NO_CUSTOMER, ReplayEvent, ReplayHistory};
 use crate::eval::cluster::{DomainRouter, find_router, list_domain_routers, user_subject};
 use crate::eval::load::retry;
 use crate::eval::{EvalArgs, EvalError, SLATE_LEN};
@@ -40,7 +40,10 @@ fn ms_to_rfc3339(ms: i64) -> Option<String> {
 }
 
 fn event_to_proto(event: &ReplayEvent) -> v1::Event {
-    let id = event.at.to_string();
+    let id = match event.order {
+        Some(order) => format!("{order}-{}", event.item),
+        None => event.at.to_string(),
+    };
     let item = event.item.to_string();
     let kind = event.kind.into();
     v1::Event {
@@ -53,11 +56,35 @@ fn event_to_proto(event: &ReplayEvent) -> v1::Event {
     }
 }
 
+/// Returns the numbers of the items that answer a request.
+pub(super) async fn fetch_slate(
+    client: &ApiClient,
+    request: &v1::RecommendRequest,
+) -> Result<Vec<u32>, EvalError> {
+    let answer: v1::RecommendResponse =
+        retry(|| client.post("/v1/recommendations", request)).await?;
+    Ok(answer.items.iter().filter_map(|shown| shown.item.parse().ok()).collect())
+}
+
 impl<'a> LiveCluster<'a> {
-    pub(super) async fn start(
+    /// Starts a cluster for `task`, and stops it afterwards.
+    pub(super) fn run_task<T>(
         history: &'a ReplayHistory,
         args: &EvalArgs,
-    ) -> Result<Self, EvalError> {
+        task: impl AsyncFnOnce(&mut Self) -> Result<T, EvalError>,
+    ) -> Result<T, EvalError> {
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+        let result = runtime.block_on(async {
+            let mut live = Self::start(history, args).await?;
+            let result = task(&mut live).await;
+            live.cluster.stop().await;
+            result
+        });
+        runtime.shutdown_background();
+        result
+    }
+
+    async fn start(history: &'a ReplayHistory, args: &EvalArgs) -> Result<Self, EvalError> {
         let cluster = TempCluster::start().await?;
         let routers = list_domain_routers(&cluster)?;
         let DomainRouter { home, client } = find_router(&routers, DOMAIN)?;
@@ -82,8 +109,12 @@ impl<'a> LiveCluster<'a> {
         })
     }
 
-    pub(super) async fn stop(self) {
-        self.cluster.stop().await;
+    /// Adds all items at once and without dates, as a shop's first import does.
+    pub(super) fn add_catalog(&mut self) {
+        self.has_appeared.fill(true);
+        for (number, item) in self.history.items.iter().enumerate() {
+            self.unsent_items.push(v1::Item { item: number.to_string(), ..item.clone() });
+        }
     }
 
     pub(super) fn add_event(&mut self, event: &ReplayEvent) {
@@ -151,12 +182,7 @@ impl<'a> LiveCluster<'a> {
         let mut client = self.client.clone();
         match kind {
             RequestKind::User => {
-                let subject = user_subject(event.user as usize)?;
-                client = client.with_token(&self.cluster.tokens().mint_user_token(
-                    &subject,
-                    &self.home,
-                    AgeBand::Adult,
-                )?)?;
+                client = self.sign_in(event.user)?;
                 request.revision = self.send_events_of(event.user, &client).await?;
             }
             RequestKind::Session => request.session = known.iter().map(u32::to_string).collect(),
@@ -167,10 +193,15 @@ impl<'a> LiveCluster<'a> {
                 });
             }
         }
-        let answer: v1::RecommendResponse =
-            retry(|| client.post("/v1/recommendations", &request)).await?;
-        let wanted = event.item.to_string();
-        Ok(answer.items.iter().position(|shown| shown.item == wanted).unwrap_or(usize::MAX))
+        let slate = fetch_slate(&client, &request).await?;
+        Ok(slate.iter().position(|item| *item == event.item).unwrap_or(usize::MAX))
+    }
+
+    /// Returns a client with the token of a user.
+    pub(super) fn sign_in(&self, user: u32) -> Result<ApiClient, EvalError> {
+        let subject = user_subject(user as usize)?;
+        let token = self.cluster.tokens().mint_user_token(&subject, &self.home, AgeBand::Adult)?;
+        Ok(self.client.with_token(&token)?)
     }
 
     fn operator(&self) -> Result<ApiClient, EvalError> {
@@ -220,7 +251,10 @@ impl<'a> LiveCluster<'a> {
         for events in events.chunks(EVENTS_MAX) {
             let to_row = |event: &ReplayEvent| {
                 let v1::Event { id, item, kind, value, at, .. } = event_to_proto(event);
-                let person = user_subject(event.user as usize)?.as_str().into();
+                let person = match event.user {
+                    NO_CUSTOMER => String::new(),
+                    user => user_subject(user as usize)?.as_str().into(),
+                };
                 let age_band = Some(AgeBand::Adult.to_string());
                 Ok(v1::ImportedEvent {
                     person,
@@ -230,6 +264,7 @@ impl<'a> LiveCluster<'a> {
                     kind,
                     value,
                     at,
+                    order: event.order.map(|order| format!("order-{order}")),
                     ..Default::default()
                 })
             };

@@ -7,8 +7,10 @@ mod baselines;
 mod fading_site;
 mod history;
 mod live_cluster;
+mod orders;
 mod report;
 
+pub use orders::{OrdersReport, judge_orders};
 pub use report::ReplayReport;
 
 use std::path::Path;
@@ -17,7 +19,7 @@ use bailiwick_core::time::DAY_MS;
 
 use self::baselines::LiveBaselines;
 use self::fading_site::SiteSize;
-use self::history::{ReplayEvent, ReplayHistory};
+use self::history::{EventChoice, ReplayEvent, ReplayHistory};
 use self::live_cluster::LiveCluster;
 use self::report::ReplayTally;
 use super::{EvalArgs, EvalError};
@@ -52,18 +54,17 @@ pub fn replay_history(
     let history = match file.to_str() {
         Some("fading") => fading_site::make_history(SiteSize::USUAL, args.seed),
         Some("small") => fading_site::make_history(SiteSize::SMALL, args.seed),
-        _ => ReplayHistory::read(file, args.items.as_deref(), &mut say)?,
+        _ => ReplayHistory::read(file, args.items.as_deref(), EventChoice::All, &mut say)?,
     };
-    let history = history.ending_at(jiff::Timestamp::now().as_millisecond() - 60_000)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let report = runtime.block_on(async {
-        let mut cluster = LiveCluster::start(&history, args).await?;
-        let report = replay_days(&history, &mut cluster, args, &mut say).await;
-        cluster.stop().await;
-        report
-    });
-    runtime.shutdown_background();
-    report
+    let history = history.ending_at(choose_end_ms())?;
+    LiveCluster::run_task(&history, args, async |cluster| {
+        replay_days(&history, cluster, args, &mut say).await
+    })
+}
+
+/// Returns the time of the last event that a cluster gets: a minute ago.
+fn choose_end_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond() - 60_000
 }
 
 async fn replay_days(

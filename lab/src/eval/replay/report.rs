@@ -9,7 +9,7 @@ use super::history::ReplayHistory;
 use super::{RequestKind, baselines};
 use crate::eval::SLATE_LEN;
 
-const PRODUCT: &str = "Bailiwick";
+pub(super) const PRODUCT: &str = "Bailiwick";
 
 /// The figures of one recommender.
 #[derive(Debug, Clone, PartialEq, Serialize)]

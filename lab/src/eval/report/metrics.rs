@@ -163,9 +163,14 @@ pub(in crate::eval) fn recall(list: &[u32], test: &[u32]) -> f64 {
 
 /// Returns the normalized discounted cumulative gain (NDCG) of the list.
 pub(in crate::eval) fn ndcg(list: &[u32], test: &[u32]) -> f64 {
+    ndcg_at(SLATE_LEN, list, test)
+}
+
+/// Returns the NDCG of a list that has at most `length` items.
+pub(in crate::eval) fn ndcg_at(length: usize, list: &[u32], test: &[u32]) -> f64 {
     let gain = |at: usize| 1.0 / ((at + 2) as f64).log2();
     let hits = list.iter().enumerate().filter(|(_, item)| test.contains(item));
-    let ideal: f64 = (0..test.len().min(SLATE_LEN)).map(gain).sum();
+    let ideal: f64 = (0..test.len().min(length)).map(gain).sum();
     hits.map(|(at, _)| gain(at)).sum::<f64>() / ideal
 }
 
