@@ -106,12 +106,21 @@ fn this_hour_s_item_rises_above_yesterday_s_and_last_week_s_not_at_all() {
 }
 
 #[test]
+fn above_the_floor_each_linked_user_counts_for_a_trend() {
+    let taken = [users(5, &[0], 0), users(9, &[1], 0), users(4, &[2], 0)];
+    let now = UnixMillis(0);
+    let trends =
+        EventTimeline::new(ITEMS, &histories(&taken), Vec::new(), 5).trends_at(now, now, &[]);
+    assert_eq!(Vec::from_iter(trends.list_rising(1).map(|(item, _)| item)), [1, 0]);
+}
+
+#[test]
 fn an_item_is_new_by_its_date_unless_enough_users_took_it_before() {
     let now = UnixMillis(90 * DAY_MS);
     let taken = [users(5, &[1], 0), users(4, &[2], 0)];
     let dates = vec![(now.plus_ms(-DAY_MS), 0), (now, 1), (now, 2), (now.plus_ms(DAY_MS), 3)];
     let trends = EventTimeline::new(ITEMS, &histories(&taken), dates, 5).trends_at(now, now, &[]);
-    assert_eq!(Vec::from_iter(trends.list_new()), [(2, 1.0), (0, 0.5 / 1.1)]);
+    assert_eq!(Vec::from_iter(trends.list_new()), [(2, 1.0), (0, 0.5)]);
 }
 
 #[test]

@@ -15,8 +15,6 @@ use super::rough::round_count;
 const WINDOW_MS: i64 = 3 * DAY_MS;
 /// The parts of an event's weight, each with its half-life in days. Few events still count through the slow part.
 const FADING_PARTS: [(f32, f32); 2] = [(0.8, 0.125), (0.2, 1.0)];
-/// The same fading in steps, for rough counts: the age in days below which an event has a weight.
-const ROUGH_STEPS: [(f32, f32); 4] = [(0.125, 0.38), (0.375, 0.23), (1.0, 0.105), (3.0, 0.055)];
 /// The mean weight of an event whose hour is not known, on its own day.
 const DAY_WEIGHT: f32 = 0.4;
 /// The most items that count as new.
@@ -30,7 +28,7 @@ pub struct ItemTrend {
     pub item: u32,
     /// The number of users of the last three days. It is 0 below the floor, and so are the next two fields.
     pub users: u32,
-    /// The sum of their faded events. Below the built-in `k_min`, it is made of rounded counts.
+    /// The sum of their faded events. Below the built-in `k_min`, the count of aggregate events is rounded.
     pub rate: f32,
     /// The rate as a share of all users that the item ever had, 0 to 1.
     pub liveliness: f32,
@@ -97,10 +95,9 @@ impl ItemTrends {
         released.map(move |trend| (trend.item, trend.rate / best))
     }
 
-    /// Returns the new items, best first. The 11th counts half of its novelty, so a large upload floods no slate.
+    /// Returns the new items with their novelty, the newest first.
     pub fn list_new(&self) -> impl Iterator<Item = (u32, f32)> {
-        let places = self.new_items.iter().enumerate();
-        places.map(|(place, (item, novelty))| (*item, novelty / (1.0 + place as f32 / 10.0)))
+        self.new_items.iter().copied()
     }
 }
 
@@ -176,7 +173,6 @@ impl EventTimeline {
             own.total = self.user_counts.get(item as usize).copied().unwrap_or_default() as f32;
         }
         sums.retain(|_, own| own.users >= self.users_min);
-        sums.values_mut().for_each(|own| own.round_steps(self.users_min));
         let is_recent = |count: &&DailyCount| count.day > moment.plus_ms(-WINDOW_MS);
         for count in daily.iter().filter(is_recent).filter(|count| count.users >= self.users_min) {
             let own = sums.entry(count.item).or_default();
@@ -205,8 +201,7 @@ impl EventTimeline {
 struct TrendSums {
     users: u32,
     rate: f32,
-    /// The linked users within each of the [`ROUGH_STEPS`].
-    step_users: [u32; ROUGH_STEPS.len()],
+    /// The rate with a rounded count of aggregate events.
     rough_rate: f32,
     /// The number of all users that the item ever had.
     total: f32,
@@ -215,17 +210,10 @@ struct TrendSums {
 impl TrendSums {
     fn add_event(&mut self, age_days: f32) {
         let fade = |(part, half_life): (f32, f32)| part * (-age_days / half_life).exp2();
-        self.rate += FADING_PARTS.into_iter().map(fade).sum::<f32>();
+        let weight: f32 = FADING_PARTS.into_iter().map(fade).sum();
+        self.rate += weight;
+        self.rough_rate += weight;
         self.users += 1;
-        for (users, (age_max, _)) in self.step_users.iter_mut().zip(ROUGH_STEPS) {
-            *users += u32::from(age_days <= age_max);
-        }
-    }
-
-    fn round_steps(&mut self, support: u32) {
-        let steps = self.step_users.into_iter().zip(ROUGH_STEPS);
-        self.rough_rate =
-            steps.map(|(users, (_, weight))| weight * round_count(users, support) as f32).sum();
     }
 
     fn to_trend(&self, item: u32) -> ItemTrend {

@@ -1,10 +1,21 @@
 //! The sources of the items that rise now, and of the new ones.
 
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceError, SourceScore};
+use bailiwick_core::ranking::{
+    CandidateSource, ItemLookup as _, RowFilter, RowId, SourceError, SourceScore,
+};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_learning::ItemTrends;
 
+use crate::catalog::RowBinding;
+use crate::models::ServedLists;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::source_table;
+
+/// The latest publications among which a request looks for items that the lists lack.
+const LATEST_ROWS_MAX: usize = 200;
+/// The place at which a new item counts half of its novelty. So a large upload floods no slate.
+const HALVING_PLACE: f32 = 10.0;
 
 /// One list of the domain's trends.
 pub(in crate::recommend) struct TrendSource<'a> {
@@ -21,6 +32,30 @@ impl<'a> TrendSource<'a> {
 
     pub(in crate::recommend) fn for_new(evidence: &'a Evidence<'a>) -> Self {
         Self { name: source_table::NEW, evidence, share: 1.0 }
+    }
+
+    /// Returns the new rows, best first. An article is read most in its first minutes, so it waits for no build.
+    fn list_new_rows(
+        &self,
+        lists: &RowBinding<ServedLists>,
+        trends: &ItemTrends,
+        filter: &RowFilter<'_>,
+    ) -> impl Iterator<Item = (RowId, f32)> {
+        let catalog = self.evidence.catalog;
+        let date_of = |row: RowId| catalog.metadata(row)?.published.map(|at| at.0);
+        let to_row = move |(item, novelty): (u32, f32)| Some((lists.number_to_row(item)?, novelty));
+        // An upload of the archive brings no news.
+        let newest = trends.list_new().find_map(to_row).and_then(|(row, _)| date_of(row));
+        let since = newest.unwrap_or(lists.stamp.built_ms - DAY_MS);
+        let latest = catalog
+            .newest_rows()
+            .take(LATEST_ROWS_MAX)
+            .take_while(|row| date_of(*row) >= Some(since));
+        let unlisted =
+            latest.filter(|row| lists.row_to_number(*row).is_none() && filter.allows(*row));
+        let unlisted = Vec::from_iter(unlisted.map(|row| (row, 1.0_f32)));
+        let all = unlisted.into_iter().chain(trends.list_new().filter_map(to_row)).enumerate();
+        all.map(|(place, (row, novelty))| (row, novelty / (1.0 + place as f32 / HALVING_PLACE)))
     }
 }
 
@@ -52,18 +87,21 @@ impl CandidateSource for TrendSource<'_> {
                     .number_to_row(*item)
                     .is_some_and(|row| !self.evidence.catalog.is_sensitive(row))
         };
-        let (ranked, signal): (Box<dyn Iterator<Item = (u32, f32)>>, _) = match self.name {
+        let to_row = |(item, score): (u32, f32)| Some((lists.number_to_row(item)?, score));
+        let (ranked, signal): (Box<dyn Iterator<Item = (RowId, f32)>>, _) = match self.name {
             source_table::RISING => {
-                (Box::new(trends.list_rising(users_min).filter(is_released)), Signal::Aggregate)
+                let rising = trends.list_rising(users_min).filter(is_released);
+                (Box::new(rising.filter_map(to_row)), Signal::Aggregate)
             }
-            _ => (Box::new(trends.list_new()), Signal::Catalog),
+            _ => (Box::new(self.list_new_rows(lists, trends, filter)), Signal::Catalog),
         };
-        let to_candidate = |(item, score): (u32, f32)| {
-            let row = lists.number_to_row(item).filter(|row| filter.allows(*row))?;
+        let to_candidate = |(row, score): (RowId, f32)| {
             let source = self.name;
             let score = self.share * score;
-            Some((row, SourceScore { source, signal: Some(signal), score, explanation_item: None }))
+            (row, SourceScore { source, signal: Some(signal), score, explanation_item: None })
         };
-        Ok(ranked.take_while(|_| self.share > 0.0).filter_map(to_candidate).take(wanted).collect())
+        let allowed =
+            ranked.take_while(|_| self.share > 0.0).filter(|(row, _)| filter.allows(*row));
+        Ok(allowed.map(to_candidate).take(wanted).collect())
     }
 }

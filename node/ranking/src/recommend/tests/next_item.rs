@@ -121,6 +121,23 @@ fn a_returning_reader_gets_today_s_items_but_the_archive_keeps_its_neighbors() {
     assert!(rows(&catalog, &liked(&[]), viewing("0005")).iter().all(|row| *row < 30));
 }
 
+/// The lists know item 0. The others came later: one from the archive, one of now, and one that is scheduled.
+#[test]
+fn an_article_is_new_before_the_lists_know_it() {
+    let dates = [(0, "00.5"), (ITEMS, "00.1"), (ITEMS + 1, "00.9"), (ITEMS + 2, "59")];
+    let items = dates.map(|(number, seconds)| v1::Item {
+        published_at: Some(format!("1970-01-01T00:00:{seconds}Z")),
+        ..item(number)
+    });
+    let catalog = ItemCatalog::standalone(None, items.into());
+    let trends = ItemTrends::new(vec![ItemTrend { novelty: 1.0, ..ItemTrend::default() }]);
+    catalog.serve_lists(Arc::new(ServedLists { trends, ..two_series() }));
+    let view = catalog.view();
+    let mut ranking = ranked(&view, &liked(&[]));
+    ranking.items.retain(|item| item.contributions.iter().any(|(score, _)| score.source == "new"));
+    assert_eq!(list_ids(&view, &ranking), ["0401", "0000"]);
+}
+
 /// All vectors share most of their direction, as those of a text model do. Item 0 has nothing else.
 #[test]
 fn an_item_near_the_mean_of_all_vectors_is_not_near_to_every_item() {
