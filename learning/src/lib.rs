@@ -48,7 +48,7 @@ pub use review::{
 pub use scoring::catalog::{CatalogScorer, UserItems};
 pub use scoring::model::{EmbeddingModel, SpectralScale, bf16_to_f32, f32_to_bf16};
 pub use scoring::similarity::{PooledHistory, SimilarityScorer};
-pub use texts::{ItemKinds, TextIndex, TextScores, TextSums};
+pub use texts::{AlternativeScores, ItemKinds, TextIndex, TextScores, TextSums};
 pub use training::holdout::HoldoutSplit;
 pub use training::options::TrainingOptions;
 pub use training::round::{ContrastiveParams, ExampleGroup, RoundTask, TrainingRound};

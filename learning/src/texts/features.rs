@@ -1,20 +1,21 @@
 //! The features of an item: hashes of its creator, categories, year, type and words.
 
 use std::collections::HashSet;
+use std::num::NonZeroU64;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_core::rng::{CounterRng, hash_text};
 
-/// The number of letters of the shortest title word that counts.
-const WORD_LETTERS_MIN: usize = 4;
+use super::words::{find_head_word, fold_text, fold_word, is_long, list_terms};
+
 pub(super) const TYPE: &str = "type";
 pub(super) const TAGS: &str = "tags";
 /// The first words of tags and description that count for similarity, and all that a query finds.
 const DESCRIBING_WORDS_MAX: usize = 24;
 const MENTIONED_WORDS_MAX: usize = 150;
 
-/// The place where a feature was found.
+/// The place where a feature was found. Stored hashes of kinds contain these numbers, so a new one comes last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FeatureKind {
     Creator,
@@ -26,12 +27,14 @@ pub(super) enum FeatureKind {
     Type,
     /// One of the first long words of tags and description.
     DescribingWord,
-    /// A short word of the title, or a word of a category, the type or the creator.
+    /// A word of a category, the type or the creator.
     LabelWord,
     /// Any other word of tags and description.
     MentionedWord,
     /// The last word of the title's main part. In `Cove Tent, green` it names the thing.
     HeadWord,
+    /// A short word of the title.
+    ShortTitleWord,
 }
 
 /// The hash of a feature. Its lowest four bits are its kind.
@@ -41,6 +44,11 @@ pub(super) struct TextFeature(u64);
 impl TextFeature {
     pub(super) fn new(kind: FeatureKind, text: &str) -> Self {
         Self(hash_text(text) << 4 | kind as u64)
+    }
+
+    /// Returns the feature of the same text in another place.
+    pub(super) fn with_kind(self, kind: FeatureKind) -> Self {
+        Self(self.0 & !15 | kind as u64)
     }
 
     pub(super) fn to_bits(self) -> u64 {
@@ -69,10 +77,12 @@ pub(super) struct ItemFeatures {
     pub(super) features: Box<[TextFeature]>,
     /// The factor of the item's similarities.
     pub(super) scale: f32,
+    /// The hash of the head word with its accents. Orders are counted under it, so no rule of folding may change it.
+    pub(super) spelled_head: Option<NonZeroU64>,
 }
 
 impl ItemFeatures {
-    pub(super) fn from_metadata(item: &ItemMetadata) -> Self {
+    pub(super) fn from_metadata(item: &ItemMetadata, folded_title: &str) -> Self {
         use FeatureKind as Kind;
         let list_texts = |name| item.find_attribute(name).into_iter().flat_map(|own| own.texts());
         let mut features = Vec::new();
@@ -83,29 +93,35 @@ impl ItemFeatures {
         if let Some(day) = item.published.and_then(UnixMillis::utc_date) {
             add(Kind::Year, &day.year().to_string());
         }
-        for word in split_words(&item.title) {
-            add(if is_long(&word) { Kind::TitleWord } else { Kind::LabelWord }, &word);
+        for word in list_terms(folded_title) {
+            add(if is_long(word) { Kind::TitleWord } else { Kind::ShortTitleWord }, word);
         }
-        find_head_word(&item.title).iter().for_each(|word| add(Kind::HeadWord, word));
+        let head = find_head_word(&item.title);
+        head.iter().for_each(|word| add(Kind::HeadWord, &fold_word(word)));
         for label in
             item.category.iter().chain(&item.creator).map(Into::into).chain(list_texts(TYPE))
         {
-            split_words(&label).for_each(|word| add(Kind::LabelWord, &word));
+            list_terms(&fold_text(&label)).for_each(|word| add(Kind::LabelWord, word));
         }
         let tags = Vec::from_iter(list_texts(TAGS)).join(" ");
         let mut seen = HashSet::new();
-        let words = split_words(&tags).chain(split_words(&item.description));
+        let folded = fold_text(&tags) + &fold_text(&item.description);
+        let words = list_terms(&folded);
         let mut describing = 0..DESCRIBING_WORDS_MAX;
         for word in words.filter(|word| seen.insert(hash_text(word))).take(MENTIONED_WORDS_MAX) {
-            let describes = is_long(&word) && describing.next().is_some();
-            add(if describes { Kind::DescribingWord } else { Kind::MentionedWord }, &word);
+            let describes = is_long(word) && describing.next().is_some();
+            add(if describes { Kind::DescribingWord } else { Kind::MentionedWord }, word);
         }
         features.sort_unstable();
         features.dedup();
         let size: f32 = features.iter().map(|feature| feature.weight().min(1.0)).sum();
-        // Many items are equally similar. A trace of chance orders them, and not their numbers.
-        let chance = 1.0 + 1e-3 * CounterRng::new(item.id.stable_hash()).draw_centered_f32(0);
-        Self { scale: chance / size.max(1.0).sqrt(), features: features.into() }
+        Self {
+            scale: draw_chance(item) / size.max(1.0).sqrt(),
+            features: features.into(),
+            spelled_head: head.and_then(|word| {
+                NonZeroU64::new(TextFeature::new(Kind::HeadWord, &word.to_lowercase()).to_bits())
+            }),
+        }
     }
 
     pub(super) fn has(&self, feature: TextFeature) -> bool {
@@ -118,19 +134,7 @@ impl ItemFeatures {
     }
 }
 
-/// Returns the words of a text in lower case.
-pub(super) fn split_words(text: &str) -> impl DoubleEndedIterator<Item = String> {
-    text.split(|c: char| !c.is_alphanumeric())
-        .filter(|word| !word.is_empty())
-        .map(str::to_lowercase)
-}
-
-fn is_long(word: &str) -> bool {
-    word.chars().count() >= WORD_LETTERS_MIN
-}
-
-fn find_head_word(title: &str) -> Option<String> {
-    let main = title.split([',', '(', '|', '–']).next()?.split(" - ").next()?;
-    split_words(main)
-        .rfind(|word| word.chars().count() > 2 && word.chars().all(char::is_alphabetic))
+/// Returns a factor near 1. Many items are equally similar. A trace of chance orders them, and not their numbers.
+pub(super) fn draw_chance(item: &ItemMetadata) -> f32 {
+    1.0 + 1e-3 * CounterRng::new(item.id.stable_hash()).draw_centered_f32(0)
 }

@@ -44,13 +44,12 @@ impl TextIndex {
     /// Returns the hash of the one name under which orders count an item. That is its type, unless nearly all items have
     /// it. Else it is the last word of its title, if that names a part of its category. Else it is its smallest category.
     pub fn name_kind(&self, item: u32) -> Option<u64> {
-        let own = &self.items.get(item as usize)?.features;
+        let own = self.items.get(item as usize)?;
         let find_rarest = |kind| {
-            let features = own.iter().copied().filter(move |feature| feature.is_of(kind));
+            let features = own.features.iter().copied().filter(move |feature| feature.is_of(kind));
             features.min_by_key(|feature| self.items_of(*feature).len())
         };
-        let is_telling =
-            |name: &TextFeature| 10 * self.items_of(*name).len() < 9 * self.described_count;
+        let is_telling = |name: &TextFeature| self.is_telling(*name);
         let category = find_rarest(FeatureKind::Category);
         let is_shelf = |word: &TextFeature| {
             let namesakes = self.items_of(*word).iter().take(SAMPLED_NAMESAKES_MAX);
@@ -62,8 +61,10 @@ impl TextIndex {
             inside >= SHELF_ITEMS_MIN && 5 * inside >= 4 * namesakes.count()
         };
         let name = find_rarest(FeatureKind::Type).filter(is_telling);
-        let name = name.or_else(|| find_rarest(FeatureKind::HeadWord).filter(is_shelf));
-        name.or(category.filter(is_telling)).map(TextFeature::to_bits)
+        let head = find_rarest(FeatureKind::HeadWord).filter(|word| self.is_kind_name(*word));
+        name.map(TextFeature::to_bits)
+            .or_else(|| head.filter(is_shelf).and(own.spelled_head).map(u64::from))
+            .or(category.filter(is_telling).map(TextFeature::to_bits))
     }
 
     fn share_features(&self, item: u32) -> Vec<(TextFeature, f32)> {
@@ -71,6 +72,8 @@ impl TextIndex {
         let mut shares = Vec::new();
         for (kind, weight) in FEATURE_WEIGHTS {
             let shared = own.iter().filter(|own| own.is_of(kind) && self.items_of(**own).len() > 1);
+            let shared =
+                shared.filter(|own| kind != FeatureKind::HeadWord || self.is_kind_name(**own));
             let rarities = Vec::from_iter(shared.map(|own| (*own, self.rarity(*own))));
             shares.extend(scale_to_sum(rarities, weight));
         }

@@ -4,19 +4,30 @@
 //! The similarity of two items is the sum over their shared features, divided by the root of each one's number of
 //! features. A feature counts by its squared inverse document frequency.
 
+mod alternatives;
 mod features;
+mod heads;
 mod kinds;
 mod query;
 mod scores;
+#[cfg(test)]
+mod script_tests;
+mod titles;
+mod words;
 
+pub use alternatives::AlternativeScores;
 pub use kinds::ItemKinds;
 pub use scores::{TextScores, TextSums};
 
 use std::collections::HashMap;
+use std::hash::Hash;
 
 use bailiwick_core::ranking::ItemMetadata;
 
-use self::features::{ItemFeatures, TextFeature};
+use self::features::{ItemFeatures, TextFeature, draw_chance};
+use self::heads::{HeadCounts, list_changed_words};
+use self::titles::TitleIndex;
+use self::words::fold_text;
 
 /// A feature of more items is common. It adds to scores, but its items are not gone through.
 const FEATURE_ITEMS_MAX: usize = 500;
@@ -31,6 +42,8 @@ pub struct TextIndex {
     items_by_feature: HashMap<TextFeature, Vec<u32>>,
     /// The number of items with a feature.
     described_count: usize,
+    head_counts: HeadCounts,
+    titles: TitleIndex,
 }
 
 impl TextIndex {
@@ -49,23 +62,28 @@ impl TextIndex {
 
     /// Sets the texts of an item. `None` removes them.
     pub fn set_item(&mut self, item: u32, metadata: Option<&ItemMetadata>) {
-        let new = metadata.map(ItemFeatures::from_metadata).unwrap_or_default();
+        let title = metadata.map(|own| fold_text(&own.title)).unwrap_or_default();
+        self.titles.set_title(item, &title, metadata.map_or(0.0, draw_chance));
+        let new = metadata.map(|own| ItemFeatures::from_metadata(own, &title)).unwrap_or_default();
+        let words = list_changed_words(
+            self.items.get(item as usize).unwrap_or(&ItemFeatures::default()),
+            &new,
+        );
+        let old_counts = self.count_heads(&words);
+        self.set_features(item, new);
+        self.head_counts.replace_counts(old_counts, self.count_heads(&words));
+    }
+
+    fn set_features(&mut self, item: u32, new: ItemFeatures) {
         self.items.resize_with(self.items.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.items.len(), 0.0);
         self.scales.get_mut(item as usize).into_iter().for_each(|scale| *scale = new.scale);
         let Some(old) = self.items.get_mut(item as usize) else { return };
         for feature in old.features.iter().filter(|feature| !new.has(**feature)) {
-            let Some(items) = self.items_by_feature.get_mut(feature) else { continue };
-            if let Ok(place) = items.binary_search(&item) {
-                items.remove(place);
-            }
-            if items.is_empty() {
-                self.items_by_feature.remove(feature);
-            }
+            remove_item(&mut self.items_by_feature, *feature, item);
         }
         for feature in new.features.iter().filter(|feature| !old.has(**feature)) {
-            let items = self.items_by_feature.entry(*feature).or_default();
-            items.insert(items.partition_point(|other| *other < item), item);
+            insert_item(self.items_by_feature.entry(*feature).or_default(), item);
         }
         self.described_count += usize::from(new.list_weighted().next().is_some());
         self.described_count -= usize::from(old.list_weighted().next().is_some());
@@ -83,10 +101,37 @@ impl TextIndex {
         self.items_by_feature.get(&feature).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns whether more than a tenth of the items lack a feature.
+    fn is_telling(&self, feature: TextFeature) -> bool {
+        10 * self.items_of(feature).len() < 9 * self.described_count
+    }
+
     /// Returns the inverse document frequency of a feature. It is above 0.
     fn rarity(&self, feature: TextFeature) -> f32 {
         let items = self.items_of(feature).len();
         ((self.described_count.max(items) + 1) as f32 / items as f32).ln().max(f32::EPSILON)
+    }
+}
+
+/// Adds an item to an ascending list. The lists are most of the index, so they grow by a quarter and do not double.
+fn insert_item(items: &mut Vec<u32>, item: u32) {
+    if items.len() == items.capacity() {
+        items.reserve_exact(items.len() / 4 + 2);
+    }
+    if items.last().is_none_or(|last| *last < item) {
+        items.push(item);
+    } else {
+        items.insert(items.partition_point(|other| *other < item), item);
+    }
+}
+
+fn remove_item<K: Eq + Hash>(lists: &mut HashMap<K, Vec<u32>>, key: K, item: u32) {
+    let Some(items) = lists.get_mut(&key) else { return };
+    if let Ok(place) = items.binary_search(&item) {
+        items.remove(place);
+    }
+    if items.is_empty() {
+        lists.remove(&key);
     }
 }
 

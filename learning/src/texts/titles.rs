@@ -1,0 +1,134 @@
+//! An inverted index of the parts of title words. It joins `Radtrikot` and `Lauftrikots` without knowing German.
+
+use std::collections::HashMap;
+
+use super::words::ScriptKind;
+
+/// The bytes of a title whose parts count. They bound the work for one item.
+const TITLE_BYTES_MAX: usize = 200;
+const LETTER_BITS: u32 = 21;
+
+/// Three letters of a word, or one or two syllables, in one number. The blanks around a word count as letters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct WordPart(u64);
+
+impl WordPart {
+    #[inline]
+    fn new(letters: [char; 3]) -> Self {
+        Self(letters.iter().fold(0, |bits, letter| bits << LETTER_BITS | u64::from(*letter)))
+    }
+
+    /// Returns a hash of one byte.
+    #[inline]
+    pub(super) fn to_bucket(self) -> u8 {
+        (self.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8
+    }
+
+    /// Returns the two syllables of a pair. At the end of a word, it returns the last one twice.
+    fn split_pair(self) -> Option<[Self; 2]> {
+        let first = self.0 >> LETTER_BITS;
+        let second = self.0 & ((1 << LETTER_BITS) - 1);
+        let is_pair = (1..1 << LETTER_BITS).contains(&first);
+        let second = if second == u64::from(' ') { first } else { second };
+        is_pair.then_some([Self(first), Self(second)])
+    }
+}
+
+/// Visits the parts of a folded text, also repeated ones.
+#[inline]
+pub(super) fn visit_parts(folded: &str, mut visit: impl FnMut(WordPart)) {
+    let is_syllable = |letter| ScriptKind::from_letter(letter) == ScriptKind::Syllabic;
+    let mut first = ' ';
+    let mut second = ' ';
+    for third in folded.chars() {
+        if is_syllable(third) {
+            visit(WordPart::new(['\0', '\0', third]));
+        }
+        if second != ' ' {
+            visit(WordPart::new([if is_syllable(second) { '\0' } else { first }, second, third]));
+        }
+        first = second;
+        second = third;
+    }
+}
+
+/// Returns the parts of a folded text, ascending.
+pub(super) fn list_parts(folded: &str) -> Vec<WordPart> {
+    let mut parts = Vec::with_capacity(folded.len());
+    visit_parts(folded, |part| parts.push(part));
+    parts.sort_unstable();
+    parts.dedup();
+    parts
+}
+
+/// The titles of numbered items.
+#[derive(Debug, Clone, Default)]
+pub(super) struct TitleIndex {
+    /// The folded titles. A list of their parts would take three times the room.
+    titles: Vec<Box<str>>,
+    /// The factor of each title's similarities.
+    scales: Vec<f32>,
+    /// The items of each part, ascending. Pairs of syllables are too many to have lists.
+    items_by_part: HashMap<WordPart, Vec<u32>>,
+    /// The number of titles with a word.
+    title_count: usize,
+}
+
+impl TitleIndex {
+    /// Sets the folded title of an item. `chance` is near 1, and orders equal titles.
+    pub(super) fn set_title(&mut self, item: u32, folded: &str, chance: f32) {
+        let new = folded.get(..folded.floor_char_boundary(TITLE_BYTES_MAX)).unwrap_or_default();
+        self.titles.resize_with(self.titles.len().max(item as usize + 1), Default::default);
+        self.scales.resize(self.titles.len(), 0.0);
+        let Some(old) = self.titles.get_mut(item as usize) else { return };
+        let old_parts = list_parts(old);
+        let new_parts = list_parts(new);
+        for part in old_parts.iter().filter(|part| new_parts.binary_search(part).is_err()) {
+            super::remove_item(&mut self.items_by_part, *part, item);
+        }
+        for part in new_parts.iter().filter(|part| old_parts.binary_search(part).is_err()) {
+            if part.split_pair().is_none() {
+                super::insert_item(self.items_by_part.entry(*part).or_default(), item);
+            }
+        }
+        if let Some(scale) = self.scales.get_mut(item as usize) {
+            *scale = chance / (new_parts.len().max(1) as f32).sqrt();
+        }
+        self.title_count += usize::from(!new.is_empty());
+        self.title_count -= usize::from(!old.is_empty());
+        *old = new.into();
+    }
+
+    pub(super) fn title_of(&self, item: u32) -> &str {
+        self.titles.get(item as usize).map_or("", |title| title)
+    }
+
+    #[inline]
+    pub(super) fn scale_of(&self, item: u32) -> f32 {
+        self.scales.get(item as usize).copied().unwrap_or_default()
+    }
+
+    /// Returns the items with a part. The rarer syllable stands in for a pair.
+    pub(super) fn items_of(&self, part: WordPart) -> &[u32] {
+        if let Some([first, second]) = part.split_pair() {
+            return std::cmp::min_by_key(self.items_of(first), self.items_of(second), |items| {
+                items.len()
+            });
+        }
+        self.items_by_part.get(&part).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the inverse document frequency of a part that so many titles have.
+    pub(super) fn rarity(&self, item_count: usize) -> f32 {
+        ((self.title_count + 1) as f32 / item_count as f32).ln().max(f32::EPSILON)
+    }
+
+    /// Returns the items whose titles may contain a term: those with its rarest part.
+    pub(super) fn find_candidates(&self, term: &str) -> &[u32] {
+        let mut lists = Vec::new();
+        visit_parts(term, |part| lists.push(self.items_of(part)));
+        // The first part of letters has the blank before the word.
+        let skipped = usize::from(ScriptKind::from_word(term) != ScriptKind::Syllabic);
+        lists.into_iter().skip(skipped).min_by_key(|items| items.len()).unwrap_or_default()
+    }
+}

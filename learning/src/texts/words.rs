@@ -1,0 +1,132 @@
+//! The words of a text in any script, and the form in which they are compared.
+
+use unicode_normalization::UnicodeNormalization as _;
+use unicode_normalization::char::is_combining_mark;
+
+/// The number of letters of the shortest word that counts for similarity.
+const WORD_LETTERS_MIN: usize = 4;
+
+/// The way in which a script sets its words apart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ScriptKind {
+    Spaced,
+    /// Chinese, Japanese and Korean. A character is a syllable, and many words have two.
+    Syllabic,
+    /// Thai, Lao, Burmese and Khmer. They have letters, but no blanks.
+    Unspaced,
+}
+
+impl ScriptKind {
+    pub(super) fn from_letter(letter: char) -> Self {
+        match u32::from(letter) {
+            0..0xe00 => Self::Spaced,
+            0xe00..=0xeff | 0x1000..=0x109f | 0x1780..=0x17ff => Self::Unspaced,
+            0x3005..=0x9fff | 0xac00..=0xd7af | 0xf900..=0xfaff | 0x20000..=0x3ffff => {
+                Self::Syllabic
+            }
+            _ => Self::Spaced,
+        }
+    }
+
+    pub(super) fn from_word(word: &str) -> Self {
+        word.chars().next().map_or(Self::Spaced, Self::from_letter)
+    }
+}
+
+/// Returns the runs of letters, digits and their marks. An apostrophe ends a word, so `l'huile` has `huile`.
+fn split_words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
+    let is_inside = |c: char| c.is_alphanumeric() || is_combining_mark(c) || is_optional(c);
+    text.split(move |c| !is_inside(c)).filter(|word| word.chars().any(char::is_alphanumeric))
+}
+
+/// Returns whether writers often leave a character out. The vowel signs of Indic scripts are not optional.
+fn is_optional(letter: char) -> bool {
+    match letter {
+        // Accents.
+        '\u{300}'..='\u{36f}' => true,
+        // The points of Hebrew and Arabic.
+        '\u{591}'..='\u{6ff}' if is_combining_mark(letter) => true,
+        // The soft hyphen, the tatweel, the nukta, joiners and variation selectors.
+        '\u{ad}' | '\u{640}' | '\u{93c}' | '\u{200c}' | '\u{200d}' | '\u{fe00}'..='\u{fe0f}' => {
+            true
+        }
+        _ => false,
+    }
+}
+
+/// Returns a word without case, accents and ligatures.
+pub(super) fn fold_word(word: &str) -> String {
+    if word.is_ascii() {
+        return word.to_ascii_lowercase();
+    }
+    // The way through upper case turns `ß` into `ss`, and `ı` into `i`.
+    let letters = word.nfkd().filter(|letter| !is_optional(*letter)).flat_map(char::to_lowercase);
+    let mut folded = String::new();
+    for letter in letters.flat_map(char::to_uppercase).flat_map(char::to_lowercase).nfc() {
+        match letter {
+            'æ' => folded.push_str("ae"),
+            'œ' => folded.push_str("oe"),
+            'ø' => folded.push('o'),
+            'ł' => folded.push('l'),
+            'đ' => folded.push('d'),
+            'ى' | 'ی' => folded.push('ي'),
+            'ک' => folded.push('ك'),
+            'ة' => folded.push('ه'),
+            _ => folded.push(letter),
+        }
+    }
+    folded
+}
+
+/// Returns the folded words of a text, each followed by a blank. Another kind of script starts another word.
+pub(super) fn fold_text(text: &str) -> String {
+    let mut folded = String::with_capacity(text.len() + 1);
+    for word in split_words(text).map(fold_word).filter(|word| !word.is_empty()) {
+        let mut script = ScriptKind::from_word(&word);
+        for letter in word.chars() {
+            if script != ScriptKind::from_letter(letter) {
+                script = ScriptKind::from_letter(letter);
+                folded.push(' ');
+            }
+            folded.push(letter);
+        }
+        folded.push(' ');
+    }
+    folded
+}
+
+/// Returns the terms of a folded text. These are its words, or all pairs or triples where a script has no blanks.
+pub(super) fn list_terms(folded: &str) -> impl Iterator<Item = &str> {
+    folded.split_ascii_whitespace().flat_map(|word| {
+        let letters = match ScriptKind::from_word(word) {
+            ScriptKind::Spaced => word.len(),
+            ScriptKind::Syllabic => 2,
+            ScriptKind::Unspaced => 3,
+        };
+        let starts = word.char_indices().map(|(start, _)| start);
+        let ends = starts.clone().skip(letters).chain([word.len()]);
+        starts.zip(ends).filter_map(|(start, end)| word.get(start..end))
+    })
+}
+
+/// Returns whether a term says enough to join two items.
+pub(super) fn is_long(term: &str) -> bool {
+    let is_spaced = ScriptKind::from_word(term) == ScriptKind::Spaced;
+    term.chars().count() >= if is_spaced { WORD_LETTERS_MIN } else { 2 }
+}
+
+/// Returns the last word of a title's main part, as it is spelled: `Tent` for `Cove Tent 2, green`, `雨伞` for `折叠雨伞`.
+pub(super) fn find_head_word(title: &str) -> Option<&str> {
+    let main =
+        title.split([',', '(', '|', '–', '，', '（', '、', '،']).next()?.split(" - ").next()?;
+    let is_name = |word: &&str| {
+        (word.chars().count() > 2 || is_long(word))
+            && word.chars().all(|letter| letter.is_alphabetic() || !letter.is_numeric())
+    };
+    let word = split_words(main).rfind(is_name)?;
+    let pair = word.get(word.char_indices().nth_back(1)?.0..)?;
+    // Two kana are only the ending of a word.
+    let is_kana = |letter| ('\u{3040}'..='\u{30ff}').contains(&letter);
+    let has_meaning = |c| ScriptKind::from_letter(c) == ScriptKind::Syllabic && !is_kana(c);
+    Some(if pair.chars().all(has_meaning) { pair } else { word })
+}
