@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{CandidateFilter, ItemMetadata, RowId};
+use super::{CandidateFilter, ItemMetadata, RowId, is_in_language_range};
 
 /// The value of an attribute.
 #[derive(Debug, Clone, PartialEq)]
@@ -112,13 +112,23 @@ impl AttributeCondition {
         self.range.is_some() || !self.any.is_empty()
     }
 
+    /// Returns whether only equal texts match. A language also matches its regional forms.
+    pub fn is_exact(&self) -> bool {
+        self.name != "language"
+    }
+
+    /// Returns whether an item's text matches one of the condition's.
+    pub fn is_match(&self, own: &str, wanted: &str) -> bool {
+        if self.is_exact() { own == wanted } else { is_in_language_range(own, wanted) }
+    }
+
     /// Returns whether an item passes as its SKU with this number.
     fn accepts(&self, item: &ItemMetadata, sku: usize) -> bool {
         let whole = item.find_value(&self.name);
         let varying = item.sku_attributes.iter().find(|(name, _)| *name == self.name);
         let own = varying.map_or(whole, |(_, values)| Some(values.get(sku)?.as_ref()?.borrowed()));
         let has = |value: Option<AttributeRef<'_>>, text: &String| {
-            value.is_some_and(|value| value.texts().any(|own| own == *text))
+            value.is_some_and(|value| value.texts().any(|own| self.is_match(&own, text)))
         };
         let is_within = |[min, max]: [f64; 2]| {
             own.and_then(AttributeRef::to_number).is_some_and(|own| (min..=max).contains(&own))

@@ -14,6 +14,7 @@ mod constraints;
 mod exploration;
 mod filter;
 mod item;
+mod language;
 mod objectives;
 mod pins;
 mod pipeline;
@@ -38,6 +39,7 @@ pub use filter::{
     UnavailableFilter,
 };
 pub use item::{ItemLookup, ItemMetadata, RowId};
+pub use language::{is_in_language_range, tag_to_language};
 pub use objectives::{ObjectiveContext, SlateObjectives};
 pub use pins::PinnedRow;
 pub use pipeline::{

@@ -102,16 +102,25 @@ impl Column {
         }
     }
 
-    fn find_any(&self, texts: &[String]) -> RoaringBitmap {
+    fn find_any(&self, condition: &AttributeCondition, texts: &[String]) -> RoaringBitmap {
+        if !condition.is_exact() {
+            let is_wanted = |own: &str| texts.iter().any(|text| condition.is_match(own, text));
+            return self
+                .rows_by_text
+                .iter()
+                .filter(|(own, _)| is_wanted(own))
+                .map(|(_, rows)| rows)
+                .union();
+        }
         texts.iter().filter_map(|text| self.rows_by_text.get(text.as_str())).union()
     }
 
     fn retain_passing(&self, condition: &AttributeCondition, rows: &mut RoaringBitmap) {
         if !condition.any.is_empty() {
-            *rows &= self.find_any(&condition.any);
+            *rows &= self.find_any(condition, &condition.any);
         }
-        condition.all.chunks(1).for_each(|text| *rows &= self.find_any(text));
-        *rows -= self.find_any(&condition.not);
+        condition.all.chunks(1).for_each(|text| *rows &= self.find_any(condition, text));
+        *rows -= self.find_any(condition, &condition.not);
         if let Some(range) = condition.range
             && !rows.is_empty()
         {
