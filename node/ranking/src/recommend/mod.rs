@@ -33,11 +33,11 @@ pub use popular::{PopularItems, PopularityCache};
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
-    CategoryDistribution, ExplorationOptions, ObjectiveContext, RankingRequest, RankingResult,
-    RowId, SlateConstraints, SlateObjectives, rank_items,
+    CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingRequest,
+    RankingResult, RowId, SlateConstraints, SlateObjectives, rank_items,
 };
 use bailiwick_core::rng::CounterRng;
-use bailiwick_proto::validate::RecommendQuery;
+use bailiwick_proto::validate::{RecommendQuery, RowKind};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -47,7 +47,7 @@ use evidence::Evidence;
 use filters::build_filters;
 use plan::RankingPlan;
 use row::RequestedRow;
-use sources::FollowedSource;
+use sources::{FollowedSource, prefer_language};
 
 /// The size of a catalog from which a ranking may take as long as Raft waits for a heartbeat.
 const LONG_RANKING_ITEMS_MIN: usize = 50_000;
@@ -137,7 +137,7 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
     let mut rules = RankingRequest {
         granted_signals: granted,
         limit: usize::try_from(request.query.limit).unwrap_or(usize::MAX),
-        constraints: slate_constraints(request.decision),
+        constraints: slate_constraints(request.decision, &plan),
         objectives: ObjectiveContext {
             objectives: request.objectives,
             target_distribution: preferred_categories,
@@ -156,6 +156,11 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         row.choose_blends(&plan, evidence.lists.map(|lists| lists.blends).unwrap_or_default());
     let scorer = plan.build_scorer(&blends).for_request(request, &row);
     let mut sources = plan.build_sources(request, &blends);
+    if let Some(language) = &request.query.language
+        && request.can_use_context()
+    {
+        sources = prefer_language(sources, catalog, language);
+    }
     let filters = build_filters(request, &row, &evidence, plan.passing.clone());
     let mut result = if row::is_led_by_follows(request, row.kind)
         && let follows = request.find_usable_rows(catalog, &request.history.follows)
@@ -190,12 +195,14 @@ fn build_exploration(
     ExplorationOptions { share_max, rows, draws: request.rng }
 }
 
-fn slate_constraints(decision: &Decision) -> SlateConstraints {
+fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstraints {
     if is_planted(Mutant::ForgetFloors) {
         return SlateConstraints::default();
     }
+    // Alternatives are alike on purpose. Without a seed in view, `similar` is a feed like any other.
+    let has_alternatives = plan.row_kind == RowKind::Similar && plan.occasion() == Occasion::InView;
     SlateConstraints {
-        diversity: decision.diversity_floor(),
+        diversity: if has_alternatives { 0.0 } else { decision.diversity_floor() },
         origin_quotas: decision.local_share().to_canonical(),
     }
 }

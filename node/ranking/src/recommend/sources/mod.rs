@@ -7,6 +7,7 @@ mod complements;
 mod following;
 mod kinship;
 mod purchases;
+mod language;
 mod query;
 mod trending;
 
@@ -16,6 +17,7 @@ pub(super) use complements::share_with_itself;
 pub(super) use following::FollowedSource;
 pub(super) use kinship::{KindSource, RowKinship};
 pub(super) use purchases::{OwnPurchases, RepeatSource, SalesSource};
+pub(super) use language::prefer_language;
 pub(super) use query::QuerySource;
 pub(super) use trending::TrendSource;
 
