@@ -160,7 +160,11 @@ impl<'a> RankingPlan<'a> {
         // An item that nothing is related to would lead a slate of popular items.
         let mut in_view = items_to_rows(catalog, item.iter().chain(cart));
         let mut seen = std::collections::BTreeSet::new();
-        in_view.retain(|row| seen.insert(*row) && evidence.has_neighbors(*row));
+        let has_alternatives =
+            |row| kind == RowKind::Similar && catalog.texts().has_alternatives(row);
+        in_view.retain(|row| {
+            seen.insert(*row) && (evidence.has_neighbors(*row) || has_alternatives(*row))
+        });
         [SeedItems::from_viewed_items(in_view).into(), session.into(), profile]
     }
 
@@ -237,7 +241,10 @@ impl<'a> RankingPlan<'a> {
                 passing: self.passing.as_ref(),
                 seen: if kind.occasion == Occasion::Profile { self.seen.as_ref() } else { None },
             };
-            let source = FitSource::new(kind, self.evidence, seeds, bounds, only_reorders);
+            let source = FitSource::new(kind, self.evidence, seeds, bounds, only_reorders)
+                .with_word_parts(
+                    self.row_kind == RowKind::Similar && kind.occasion == Occasion::InView,
+                );
             sources.push(Box::new(source));
         }
         sources

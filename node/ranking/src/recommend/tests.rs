@@ -43,6 +43,7 @@ mod orders;
 mod rare_items;
 mod rows;
 mod sources;
+mod texts;
 
 const ITEMS: u32 = 400;
 

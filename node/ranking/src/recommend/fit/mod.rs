@@ -12,7 +12,7 @@ use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
     BlendPart, CandidateSource, RowFilter, RowId, SourceError, SourceScore,
 };
-use bailiwick_learning::{TextScores, TextSums};
+use bailiwick_learning::{AlternativeScores, TextScores, TextSums};
 
 use self::lists::{ListScores, ListSums};
 pub(super) use self::search::SearchBounds;
@@ -67,6 +67,20 @@ impl RowScores for TextScores<'_> {
     }
 }
 
+impl RowScores for AlternativeScores<'_> {
+    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+        Ok(self.top_items().iter().map(|(row, _)| *row).collect())
+    }
+
+    fn score(&self, row: RowId) -> f32 {
+        AlternativeScores::score(self, row)
+    }
+
+    fn explanation_item(&self, row: RowId) -> Option<RowId> {
+        AlternativeScores::explanation_item(self, row)
+    }
+}
+
 /// A source of the items that fit the seeds by one part.
 pub(super) struct FitSource<'a> {
     kind: &'static FitKind,
@@ -74,6 +88,8 @@ pub(super) struct FitSource<'a> {
     seeds: &'a SeedItems,
     bounds: SearchBounds<'a>,
     only_reorders: bool,
+    /// Whether titles also match by parts of their words.
+    has_word_parts: bool,
     /// The scores. They are computed once it is known which rows may be shown.
     scores: OnceCell<Option<Box<dyn RowScores + 'a>>>,
 }
@@ -86,7 +102,19 @@ impl<'a> FitSource<'a> {
         bounds: SearchBounds<'a>,
         only_reorders: bool,
     ) -> Self {
-        Self { kind, evidence, seeds, bounds, only_reorders, scores: OnceCell::new() }
+        Self {
+            kind,
+            evidence,
+            seeds,
+            bounds,
+            only_reorders,
+            has_word_parts: false,
+            scores: OnceCell::new(),
+        }
+    }
+
+    pub(super) fn with_word_parts(self, has_word_parts: bool) -> Self {
+        Self { has_word_parts, ..self }
     }
 
     fn compute_scores(
@@ -104,6 +132,9 @@ impl<'a> FitSource<'a> {
                 let sums =
                     seeds.sums.texts.get_or_init(|| texts.sum_history(seeds.weighted_rows()));
                 Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
+            }
+            BlendPart::RecentTexts if self.has_word_parts => {
+                Box::new(texts.score_alternatives(seeds.weighted_rows(), wanted, shown))
             }
             BlendPart::RecentTexts => {
                 let latest = seeds.latest_rows(8, |place| (-place / 2.0).exp());
