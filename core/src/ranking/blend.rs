@@ -95,9 +95,10 @@ impl BlendPart {
         matches!(self, Self::Model | Self::Together | Self::Texts)
     }
 
-    /// Returns whether the part measures how well an item fits other items. The rest are the same for everybody.
+    /// Returns whether the part counts as a fit, which an item's currency and scales multiply. Popularity does, since it
+    /// outlasts an article. The other parts are about the present already.
     pub fn is_fit(self) -> bool {
-        !matches!(self, Self::Popular | Self::Rising | Self::New | Self::Sales)
+        !matches!(self, Self::Rising | Self::New | Self::Sales)
     }
 }
 

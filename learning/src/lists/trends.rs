@@ -154,6 +154,11 @@ impl EventTimeline {
         self.first_times.get(item as usize).copied().flatten().is_some_and(|first| first > moment)
     }
 
+    /// Returns the time and the item of each event, oldest first.
+    pub fn events(&self) -> &[(UnixMillis, u32)] {
+        &self.events
+    }
+
     /// Returns the trends as they were at `moment`. Items that are dated after `dated_until` did not exist.
     pub fn trends_at(
         &self,

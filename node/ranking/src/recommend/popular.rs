@@ -59,6 +59,17 @@ pub(super) struct PopularRows {
 }
 
 impl PopularRows {
+    /// Returns the rows with each score times a share. The best one scores 1 again.
+    pub(super) fn scale_rows(&self, share_of: impl Fn(RowId) -> f32) -> Self {
+        let mut ranked =
+            Vec::from_iter(self.ranked.iter().map(|&(row, score)| (row, score * share_of(row))));
+        ranked.retain(|(_, score)| *score > 0.0);
+        ranked.sort_by(|a, b| b.1.total_cmp(&a.1));
+        let best = ranked.first().map_or(1.0, |(_, score)| *score);
+        ranked.iter_mut().for_each(|(_, score)| *score /= best);
+        Self { ranked, ..Self::default() }
+    }
+
     pub(super) fn list_rows(&self) -> impl Iterator<Item = RowId> {
         self.ranked.iter().map(|(row, _)| *row)
     }

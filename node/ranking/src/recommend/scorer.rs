@@ -7,7 +7,6 @@ use bailiwick_core::ranking::{
     Blend, Blends, Candidate, CandidateScorer, CandidateTable, FitScale, ItemLookup as _,
     LinearScorer, Occasion, RankingParameter, RowId, SourceScore,
 };
-use bailiwick_proto::validate::RowKind;
 
 use super::RecommendationInput;
 use super::backing::is_backing;
@@ -48,7 +47,7 @@ impl RankingPlan<'_> {
             weight: self.weigh_source(kind, blends),
         };
         let is_fit = |kind: &&SourceKind| match kind.weight {
-            SourceWeight::Learned(part) => part.is_fit(),
+            SourceWeight::Learned(part) => part.is_fit() && self.occasion() != Occasion::NoSeeds,
             weight => weight == SourceWeight::Kinship,
         };
         let seedless = SOURCE_KINDS.iter().filter(is_fit).map(to_parameter);

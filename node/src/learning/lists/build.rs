@@ -7,8 +7,8 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::{LimitKind, LimitValues, SupportFloor};
 use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_learning::{
-    CountedItem, DomainLists, DomainOrders, EventTimeline, ItemNumbering, OrderCounts, Purchase,
-    TimedHistory, count_test_items,
+    CountedItem, DomainLists, DomainOrders, EventTimeline, ItemNumbering, Purchase, TimedHistory,
+    count_test_items,
 };
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
@@ -197,7 +197,7 @@ impl FederatedLearning {
         let lesson = BlendLesson {
             timeline: &EventTimeline::new(
                 numbering.len(),
-                &known,
+                &histories,
                 draft.dates.clone(),
                 floor.item_min,
             ),

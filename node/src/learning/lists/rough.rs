@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::policy::SupportFloor;
-use bailiwick_learning::{CountedItem, ItemNumbering, RoughCounts};
-use bailiwick_node_users::training::UserHistory;
+use bailiwick_learning::{CountedItem, ItemNumbering};
 
 use super::build::ListedItem;
 use super::counts::DomainCounts;

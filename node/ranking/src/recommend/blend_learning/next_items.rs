@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{AlgorithmVariant, Signal};
+use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
-    Blend, BlendTrial, Blends, Candidate, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
-    ItemMetadata, Occasion, PartScores, RankingRequest, RowId, collect_scores,
+    Blend, BlendTrial, Blends, CandidateFilter, ExcludedRowsFilter, ExpiryFilter, ItemMetadata,
+    Occasion, PartScores, RowId,
 };
 use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_proto::validate::EventKind;
@@ -20,10 +20,8 @@ use crate::models::ServedLists;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::history::PastInteraction;
 use crate::recommend::plan::RankingPlan;
-use crate::recommend::popular::PopularItems;
+use crate::recommend::popular::{PopularItems, PopularRows};
 use crate::recommend::seeds::SeedItems;
-use crate::recommend::source_table::FitKind;
-use crate::recommend::source_table::{SourceKind, SourceWeight};
 
 /// The occasions that ask for the next item.
 const OCCASIONS: [Occasion; 4] =
@@ -37,7 +35,7 @@ const TREND_AGE_MS: i64 = 5 * 60 * 1000;
 pub struct BlendLesson<'a> {
     /// The lists without the cases' items.
     pub lists: Arc<ServedLists>,
-    /// The events without the cases' items.
+    /// All events. A case reads only those before its moment.
     pub timeline: &'a EventTimeline,
     /// The histories whose last item is a case.
     pub cases: Vec<TimedHistory<'a>>,
@@ -68,6 +66,42 @@ impl CandidateFilter for LaterItemsFilter<'_> {
     }
 }
 
+/// The users that each item had at a moment. Today's popularity would know a case's future.
+struct PastUsers<'a> {
+    later_events: &'a [(UnixMillis, u32)],
+    so_far: Vec<u32>,
+    in_the_end: Vec<u32>,
+}
+
+impl<'a> PastUsers<'a> {
+    fn new(timeline: &'a EventTimeline, item_count: usize) -> Self {
+        let mut in_the_end = vec![0; item_count];
+        count_events(&mut in_the_end, timeline.events());
+        Self { later_events: timeline.events(), so_far: vec![0; item_count], in_the_end }
+    }
+
+    fn advance_to(&mut self, moment: UnixMillis) {
+        let count = self.later_events.partition_point(|(at, _)| *at < moment);
+        count_events(&mut self.so_far, self.later_events.split_off(..count).unwrap_or_default());
+    }
+
+    /// Returns 1 for an item with only aggregate events, whose times are not known.
+    fn share_of(&self, item: u32) -> f32 {
+        match self.so_far.get(item as usize).zip(self.in_the_end.get(item as usize)) {
+            Some((&so_far, &all)) if all > 0 => so_far as f32 / all as f32,
+            _ => 1.0,
+        }
+    }
+}
+
+fn count_events(counts: &mut [u32], events: &[(UnixMillis, u32)]) {
+    for (_, item) in events {
+        if let Some(count) = counts.get_mut(*item as usize) {
+            *count += 1;
+        }
+    }
+}
+
 impl BlendLesson<'_> {
     /// Returns the blends that rank the cases' items best. Computes for long.
     pub fn learn_blends(mut self, catalog: &ItemCatalog) -> Blends {
@@ -79,11 +113,12 @@ impl BlendLesson<'_> {
         let mut trials = OCCASIONS.map(|_| BlendTrial::default());
         let mut trends = ItemTrends::default();
         let mut trends_until = UnixMillis(i64::MIN);
+        let mut past = PastUsers::new(self.timeline, self.lists.numbering.len());
         for case in &self.cases {
             let Some(&moment) = case.times.last() else { continue };
             if moment > trends_until {
-                // A date of this very moment may stem from the case's own event, and would give its item away.
-                trends = self.timeline.trends_at(moment, moment.plus_ms(-1), &[]);
+                // The case's own event would give its item away, and so would a date that stems from it.
+                trends = self.timeline.trends_at(moment.plus_ms(-1), moment.plus_ms(-1), &[]);
                 trends_until = moment.plus_ms(TREND_AGE_MS);
             }
             // Writers wait for a view, so each case has its own.
@@ -97,8 +132,11 @@ impl BlendLesson<'_> {
                 floor,
                 k_min,
             };
+            past.advance_to(moment);
+            let share_of = |row| lists.row_to_number(row).map_or(1.0, |item| past.share_of(item));
+            let popular = Arc::new(self.popular.find_rows(&catalog).scale_rows(share_of));
             for (occasion, trial) in OCCASIONS.into_iter().zip(&mut trials) {
-                self.ask_case(&evidence, occasion, *case, trial);
+                self.ask_case(&evidence, &popular, occasion, *case, trial);
             }
         }
         let catalog = catalog.view();
@@ -118,6 +156,7 @@ impl BlendLesson<'_> {
     fn ask_case(
         &self,
         evidence: &Evidence<'_>,
+        popular: &Arc<PopularRows>,
         occasion: Occasion,
         case: TimedHistory<'_>,
         trial: &mut BlendTrial,
@@ -135,10 +174,14 @@ impl BlendLesson<'_> {
         ];
 
         let plan = RankingPlan::new(evidence, vec![seeds.into()]);
-        let popular = self.popular.find_rows(evidence.catalog);
-        let sources = plan.build_blend_sources(&Blends::default(), popular);
+
+        let sources = plan.build_blend_sources(&Blends::default(), Arc::clone(popular));
         let describe = |row| PartScores {
-            currency: evidence.currency(row, plan.trend_share),
+            currency: if plan.occasion() == Occasion::NoSeeds {
+                1.0
+            } else {
+                evidence.currency(row, plan.trend_share)
+            },
             ..PartScores::default()
         };
         TrialQuestion { sources: &sources, filters: &filters, taken: &[taken] }.add_to(

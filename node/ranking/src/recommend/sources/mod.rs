@@ -6,8 +6,8 @@ mod boosts;
 mod complements;
 mod following;
 mod kinship;
-mod purchases;
 mod language;
+mod purchases;
 mod query;
 mod trending;
 
@@ -16,8 +16,8 @@ pub(super) use boosts::BoostSource;
 pub(super) use complements::share_with_itself;
 pub(super) use following::FollowedSource;
 pub(super) use kinship::{KindSource, RowKinship};
-pub(super) use purchases::{OwnPurchases, RepeatSource, SalesSource};
 pub(super) use language::prefer_language;
+pub(super) use purchases::{OwnPurchases, RepeatSource, SalesSource};
 pub(super) use query::QuerySource;
 pub(super) use trending::TrendSource;
 
