@@ -17,7 +17,7 @@ pub const EVENT_ID_BYTES_MAX: usize = 128;
 /// Bytes of the answer's id in an event.
 pub const LOG_ID_BYTES_MAX: usize = 256;
 /// The most items of an order that make pairs. Their number grows with its square.
-pub const ORDER_LINES_MAX: usize = 20;
+pub const ORDER_LINES_MAX: usize = 50;
 /// The highest price of one piece.
 pub const PRICE_MAX: f64 = 1e9;
 /// The most pieces of one purchase.

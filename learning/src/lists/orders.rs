@@ -15,7 +15,7 @@ const ITEM_EXPONENT: f32 = 0.3;
 const ORDER_PAUSE_MS: i64 = 10 * 60 * 1000;
 
 /// Two items that were bought in one order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct OrderPair {
     /// The items, the lower number first.
     pub items: [u32; 2],
@@ -25,6 +25,8 @@ pub struct OrderPair {
     pub orders: u32,
     /// The most different buyers in one import, with the linked ones.
     pub joint_users: u32,
+    /// The sum over the orders of `(2 / lines)^0.75`, halved every 30 days. `[item, item]` has an item's own sum.
+    pub weight: f32,
 }
 
 /// Returns the number of people who are proven to be different. Linked and counted users may be the same people, so they
@@ -66,7 +68,8 @@ impl OrderCounts {
             let users = count_proven_users(linked, counted.users, counted.joint_users);
             pairs.push(OrderPair { items, users, orders: counted.orders + linked, ..*counted });
         }
-        let to_pair = |(items, users)| OrderPair { items, users, orders: users, joint_users: 0 };
+        let to_pair =
+            |(items, users)| OrderPair { items, users, orders: users, ..OrderPair::default() };
         pairs.extend(linked.into_iter().map(to_pair));
         let item_users = buyers.into_iter().zip(&self.item_users).map(|(a, b)| a.max(*b)).collect();
         Self { pairs, item_users }
@@ -87,6 +90,9 @@ impl OrderCounts {
     pub(super) fn build_lists(&self, items: usize, floor: SupportFloor) -> ItemNeighbors {
         let mut lists = vec![Vec::new(); items];
         for &OrderPair { items: [one, other], users, orders, .. } in self.list_supported(floor) {
+            if one == other {
+                continue;
+            }
             for (from, item) in [(one, other), (other, one)] {
                 // Repeated orders count, but one buyer's can't outweigh many buyers.
                 let weight = (orders as f32 * users as f32).sqrt()

@@ -128,7 +128,8 @@ mod tests {
     fn nine_buyers_look_like_five_and_two_busy_ones_like_none() {
         let item = |users, weight, kind| CountedItem { users, weight, kind: Some(kind) };
         let items = [item(5, 5.0, 0), item(9, 9.0, 0), item(14, 14.0, 1), item(2, 90.0, 2)];
-        let pair = |items, users, orders| OrderPair { items, users, orders, joint_users: 0 };
+        let pair =
+            |items, users, orders| OrderPair { items, users, orders, ..OrderPair::default() };
         let pairs = vec![pair([0, 1], 8, 8), pair([0, 2], 2, 90), pair([0, 0], 3, 3)];
         let kinds = OrderCounts { pairs, item_users: vec![14, 14, 2] };
         let rough = RoughCounts::build(&items, &kinds, SupportFloor::default());
@@ -143,7 +144,7 @@ mod tests {
             vec![(bailiwick_core::ids::UnixMillis(0), 0), (bailiwick_core::ids::UnixMillis(0), 1)]
         };
         let users = |joint_users, linked| {
-            let pair = OrderPair { items: [0, 1], users: 2, orders: 2, joint_users };
+            let pair = OrderPair { items: [0, 1], users: 2, orders: 2, joint_users, weight: 0.0 };
             let counts = OrderCounts { pairs: vec![pair], item_users: vec![2, 2] };
             counts.with_purchases(std::iter::repeat_with(bought).take(linked)).pairs[0].users
         };

@@ -80,7 +80,7 @@ fn a_request_under_a_stricter_pack_gets_only_better_supported_pairs() {
 
 #[test]
 fn one_buyer_s_many_orders_pass_no_floor() {
-    let pair = |items, users, orders| OrderPair { items, users, orders, joint_users: 0 };
+    let pair = |items, users, orders| OrderPair { items, users, orders, ..OrderPair::default() };
     let pairs = vec![pair([0, 1], 3, 3), pair([0, 2], 1, 900), pair([0, 3], 4, 4)];
     let orders = OrderCounts { pairs, item_users: vec![9, 5, 9, 4] };
     let lists = DomainLists::build(ITEMS, &[], &orders, SupportFloor::default()).unwrap();

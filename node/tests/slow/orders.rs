@@ -2,7 +2,7 @@
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node::upkeep::ScanOrder;
-use bailiwick_node_users::read::{GroupCount, read_counts};
+use bailiwick_node_users::read::{GroupCounts, read_counts};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::imports_client::ImportsClient;
@@ -47,13 +47,9 @@ async fn send(world: &TestCluster, user: &str, event: v1::Event) -> v1::RecordEv
     world.services(NODE).events.record(call).await.unwrap().into_inner()
 }
 
-fn list_counts(world: &TestCluster) -> Vec<GroupCount> {
-    let groups = world.components(NODE).groups.users_groups();
-    let counts = groups.map(|group| read_counts(&group.reader().clone().into()).unwrap());
-    let all = counts.flat_map(|counts| {
-        counts.items.into_iter().map(|it| it.1).chain(counts.pairs.into_iter().map(|it| it.1))
-    });
-    all.collect()
+fn list_counts(world: &TestCluster) -> Vec<GroupCounts> {
+    let shards = world.components(NODE).users.shards().list();
+    shards.iter().map(|shard| read_counts(shard.group.reader(), &shard.cipher).unwrap()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,7 +78,7 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
         pass_days(&world, days).await;
         world.services(NODE).operator.upkeep.expire(ScanOrder::NowByThisClock).await.unwrap();
         assert_eq!(import(&world, &file).await, [0, 0, 26]);
-        assert_eq!(list_counts(&world), counts);
+        assert!(list_counts(&world) == counts);
     }
     assert_eq!(import(&world, &build_order(&world, 7, 400)).await, [0, 2, 0], "it reaches further");
 
@@ -98,7 +94,7 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
         [6, 0, 18],
         "a later consent links what was counted"
     );
-    assert_eq!(list_counts(&world), counts);
+    assert!(list_counts(&world) == counts);
     world.stop().await;
 }
 

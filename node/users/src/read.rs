@@ -1,5 +1,6 @@
 //! Functions that read a user's rows of one group. Their results are pinned to the domain.
 
+mod baskets;
 mod cases;
 mod counts;
 mod domain_order;
@@ -8,6 +9,7 @@ mod event_pages;
 mod log_heads;
 mod merged;
 mod orders;
+mod pair_sums;
 mod row_reader;
 mod scan;
 mod tallies;
@@ -36,6 +38,7 @@ pub use self::event_pages::{EventPage, EventReader, TimePosition};
 pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::orders::read_line_states;
+pub use self::pair_sums::{sum_item_pairs, sum_kind_orders};
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};

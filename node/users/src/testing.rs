@@ -61,6 +61,7 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         undo: None,
         sale: None,
         item_kind: None,
+        is_sensitive: false,
         is_by_order: false,
     }
 }

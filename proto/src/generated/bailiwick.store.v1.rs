@@ -1475,6 +1475,85 @@ pub struct AggregateBody {
     pub revenue: ::prost::alloc::vec::Vec<RevenueChange>,
     #[prost(message, repeated, tag = "4")]
     pub census: ::prost::alloc::vec::Vec<CensusRow>,
+    /// From log version 14 on.
+    #[prost(message, optional, tag = "5")]
+    pub baskets: ::core::option::Option<BasketChange>,
+}
+/// The part of a command that only baskets need.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BasketChange {
+    /// The key of the day's baskets. It is derived from the salt, and does not reveal it.
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<WrappedKey>,
+    /// The keyed hash of the user whose events the command has.
+    #[prost(bytes = "vec", tag = "2")]
+    pub buyer_mark: ::prost::alloc::vec::Vec<u8>,
+    /// True for an imported order without a customer.
+    #[prost(bool, tag = "3")]
+    pub lacks_customer: bool,
+    /// The buyers of pairs in one call of an import.
+    #[prost(message, repeated, tag = "4")]
+    pub joint_buyers: ::prost::alloc::vec::Vec<JointBuyers>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BasketKeyRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub key: ::core::option::Option<WrappedKey>,
+}
+/// The items of one aggregate order, without its buyer, number or time. Or else some counts of one import.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BasketRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// The first different items.
+    #[prost(message, repeated, tag = "2")]
+    pub lines: ::prost::alloc::vec::Vec<BasketLine>,
+    /// The number of all lines.
+    #[prost(uint32, tag = "3")]
+    pub line_count: u32,
+    /// The day of the order itself.
+    #[prost(uint32, tag = "4")]
+    pub order_day: u32,
+    #[prost(bool, tag = "5")]
+    pub lacks_customer: bool,
+    /// The number of times that the group had been divided.
+    #[prost(uint32, tag = "6")]
+    pub divisions: u32,
+    #[prost(message, repeated, tag = "7")]
+    pub joint_buyers: ::prost::alloc::vec::Vec<JointBuyers>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BasketLine {
+    #[prost(string, tag = "1")]
+    pub item: ::prost::alloc::string::String,
+    #[prost(fixed64, optional, tag = "2")]
+    pub kind: ::core::option::Option<u64>,
+    /// Bit n is set if the buyer had counted for the pair with line n that day. The line's own bit stands for its item.
+    #[prost(uint64, tag = "3")]
+    pub item_repeats: u64,
+    /// The same for kinds.
+    #[prost(uint64, tag = "4")]
+    pub kind_repeats: u64,
+}
+/// One buyer's orders of the day, sealed under the day's salt.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BuyerRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub orders: ::prost::alloc::vec::Vec<BuyerOrder>,
+}
+/// Short hashes of an order, and of its items and kinds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BuyerOrder {
+    #[prost(fixed32, tag = "1")]
+    pub mark: u32,
+    #[prost(fixed32, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<u32>,
+    #[prost(fixed32, repeated, tag = "3")]
+    pub kinds: ::prost::alloc::vec::Vec<u32>,
 }
 /// The facts about a list by which the report counts it. A `log_id` carries them, sealed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1691,7 +1770,7 @@ pub struct AggregateEvent {
     #[prost(bytes = "vec", tag = "8")]
     pub kind_mark: ::prost::alloc::vec::Vec<u8>,
 }
-/// The purchases of one order so far, sealed under the day's salt.
+/// The purchases of one order so far, sealed under the day's salt. Up to log version 13.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OrderRow {
     #[prost(uint32, tag = "1")]
@@ -2067,6 +2146,9 @@ pub struct CounterRow {
     /// to their `day_best`. From log version 13 on.
     #[prost(uint32, tag = "11")]
     pub former_best: u32,
+    /// True if an order without a customer has added to the weight. From log version 14 on.
+    #[prost(bool, tag = "12")]
+    pub has_unowned_weight: bool,
 }
 /// The descent of a users group that a restore has divided. From log version 13 on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

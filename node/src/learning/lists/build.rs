@@ -58,11 +58,12 @@ impl FederatedLearning {
         shards: &[UserShard],
     ) -> Result<Vec<(GroupCounts, Arc<ItemPopularity>)>, Failure> {
         let mut all = Vec::new();
-        for UserShard { group, .. } in shards {
+        for UserShard { group, cipher, .. } in shards {
             let read = |rows: RowReader| {
                 let kept = self.shards.popularity_of(group.id());
+                let cipher = Arc::clone(cipher);
                 self.run_blocking(move |_| {
-                    let counts = read_counts(&rows)?;
+                    let counts = read_counts(&rows, &cipher)?;
                     Ok((counts, kept.unwrap_or_else(|| ItemPopularity::from_rows(&rows).into())))
                 })
             };

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::ids::ItemId;
-use bailiwick_learning::{DailyCount, ItemNumbering, OrderCounts, OrderPair, count_proven_users};
-use bailiwick_node_users::read::{GroupCount, GroupCounts};
+use bailiwick_learning::{DailyCount, ItemNumbering, OrderCounts, count_proven_users};
+use bailiwick_node_users::read::{GroupCount, GroupCounts, sum_item_pairs, sum_kind_orders};
 
 /// The counts of a whole domain.
 pub(super) struct DomainCounts {
@@ -44,43 +43,6 @@ impl CounterSum {
     }
 }
 
-/// The counters of single items or kinds, and of their pairs, by their numbers.
-struct CounterSums {
-    singles: Vec<CounterSum>,
-    pairs: BTreeMap<[u32; 2], CounterSum>,
-}
-
-impl CounterSums {
-    fn new(count: usize) -> Self {
-        Self { singles: vec![CounterSum::default(); count], pairs: BTreeMap::new() }
-    }
-
-    /// Adds the counter of one thing or of two, unless the catalog lacks one.
-    fn add_count(&mut self, numbers: impl Iterator<Item = Option<u32>>, count: &GroupCount) {
-        let sum = match numbers.collect::<Option<Vec<_>>>().as_deref() {
-            Some(&[one]) => self.singles.get_mut(one as usize),
-            Some(&[one, other]) => {
-                Some(self.pairs.entry([one.min(other), one.max(other)]).or_default())
-            }
-            _ => None,
-        };
-        sum.into_iter().for_each(|sum| sum.add_count(count));
-    }
-
-    fn to_orders(&self) -> OrderCounts {
-        let to_pair = |(items, sum): (&[u32; 2], &CounterSum)| OrderPair {
-            items: *items,
-            users: sum.users.max(sum.former_users),
-            orders: (sum.weight.round() as u32).max(sum.users.max(sum.former_users).min(1)),
-            joint_users: sum.joint_users,
-        };
-        OrderCounts {
-            pairs: self.pairs.iter().map(to_pair).collect(),
-            item_users: self.singles.iter().map(CounterSum::count_users).collect(),
-        }
-    }
-}
-
 impl DomainCounts {
     /// `kinds` has the number of each kind, by its hash.
     pub(super) fn from_groups(
@@ -88,35 +50,31 @@ impl DomainCounts {
         numbering: &ItemNumbering,
         kinds: &BTreeMap<u64, u32>,
     ) -> Self {
-        let mut by_item = CounterSums::new(numbering.len());
-        let mut by_kind = CounterSums::new(kinds.len());
-        let number_of = |item: &ItemId| numbering.number_of(item);
+        let mut by_item = vec![CounterSum::default(); numbering.len()];
         let mut daily = BTreeMap::new();
         for (item, count) in groups.iter().flat_map(|group| &group.items) {
-            by_item.add_count([number_of(item)].into_iter(), count);
-            if let Some(item) = number_of(item)
-                && count.recent > 0.0
-            {
+            let Some(item) = numbering.number_of(item) else { continue };
+            if let Some(sum) = by_item.get_mut(item as usize) {
+                sum.add_count(count);
+            }
+            if count.recent > 0.0 {
                 let none =
                     DailyCount { item, users: 0, day: count.recent_day, recent: 0.0, total: 0.0 };
                 add_daily(daily.entry(item).or_insert(none), count);
             }
         }
-        for (items, count) in groups.iter().flat_map(|group| &group.pairs) {
-            by_item.add_count(items.iter().map(number_of), count);
-        }
-        for (hashes, count) in groups.iter().flat_map(|group| &group.kinds) {
-            by_kind.add_count(hashes.iter().map(|hash| kinds.get(hash).copied()), count);
-        }
         for count in daily.values_mut() {
-            let former = by_item.singles.get(count.item as usize).map_or(0, |sum| sum.former_users);
+            let former = by_item.get(count.item as usize).map_or(0, |sum| sum.former_users);
             // A best seller with one buyer today does not rise. An event of yesterday counts half.
             count.users = count.users.max(former).min((2.0 * count.recent) as u32);
         }
         Self {
-            orders: by_item.to_orders(),
-            item_weights: by_item.singles.iter().map(|sum| sum.weight).collect(),
-            kind_orders: by_kind.to_orders(),
+            orders: OrderCounts {
+                pairs: sum_item_pairs(groups, numbering),
+                item_users: by_item.iter().map(CounterSum::count_users).collect(),
+            },
+            item_weights: by_item.iter().map(|sum| sum.weight).collect(),
+            kind_orders: sum_kind_orders(groups, kinds),
             daily: daily.into_values().collect(),
         }
     }

@@ -93,10 +93,9 @@ grpc_service!(
             }
             // In the order of their hashes, the lines don't show which belong to one user.
             lines.sort_by(|a, b| a.hash.cmp(&b.hash));
-            self.events
-                .mark_orders(&lines, &buyers.into_joint_buyers())
-                .await
-                .map_err(uncertain)?;
+            let sealing = self.events.seal_joint_pairs(buyers.into_joint_buyers(), COMMAND_TIMEOUT);
+            let buyers = sealing.await.map_err(uncertain)?;
+            self.events.mark_orders(&lines, &buyers).await.map_err(uncertain)?;
             Ok(Response::new(report))
         }
 

@@ -375,6 +375,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         undo: event.undo,
         sale: event.sale,
         item_kind: None,
+        is_sensitive: false,
         is_by_order: false,
     }
 }

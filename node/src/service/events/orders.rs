@@ -5,19 +5,22 @@
 //! by the event's id.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bailiwick_core::ids::EventId;
 use bailiwick_core::limits;
 use bailiwick_core::policy::Decision;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::read_line_states;
-use bailiwick_node_users::{EventKind, UserEvent};
+use bailiwick_node_users::schema::UsersRowKind;
+use bailiwick_node_users::{EventKind, UserEvent, decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{JointBuyers, MarkedLine, OrdersChange};
 use bailiwick_raft::types::LogVersion;
 use tokio::time::timeout;
 
+use super::from_abroad::error_to_failure;
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
 
@@ -79,6 +82,40 @@ impl EventService {
         let lines = all.iter_mut().flat_map(BTreeMap::values_mut);
         lines.zip(states).for_each(|(line, state)| line.set_state(state));
         Ok(all)
+    }
+
+    /// Stores an import's buyers of pairs, sealed. Returns the other counts, for [`Self::mark_orders`].
+    pub(super) async fn seal_joint_pairs(
+        &self,
+        buyers: Vec<JointBuyers>,
+        within: Duration,
+    ) -> Result<Vec<JointBuyers>, Failure> {
+        if buyers.is_empty() {
+            return Ok(buyers);
+        }
+        let shard = &self.users.shards.first();
+        shard.group.open().await?;
+        if shard.group.require_log_version(LogVersion::BASKETS).is_err() {
+            return Ok(buyers);
+        }
+        let (items, pairs): (Vec<_>, Vec<_>) = buyers
+            .into_iter()
+            .partition(|count| UsersRowKind::from_key(&count.key) == Some(UsersRowKind::Counter));
+        for part in pairs.chunks(limits::EVENTS_MAX) {
+            let now = self.clock_monitor.now()?;
+            let build = |attempt| {
+                shard.builder.record_joint_buyers(
+                    shard.group.reader(),
+                    part,
+                    retry_time(now, attempt),
+                )
+            };
+            let proposed = self
+                .propose_events_with_retry(shard, within, build, decode_anonymous_outcome)
+                .await;
+            proposed.map_err(error_to_failure)?;
+        }
+        Ok(items)
     }
 
     /// Stores the new states of lines, and the buyers of an import.

@@ -89,7 +89,7 @@ impl EventService {
         }
     }
 
-    /// Adds the kind of a purchase's item, and the day whose revenue gets it.
+    /// Adds the kind and the sensitivity of a purchase's item, and the day whose revenue gets it.
     fn describe_purchase(&self, event: &mut UserEvent) {
         if event.kind != EventKind::Purchase {
             return;
@@ -97,6 +97,7 @@ impl EventService {
         let catalog = self.item_catalog.view();
         let Some(row) = catalog.find_row(&event.item) else { return };
         event.item_kind = catalog.name_kind(row);
+        event.is_sensitive = catalog.is_sensitive(row);
         let label = event.log_id.as_deref().and_then(|log_id| self.open_list(log_id).ok());
         if let Some(sale) = &mut event.sale {
             sale.booked_day = label.filter(|(_, label)| !label.is_uncounted).map(|_| self.today());

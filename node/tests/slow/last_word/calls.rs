@@ -84,6 +84,7 @@ impl Life<'_> {
             undo: None,
             sale: None,
             item_kind: None,
+            is_sensitive: false,
             is_by_order: false,
         };
         let request_facts = StoredRequestFacts {

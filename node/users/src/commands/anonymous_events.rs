@@ -1,15 +1,16 @@
-//! Events without a link to their user. They leave counters of items and pairs, and deduplication hashes that lose
+//! Events without a link to their user. They leave counters of items, baskets, and deduplication hashes that lose
 //! their meaning with the day's salt.
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::limits::{ORDER_LINES_MAX, RIGHT_CLOCK_SKEW_MS_MAX};
+use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, CensusRow, OrderLine, OrderRow, RevenueChange,
-    SaltRow, TallyChange, UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, OrderLine, OrderRow,
+    RevenueChange, SaltRow, TallyChange, UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::baskets::BasketWriter;
 use super::tallies::{add_revenue, add_tally, add_to_census};
 use crate::crypto::{DataKey, UserKey};
 use crate::rows::command_batch::CommandBatch;
@@ -23,6 +24,8 @@ const DEDUP_HASH_BYTES: usize = 16;
 /// The most expired deduplication hashes that one command deletes. Their salt is deleted at once, so the deduplication
 /// hashes mean nothing any more.
 const EXPIRED_HASHES_MAX: usize = 4096;
+/// The most items of an order that make pairs, up to log version 13.
+const PLAIN_PAIR_LINES_MAX: usize = 20;
 
 /// Counts events. An event that was already seen that day counts as a duplicate and changes nothing.
 pub(crate) fn apply(
@@ -37,9 +40,10 @@ pub(crate) fn apply(
         );
     }
     let salt = salt_for_day(batch, change)?;
-    let OpenBody { events, tallies, revenue, census } = open_body(batch, change, &salt)?;
+    let OpenBody { events, tallies, revenue, census, baskets } = open_body(batch, change, &salt)?;
     delete_expired_hashes(batch, day);
     let mut outcome = CommandOutcome::default();
+    let mut purchases = Vec::new();
     for (event, item) in &events {
         if !insert_dedup_hash(batch, day, &event.event_mark)? {
             outcome.duplicates += 1;
@@ -48,13 +52,23 @@ pub(crate) fn apply(
         outcome.accepted += 1;
         let has_orders = batch.log_version() >= LogVersion::ORDER_PAIRS;
         if event.weight > 0.0 && insert_dedup_hash(batch, day, &event.person_mark)? {
-            let counted =
-                CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) };
+            let counted = if baskets.as_ref().is_some_and(|change| change.lacks_customer) {
+                CountedUser::Unknown
+            } else {
+                CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) }
+            };
             count_user(batch, counter_key(item.as_str()), &counted, event.weight, now)?;
         }
         if event.weight > 0.0 && has_orders && event.order_mark.len() == DEDUP_HASH_BYTES {
-            count_pairs(batch, day, now, &salt, event)?;
+            purchases.push(event);
         }
+    }
+    if let Some(change) = &baskets {
+        let writer = BasketWriter { day, salt: &salt, change };
+        writer.add_purchases(batch, &purchases)?;
+        writer.add_joint_buyers(batch)?;
+    } else {
+        purchases.iter().try_for_each(|event| count_pairs(batch, day, now, &salt, event))?;
     }
     for tally in &tallies {
         if tally.mark.is_empty() || admit_reaction(batch, day, tally)? {
@@ -94,7 +108,8 @@ fn admit_reaction(
 }
 
 /// Adds a purchase to its order, and counts its kind, and its pairs with each earlier line. The order is kept for the
-/// day, so its lines may come in several requests. A user counts once a day for each.
+/// day, so its lines may come in several requests. A user counts once a day for each. Baskets replace this from log
+/// version 14 on.
 fn count_pairs(
     batch: &mut CommandBatch<'_, '_>,
     day: u32,
@@ -104,7 +119,7 @@ fn count_pairs(
 ) -> Result<(), ApplyError> {
     let key = dedup_hash_key(day, &event.order_mark);
     let mut lines = batch.get_sealed::<OrderRow>(salt, &key)?.unwrap_or_default().lines;
-    if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
+    if lines.len() >= PLAIN_PAIR_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
         return Ok(());
     }
     let kind = if batch.log_version() >= LogVersion::SALES { event.kind } else { None };
@@ -191,6 +206,7 @@ struct OpenBody {
     tallies: Vec<TallyChange>,
     revenue: Vec<RevenueChange>,
     census: Vec<CensusRow>,
+    baskets: Option<BasketChange>,
 }
 
 fn open_body(
@@ -210,6 +226,7 @@ fn open_body(
     let census =
         if batch.log_version() >= LogVersion::REPORT_CELLS { body.census } else { Vec::new() };
     check_event_count(tallies.len().max(revenue.len()).max(census.len()))?;
+    let baskets = body.baskets.filter(|_| batch.log_version() >= LogVersion::BASKETS);
     let checked =
         body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
     Ok(OpenBody {
@@ -217,6 +234,7 @@ fn open_body(
         tallies,
         revenue,
         census,
+        baskets,
     })
 }
 
@@ -261,11 +279,16 @@ pub(super) fn anonymize_event(
     let dedup_hash = |what, part: &[u8]| salt.keyed_hash(what, &[user.as_bytes(), part]).to_vec();
     AggregateEvent {
         item: event.item.to_string(),
-        weight: if event.is_positive() && counting == CountingPolicy::Counted { 1.0 } else { 0.0 },
+        weight: if event.is_positive() && counting != CountingPolicy::Uncounted {
+            1.0
+        } else {
+            0.0
+        },
         person_mark: dedup_hash("person", event.item.as_str().as_bytes()),
         event_mark: dedup_hash("event", event.id.as_str().as_bytes()),
         day: day_of(event.at).unwrap_or_default(),
         order_mark: match (event.kind, &event.order) {
+            _ if event.is_sensitive => Vec::new(),
             (EventKind::Purchase, Some(order)) => dedup_hash("order", order.as_str().as_bytes()),
             (EventKind::Purchase, None) => dedup_hash("moment", &event.at.0.to_be_bytes()),
             _ => Vec::new(),

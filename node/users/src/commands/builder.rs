@@ -13,9 +13,9 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvents, CensusRow, ChangeOrigin, ComplaintRow, ErasePerson, Expire,
-    LinkedErasure, LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, RevenueChange,
-    SliceNote, TallyChange, UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvents, BasketChange, CensusRow, ChangeOrigin, ComplaintRow,
+    ErasePerson, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow, NoteErased,
+    PersonBody, PersonChange, RevenueChange, SliceNote, TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -27,7 +27,7 @@ use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
 use crate::read::{RowReader, UserReadError, read_erasure_record, read_salt, read_wrapped_key};
 use crate::rows::consent::{ConsentPatch, DeclaredInterests};
 use crate::rows::counters::{CountingPolicy, day_of};
-use crate::rows::event::{UserEvent, check_events};
+use crate::rows::event::{EventKind, UserEvent, check_events};
 use crate::rows::facts::StoredRequestFacts;
 use crate::rows::outcome::CommandRefusal;
 use crate::rows::row_cipher::RowCipher;
@@ -320,9 +320,16 @@ impl CommandBuilder {
         };
         self.build_aggregate(reader, now, |salt| {
             let remaining = events.iter().filter(|event| !is_erased(event));
+            let baskets = events.iter().any(|event| event.kind == EventKind::Purchase).then(|| {
+                BasketChange {
+                    buyer_mark: salt.keyed_hash("buyer", &[user.as_bytes()]).into(),
+                    lacks_customer: counting == CountingPolicy::WeightOnly,
+                    ..BasketChange::default()
+                }
+            });
             let events =
                 remaining.map(|event| anonymize_event(salt, user, event, counting)).collect();
-            AggregateBody { events, ..AggregateBody::default() }
+            AggregateBody { events, baskets, ..AggregateBody::default() }
         })
     }
 
@@ -360,6 +367,17 @@ impl CommandBuilder {
         })
     }
 
+    /// Records the buyers that one call of an import has seen for pairs. It needs log version 14.
+    pub fn record_joint_buyers(
+        &self,
+        reader: &RowReader,
+        buyers: &[JointBuyers],
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let baskets = Some(BasketChange { joint_buyers: buyers.into(), ..BasketChange::default() });
+        self.build_aggregate(reader, now, |_| AggregateBody { baskets, ..AggregateBody::default() })
+    }
+
     fn build_aggregate(
         &self,
         reader: &RowReader,
@@ -369,7 +387,11 @@ impl CommandBuilder {
         let day =
             day_of(now).ok_or_else(|| CommandRefusal::malformed("the time is before 1970"))?;
         let (salt, wrapped) = self.get_or_create_salt(reader, day)?;
-        let plain = build_body(&salt).encode_to_vec();
+        let mut body = build_body(&salt);
+        if let Some(baskets) = &mut body.baskets {
+            baskets.key = Some(self.cipher.wrap_basket_key(day, &salt.derive_basket_key())?);
+        }
+        let plain = body.encode_to_vec();
         let context = self.cipher.day_context(day);
         let body = salt.seal_body(self.entropy.as_ref(), &context, &plain)?;
         let change = AggregateEvents { day, salt: Some(wrapped), body: Some(body) };

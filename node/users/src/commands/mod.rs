@@ -2,6 +2,7 @@
 
 pub(super) mod anonymous_events;
 pub(crate) mod apply;
+mod baskets;
 pub(super) mod builder;
 mod cases;
 pub(super) mod checks;

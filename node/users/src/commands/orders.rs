@@ -57,7 +57,12 @@ pub(super) fn note_expired_hash(
 
 /// Counts the different buyers of each item, pair and pair of kinds among the users of one import.
 #[derive(Default)]
-pub struct BuyerCensus(BTreeMap<Vec<u8>, CountedBuyers>);
+pub struct BuyerCensus(Vec<UserPurchases>);
+
+struct UserPurchases {
+    linked: Vec<UserEvent>,
+    counted: Vec<UserEvent>,
+}
 
 #[derive(Default)]
 struct CountedBuyers {
@@ -68,21 +73,31 @@ struct CountedBuyers {
 impl BuyerCensus {
     /// Adds the purchases of one more user, of which the `linked` ones are stored with that user.
     pub fn add_user(&mut self, linked: &[UserEvent], counted: &[UserEvent]) {
-        let linked = list_counters(linked);
-        for key in linked.union(&list_counters(counted)) {
-            let buyers = self.0.entry(key.clone()).or_default();
-            buyers.people += 1;
-            buyers.linked_people += u32::from(linked.contains(key));
-        }
+        self.0.push(UserPurchases { linked: linked.into(), counted: counted.into() });
     }
 
     /// Returns the counts that no other row proves: those of both sorts of buyers. None is below the least floor.
     pub fn into_joint_buyers(self) -> Vec<JointBuyers> {
+        // Most imports have one sort of buyers, and need not list their pairs.
+        if self.0.iter().all(|user| user.linked.is_empty())
+            || self.0.iter().all(|user| user.counted.is_empty())
+        {
+            return Vec::new();
+        }
+        let mut counts = BTreeMap::<_, CountedBuyers>::new();
+        for user in &self.0 {
+            let linked = list_counters(&user.linked);
+            for key in linked.union(&list_counters(&user.counted)) {
+                let buyers = counts.entry(key.clone()).or_default();
+                buyers.people += 1;
+                buyers.linked_people += u32::from(linked.contains(key));
+            }
+        }
         let is_telling = |buyers: &CountedBuyers| {
             buyers.people >= SupportFloor::default().pair_min
                 && (1..buyers.people).contains(&buyers.linked_people)
         };
-        let telling = self.0.into_iter().filter(|(_, buyers)| is_telling(buyers));
+        let telling = counts.into_iter().filter(|(_, buyers)| is_telling(buyers));
         telling.map(|(key, buyers)| JointBuyers { key, people: buyers.people }).collect()
     }
 }
@@ -94,7 +109,10 @@ fn list_counters(purchases: &[UserEvent]) -> BTreeSet<Vec<u8>> {
     for purchase in purchases {
         keys.insert(counter_key(purchase.item.as_str()));
         let lines = orders.entry(purchase.order.as_ref().ok_or(purchase.at)).or_default();
-        if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == purchase.item) {
+        if purchase.is_sensitive
+            || lines.len() >= ORDER_LINES_MAX
+            || lines.iter().any(|line| line.item == purchase.item)
+        {
             continue;
         }
         for line in &*lines {

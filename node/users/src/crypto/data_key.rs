@@ -75,6 +75,11 @@ impl DataKey {
         self.keyed_hash("relation", &[]) == other.keyed_hash("relation", &[])
     }
 
+    /// Derives the key of a day's baskets from the day's salt. It outlives the salt, and can't make the salt's hashes.
+    pub(crate) fn derive_basket_key(&self) -> Self {
+        Self::from_secret(self.secret.derive_key("baskets"))
+    }
+
     fn derive_hash_key(&self) -> SecretKey {
         self.inherited.clone().unwrap_or_else(|| self.secret.derive_key("ids"))
     }

@@ -4,14 +4,15 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
 
+use super::baskets::{CountedBasket, read_baskets};
 use super::{RowReader, UserReadError, scan_all};
-use crate::rows::row_cipher::decode_row;
+use crate::rows::row_cipher::{RowCipher, decode_row};
 use crate::rows::schema::{
     UsersRowKind, counter_key_to_item, kind_key_to_kinds, pair_key_to_items,
 };
 
 /// The counter of an item or a pair in one group.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct GroupCount {
     /// The number of users who are proven to be different.
     pub users: u32,
@@ -31,23 +32,29 @@ pub struct GroupCount {
     pub recent_day: UnixMillis,
 }
 
-/// All counters of one group.
+/// All counters and baskets of one group.
+#[derive(PartialEq)]
 pub struct GroupCounts {
     /// The counters of items.
     pub items: Vec<(ItemId, GroupCount)>,
-    /// The counters of the pairs in aggregate orders.
+    /// The counters of pairs from before log version 14, and the joint buyers of each later import.
     pub pairs: Vec<([ItemId; 2], GroupCount)>,
-    /// The counters of kinds and of pairs of kinds in aggregate orders.
+    /// The same for kinds and pairs of kinds.
     pub kinds: Vec<(Vec<u64>, GroupCount)>,
+    /// The aggregate orders, by the day of their counting. Only their sums leave this crate.
+    pub(super) baskets: Vec<CountedBasket>,
 }
 
 /// Reads all counters of a group. Blocks on the disk.
-pub fn read_counts(reader: &RowReader) -> Result<GroupCounts, UserReadError> {
-    Ok(GroupCounts {
+pub fn read_counts(reader: &RowReader, cipher: &RowCipher) -> Result<GroupCounts, UserReadError> {
+    let mut counts = GroupCounts {
         items: read_counters(reader, UsersRowKind::Counter, counter_key_to_item)?,
         pairs: read_counters(reader, UsersRowKind::Pair, pair_key_to_items)?,
         kinds: read_counters(reader, UsersRowKind::KindCounter, kind_key_to_kinds)?,
-    })
+        baskets: Vec::new(),
+    };
+    read_baskets(reader, cipher, &mut counts)?;
+    Ok(counts)
 }
 
 fn read_counters<K>(

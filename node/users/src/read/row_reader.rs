@@ -277,6 +277,23 @@ mod tests {
     }
 
     #[test]
+    fn fetched_baskets_read_as_those_of_the_replica() {
+        let mut replica = UsersReplica::new();
+        let lines = ["gas", "tent"].map(|item| test_event(item, item, "purchase"));
+        let counting = crate::CountingPolicy::Counted;
+        let command = replica.builder.record_anonymous_events(
+            &replica.reader(),
+            &test_user_key("anna"),
+            &lines,
+            counting,
+            crate::testing::NOW,
+        );
+        replica.apply(command.unwrap()).unwrap();
+        let read = |reader: &RowReader| read_counts(reader, &replica.cipher).ok();
+        assert_eq!(read_fetched(&replica.reader(), read).unwrap().baskets.len(), 1);
+    }
+
+    #[test]
     fn rows_that_come_one_by_one_read_as_those_of_the_replica() {
         let mut replica = UsersReplica::new();
         for (who, count) in [("anna", 100), ("bert", 3)] {
@@ -288,7 +305,7 @@ mod tests {
             let events = events.and_then(|events| events.count_signals()).ok()?;
             let all = reader.scan_prefix(&[], None, usize::MAX).ok()?;
             let all = Vec::from_iter(all.into_iter().map(|row| (row.key, row.value)));
-            Some((events, read_counts(reader).ok()?.items, all))
+            Some((events, read_counts(reader, &replica.cipher).ok()?.items, all))
         };
         let expected = read(&replica.reader()).unwrap();
         assert_eq!((expected.0, expected.1.len()), (100, 100));

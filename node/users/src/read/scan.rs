@@ -154,6 +154,8 @@ pub fn list_expired_rows(
         UsersRowKind::Erasure,
         UsersRowKind::Counter,
         UsersRowKind::Pair,
+        UsersRowKind::Basket,
+        UsersRowKind::BasketKey,
         UsersRowKind::Tally,
         UsersRowKind::Case,
         UsersRowKind::LogHead,

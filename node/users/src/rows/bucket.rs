@@ -114,6 +114,7 @@ fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
             undo: None,
             sale: row.sales.get(&place).cloned(),
             item_kind: None,
+            is_sensitive: false,
             is_by_order: false,
         };
         if has(HAS_TARGET) {

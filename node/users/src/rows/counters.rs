@@ -30,6 +30,8 @@ pub enum CountingPolicy {
     Counted,
     /// The user is not counted. The pack limits what sums may reveal, and counters have no noise.
     Uncounted,
+    /// The purchases add weight, and no user: their order has no customer. It needs log version 14.
+    WeightOnly,
 }
 
 impl CountingPolicy {
@@ -68,6 +70,8 @@ pub(crate) enum CountedUser {
     Linked,
     /// A user with anonymous events, who is counted once a day. From log version 7 on, the event's own day is known.
     Anonymous { day: u32, event_day: Option<u32> },
+    /// The buyer of an order without a customer, who may be any of the others.
+    Unknown,
 }
 
 /// Returns the key of an item's counter.
@@ -90,6 +94,7 @@ pub(crate) fn count_user(
     row.format = FORMAT;
     match counted {
         CountedUser::Linked => row.people = row.people.saturating_add(1),
+        CountedUser::Unknown => row.has_unowned_weight = true,
         CountedUser::Anonymous { day, event_day } => {
             if row.day != *day {
                 row.day = *day;
@@ -116,7 +121,7 @@ pub(crate) fn uncount_user(
     row.people = row.people.saturating_sub(1);
     let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
     row.weight = (row.weight - decayed(days)).max(0.0);
-    if row.people == 0 && row.day_best == 0 && row.former_best == 0 {
+    if row.people == 0 && row.day_best == 0 && row.former_best == 0 && !row.has_unowned_weight {
         batch.delete(key);
         return Ok(());
     }

@@ -62,6 +62,8 @@ pub struct UserEvent {
     pub sale: Option<StoredSale>,
     /// The hash of the kind of a purchase's item. No row keeps it.
     pub item_kind: Option<u64>,
+    /// True for the purchase of a sensitive item, which makes no pair. No row keeps it.
+    pub is_sensitive: bool,
     /// True for an undo whose purchase may have another id, since its order came by another way. No row keeps it.
     pub is_by_order: bool,
 }
@@ -92,6 +94,7 @@ impl UserEvent {
             order: None,
             sale: row.sale.clone(),
             item_kind: None,
+            is_sensitive: false,
             is_by_order: row.is_by_order,
         };
         event.validate().map(|()| event)
@@ -243,6 +246,7 @@ mod tests {
                 undo: Some(UndoTarget { kind, event: "e0".parse().ok() }),
                 sale: Some(StoredSale { price: 9.5, ..StoredSale::default() }),
                 item_kind: None,
+                is_sensitive: false,
                 is_by_order: true,
             };
             assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);

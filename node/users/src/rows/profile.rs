@@ -237,6 +237,7 @@ mod tests {
             undo: None,
             sale: None,
             item_kind: None,
+            is_sensitive: false,
             is_by_order: false,
         }
     }

@@ -142,6 +142,24 @@ impl RowCipher {
         self.key_ring.unwrap_key(wrapped, &self.day_context(day))
     }
 
+    /// Wraps the key of a day's baskets under the current epoch.
+    pub(crate) fn wrap_basket_key(&self, day: u32, key: &DataKey) -> Result<WrappedKey, SealError> {
+        self.key_ring.wrap_key(key, &self.basket_key_context(day))
+    }
+
+    /// Unwraps the key of a day's baskets.
+    pub(crate) fn unwrap_basket_key(
+        &self,
+        day: u32,
+        wrapped: &WrappedKey,
+    ) -> Result<DataKey, SealError> {
+        self.key_ring.unwrap_key(wrapped, &self.basket_key_context(day))
+    }
+
+    fn basket_key_context(&self, day: u32) -> SealContext {
+        SealContext::new(&self.group, "baskets", &day.to_be_bytes())
+    }
+
     /// Wraps a key of this group for `child_shard`. `context_of` returns the key's context in either group.
     pub(crate) fn rewrap_key(
         &self,

@@ -54,12 +54,17 @@ pub enum UsersRowKind {
     /// item -> `CounterRow`, in plain text: it counts users and names none.
     Counter = b'n',
     /// item, 0, item -> `CounterRow`, in plain text: it counts the users who bought both in one aggregate order.
+    /// From log version 14 on, baskets take its place, and that of `KindCounter`.
     Pair = b'o',
+    /// day -> `BasketKeyRow`: the wrapped key of the baskets that were counted that day.
+    BasketKey = b'D',
+    /// day, hash keyed with the day's salt -> `BasketRow`, sealed under that day's basket key. It names no user.
+    Basket = b'B',
     /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
     Salt = b's',
     /// day, deduplication hash -> empty. A deduplication hash keyed with the day's salt was seen that day. A
     /// deduplication hash keyed with a tombstone's key is the id of an event that was erased the day before. The
-    /// deduplication hash of an order has an `OrderRow`, sealed under the salt.
+    /// deduplication hash of an order has an `OrderRow`, and that of a buyer a `BuyerRow`, both sealed under the salt.
     DedupHash = b'm',
     /// user -> `TombstoneRow`, in plain text: the user was erased, and when.
     Tombstone = b't',
@@ -100,7 +105,7 @@ pub enum UsersRowKind {
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 32] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -113,6 +118,8 @@ impl UsersRowKind {
         Self::ItemUser,
         Self::Counter,
         Self::Pair,
+        Self::BasketKey,
+        Self::Basket,
         Self::Salt,
         Self::DedupHash,
         Self::Tombstone,
@@ -150,6 +157,8 @@ impl UsersRowKind {
             | Self::ItemUser => true,
             Self::Counter
             | Self::Pair
+            | Self::BasketKey
+            | Self::Basket
             | Self::Salt
             | Self::DedupHash
             | Self::Tombstone
@@ -298,6 +307,9 @@ roots! {
     ScanRow: "the row of the scan",
     CounterRow: "a counter row",
     OrderRow: "an order's row",
+    BasketKeyRow: "the key of a day's baskets",
+    BasketRow: "a basket",
+    BuyerRow: "a buyer's orders",
     SaltRow: "a salt row",
     TombstoneRow: "a tombstone",
     ErasureRow: "an erasure's row",
@@ -330,6 +342,9 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
                 row.people == 0 && row.at_ms < limits.counters_before_ms
             })
         }
+        Some(kind @ (UsersRowKind::BasketKey | UsersRowKind::Basket)) => kind
+            .read_day_part(key)
+            .is_some_and(|(day, _)| i64::from(day) * DAY_MS < limits.counters_before_ms),
         Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
             i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
         }),

@@ -87,7 +87,7 @@ impl MovedUser {
     }
 }
 
-/// Seals the parts of a row again that no user's data key seals: the key of a tombstone, the salt, and an order.
+/// Seals the parts of a row again that no user's data key seals: the key of a tombstone, the salt, and the day's orders.
 fn reseal_row(
     batch: &mut CommandBatch<'_, '_>,
     parent: &RowCipher,

@@ -58,6 +58,8 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         // new one.
         Kind::Salt | Kind::DedupHash | Kind::Scan => RowFate::Shared,
         Kind::Counter | Kind::Pair | Kind::KindCounter => RowFate::SetAside,
+        // A basket knows how often its group had been divided, so its readers set it aside.
+        Kind::BasketKey | Kind::Basket => RowFate::Untouched,
         Kind::Consent
         | Kind::Facts
         | Kind::Interests

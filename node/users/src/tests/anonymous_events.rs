@@ -139,7 +139,7 @@ fn an_event_at_midnight_is_built_anew() {
 }
 
 /// Returns the purchases of an order. Its id is also the start of the events' ids.
-fn order(id: &str, items: &[&str]) -> Vec<UserEvent> {
+pub(super) fn order(id: &str, items: &[&str]) -> Vec<UserEvent> {
     let buy = |item: &&str| UserEvent {
         order: id.parse().ok(),
         ..test_event(&format!("{id}-{item}"), item, "purchase")
@@ -148,8 +148,8 @@ fn order(id: &str, items: &[&str]) -> Vec<UserEvent> {
 }
 
 fn list_pairs(replica: &UsersReplica) -> Vec<(String, u32)> {
-    let pairs = read::read_counts(&replica.reader()).unwrap().pairs.into_iter();
-    pairs.map(|([one, other], count)| (format!("{one}+{other}"), count.users)).collect()
+    let pairs = super::baskets::sum_pairs(std::slice::from_ref(replica));
+    pairs.into_iter().map(|(name, pair)| (name, pair.users)).collect()
 }
 
 #[test]
@@ -181,7 +181,9 @@ fn one_buyer_counts_once_for_a_pair_however_often_and_on_whatever_day() {
 fn a_huge_order_makes_pairs_of_its_first_lines_and_an_older_log_makes_none() {
     let names = Vec::from_iter((0..1000).map(|item| item.to_string()));
     let lines = order("1", &Vec::from_iter(names.iter().map(String::as_str)));
-    for (version, pairs) in [(LogVersion::ORDER_PAIRS, 190), (LogVersion::MACHINES, 0)] {
+    for (version, pairs) in
+        [(LogVersion::BASKETS, 1225), (LogVersion::ORDER_PAIRS, 190), (LogVersion::MACHINES, 0)]
+    {
         let mut replica = UsersReplica::new();
         replica.group.log_version = version;
         assert_eq!(aggregate(&mut replica, "alice", &lines, NOW).unwrap().accepted, 1000);
@@ -197,6 +199,6 @@ fn an_imported_event_is_recent_by_its_own_day() {
             UserEvent { at: NOW.plus_ms(-days_ago * DAY_MS), ..test_event("1", "318", "view") };
         aggregate(&mut replica, user, &[view], NOW).unwrap();
     }
-    let (_, count) = read::read_counts(&replica.reader()).unwrap().items.remove(0);
+    let (_, count) = read::read_counts(&replica.reader(), &replica.cipher).unwrap().items.remove(0);
     assert_eq!((count.recent, count.recent_day), (1.75, NOW.plus_ms(-DAY_MS)));
 }

@@ -105,7 +105,9 @@ fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
         let wish = UserErasure { receipt_hash: hash, ..UserErasure::default() };
         replica.apply(replica.builder.erase_user(&key, &wish, NOW).unwrap()).unwrap();
     }
-    assert!(groups.iter().all(|it| read_counts(&it.reader()).unwrap().items.is_empty()));
+    assert!(
+        groups.iter().all(|it| read_counts(&it.reader(), &it.cipher).unwrap().items.is_empty())
+    );
 }
 
 #[test]
@@ -186,10 +188,12 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
     let buy = |id: &str, item| {
         [UserEvent { order: "o".parse().ok(), ..test_event(id, item, "purchase") }]
     };
+    parent.group.log_version = LogVersion::DIVIDED_GROUPS;
     for name in &names {
         aggregate(&mut parent, name, &buy("tent", "tent"), NOW).unwrap();
     }
     let mut groups = divide(parent);
+    groups.iter_mut().for_each(|it| it.group.log_version = LogVersion::DIVIDED_GROUPS);
     assert_eq!(list_popular(&groups, 20), [("tent".into(), 20.0)]);
     for name in &names {
         let replica = &mut groups[group_of(name)];
@@ -201,8 +205,28 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
         aggregate(replica, name, &buy("again", "tent"), NOW.plus_ms(86_400_000)).unwrap();
     }
     assert_eq!(list_popular(&groups, 21), []);
-    let pairs = groups.iter().flat_map(|it| read_counts(&it.reader()).unwrap().pairs);
+    let pairs = groups.iter().flat_map(|it| read_counts(&it.reader(), &it.cipher).unwrap().pairs);
     assert_eq!(pairs.map(|(_, count)| count.users).sum::<u32>(), 20, "the open orders went along");
+}
+
+#[test]
+fn the_buyers_of_baskets_count_once_across_a_division() {
+    use super::anonymous_events::order;
+    use super::baskets::sum_pairs;
+
+    let mut parent = UsersReplica::new();
+    let names = Vec::from_iter((0..9).map(|n| format!("p{n}")));
+    for name in &names[..8] {
+        aggregate(&mut parent, name, &order("1", &["gas", "tent"]), NOW).unwrap();
+    }
+    let mut groups = divide(parent);
+    for (now, users) in [(NOW, 8), (NOW.plus_ms(86_400_000), 9)] {
+        for name in &names {
+            aggregate(&mut groups[group_of(name)], name, &order("2", &["gas", "tent"]), now)
+                .unwrap();
+        }
+        assert_eq!(sum_pairs(&groups)["gas+tent"].users, users);
+    }
 }
 
 #[test]
@@ -212,7 +236,8 @@ fn the_buyers_of_an_import_outlast_the_first_group_s_last_user() {
     let buyers = vec![JointBuyers { key: UsersRowKind::Counter.named_key("tent"), people: 22 }];
     let change = Change::Orders(OrdersChange { lines: Vec::new(), buyers });
     parent.apply(parent.builder.encode_command(change, NOW)).unwrap();
-    let (_, count) = read_counts(&divide(parent)[0].reader()).unwrap().items.remove(0);
+    let first = divide(parent).remove(0);
+    let (_, count) = read_counts(&first.reader(), &first.cipher).unwrap().items.remove(0);
     assert_eq!((count.linked_users, count.joint_users), (0, 22));
 }
 

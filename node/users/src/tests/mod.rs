@@ -19,6 +19,7 @@ use super::*;
 use crate::crypto::SealError;
 
 mod anonymous_events;
+mod baskets;
 mod division;
 mod erasure;
 mod key_renewal;
