@@ -18,8 +18,14 @@ use super::homes::{EVENTS_PATH, HomeDirectory};
 use super::output::StoredEvents;
 use super::retrying_client::{ClusterClients, RetryingClient};
 
-/// The rows of one call. They stay far below the limit of 64 MiB.
-const CALL_ROWS: usize = 5000;
+/// The most rows of one call. They stay far below the limit of 64 MiB.
+const CALL_ROWS_MAX: usize = 5000;
+/// A call of this size that times out is repeated as it is: its size is not the cause.
+const CALL_ROWS_MIN: usize = 100;
+/// A timeout divides the size by this. Halving would not help, since a router passes on 1,000 rows at a time.
+const SHRINK_FACTOR: usize = 8;
+/// Each answer adds this many rows again, so one election does not slow the whole import.
+const GROWTH_ROWS: usize = 10;
 const SEVERAL_HOMES: &str = "the person's rows name homes in several domains; correct them, or use `--column home=` and --home";
 
 pub(super) struct EventSink {
@@ -195,10 +201,22 @@ async fn send_events(
     progress: &ProgressBar,
 ) -> Result<Vec<(v1::ImportEventsResponse, RowReport)>, ImportError> {
     let mut answers = Vec::new();
-    for call in events.chunks(CALL_ROWS) {
-        let answer: v1::ImportEventsResponse = router
-            .send_lines(Method::POST, EVENTS_PATH, call.iter().map(|(_, event)| event))
-            .await?;
+    let mut rows_max = CALL_ROWS_MAX;
+    let mut unsent = events.as_slice();
+    while !unsent.is_empty() {
+        let (call, rest) = unsent.split_at(find_call_end(unsent, rows_max));
+        let rows = call.iter().map(|(_, event)| event);
+        let answer: Option<v1::ImportEventsResponse> = if call.len() > CALL_ROWS_MIN {
+            router.offer_lines(EVENTS_PATH, rows).await?
+        } else {
+            Some(router.send_lines(Method::POST, EVENTS_PATH, rows).await?)
+        };
+        let Some(answer) = answer else {
+            rows_max = CALL_ROWS_MIN.max(call.len() / SHRINK_FACTOR);
+            continue;
+        };
+        rows_max = CALL_ROWS_MAX.min(rows_max + GROWTH_ROWS);
+        unsent = rest;
         let mut left_out = RowReport::default();
         for group in &answer.left_out {
             let lines = group.lines.iter().filter_map(|line| find_file_line(call, *line));
@@ -208,6 +226,16 @@ async fn send_events(
         progress.inc(call.len() as u64);
     }
     Ok(answers)
+}
+
+/// Returns the number of rows of the next call. If it can, a call ends with a person, or else with an order.
+fn find_call_end(events: &[NumberedEvent], rows_max: usize) -> usize {
+    let Some((call, [(_, next), ..])) = events.split_at_checked(rows_max) else {
+        return events.len();
+    };
+    let last = call.iter().rposition(|(_, own)| own.person != next.person);
+    let last = last.or_else(|| call.iter().rposition(|(_, own)| own.order != next.order));
+    last.map_or(rows_max, |last| last + 1)
 }
 
 fn row_to_message(row: EventRow) -> v1::ImportedEvent {

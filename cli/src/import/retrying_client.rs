@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_cli_client::{ApiClient, RetryBackoff, RouterArgs, encode_lines, parse_response};
+use bailiwick_cli_client::{
+    ApiClient, ClientError, RetryBackoff, RouterArgs, encode_lines, parse_response,
+};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bytes::Bytes;
-use http::{HeaderValue, Method, header};
+use http::{HeaderValue, Method, StatusCode, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +21,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A call is repeated for this long. An election or a restart takes less.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
 const JSON: &str = "application/json";
+const JSON_LINES: &str = "application/x-ndjson";
 
 /// One client for each token.
 pub(super) struct ClusterClients {
@@ -68,7 +71,22 @@ impl RetryingClient {
         path: &str,
         lines: impl IntoIterator<Item: Serialize>,
     ) -> Result<A, ImportError> {
-        self.call_router(method, path, "application/x-ndjson", encode_lines(lines)?).await
+        self.call_router(method, path, JSON_LINES, encode_lines(lines)?).await
+    }
+
+    /// Posts lines that the caller can divide. Returns `None` after a timeout, since the same call would time out again.
+    pub(super) async fn offer_lines<A: DeserializeOwned>(
+        &self,
+        path: &str,
+        lines: impl IntoIterator<Item: Serialize>,
+    ) -> Result<Option<A>, ImportError> {
+        match self
+            .repeat_call(Method::POST, path, JSON_LINES, encode_lines(lines)?, is_timeout)
+            .await
+        {
+            Err(ImportError::Client(error)) if is_timeout(&error) => Ok(None),
+            answer => answer.map(Some),
+        }
     }
 
     pub(super) async fn has_item(&self, item: &str) -> Result<bool, ImportError> {
@@ -95,6 +113,17 @@ impl RetryingClient {
         media_type: &'static str,
         body: Bytes,
     ) -> Result<A, ImportError> {
+        self.repeat_call(method, path, media_type, body, |_| false).await
+    }
+
+    async fn repeat_call<A: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        media_type: &'static str,
+        body: Bytes,
+        is_final: fn(&ClientError) -> bool,
+    ) -> Result<A, ImportError> {
         let client =
             self.client.with_header(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
         let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
@@ -105,10 +134,18 @@ impl RetryingClient {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            if !self.has_answered.load(Ordering::Relaxed) {
+            if is_final(&error) || !self.has_answered.load(Ordering::Relaxed) {
                 return Err(error.into());
             }
             backoff.wait_for_retry(error).await?;
         }
     }
+}
+
+fn is_timeout(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::Timeout { .. }
+            | ClientError::Failed { status: StatusCode::GATEWAY_TIMEOUT, .. }
+    )
 }

@@ -86,6 +86,17 @@ async fn each_row_goes_to_its_own_domain_only() {
 }
 
 #[tokio::test]
+async fn a_call_that_times_out_is_repeated_smaller_and_parts_no_person() {
+    let (address, calls) = start_routers(StatusCode::GATEWAY_TIMEOUT).await;
+    let rows = ["ann,a,DE\n".repeat(70), "zoe,a,DE\n".repeat(60)].concat();
+    let flags = format!("--router {address}/us --token eu");
+    import_table(&format!("user,item,country\n{rows}"), &flags).await.unwrap();
+    let mut sizes = Vec::from_iter(calls.lock().iter().map(|call| call.matches(' ').count()));
+    sizes.sort_unstable();
+    assert_eq!(sizes, [60, 60, 70, 70, 130], "each call times out once");
+}
+
+#[tokio::test]
 async fn a_stopped_import_names_the_line_to_go_on_from() {
     let (address, calls) = start_routers(StatusCode::UNAUTHORIZED).await;
     let flags = format!("--router {address}/us --token eu --from-line 4");
