@@ -20,6 +20,7 @@ Order no.;Customer;SKU;Product name;Country;State;Consent;Date
 4;dora;BC-L;Candle;fr;;granted;YESTERDAY
 5;anna;BC-L;Candle;DE;;granted;14.03.2001
 6;;BC-L;Candle;DE;;;YESTERDAY
+;;BC-L;Candle;DE;;;YESTERDAY
 ";
 
 /// Imports a text, and returns the summary or the error.
@@ -69,13 +70,13 @@ async fn past_orders_are_stored_as_each_law_allows() {
     let yesterday = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() - 86_400;
     let orders = ORDERS.replace("YESTERDAY", &yesterday.to_string());
     let first = import(&cluster, &orders, &["events", "--age", "18+"]).unwrap();
-    assert_eq!(list_fates(&first), [3, 3, 0, 0], "{first}");
-    assert_eq!(first["reported"][0]["line"], 8);
+    assert_eq!(list_fates(&first), [3, 4, 0, 0], "{first}");
+    assert_eq!(first["reported"][0]["line"], 9);
     assert!(first["notes"].to_string().contains("in no catalog"), "{first}");
 
     let second = import(&cluster, &orders, &["events", "--age", "18+", "--add-items"]).unwrap();
-    assert_eq!(list_fates(&second), [0, 0, 6, 0], "{second}");
-    assert_eq!(second["notes"][1], "Items added to the catalog: 1");
+    assert_eq!(list_fates(&second), [0, 0, 7, 0], "{second}");
+    assert_eq!(second["notes"][2], "Items added to the catalog: 1");
 
     let trip = "user,item,country\ngerda,oak-stool,Germany\ngerda,wool-throw,United States\nfred,oak-stool,US\n";
     let third = import(&cluster, trip, &["events", "--age", "18+"]).unwrap();

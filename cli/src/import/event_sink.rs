@@ -13,7 +13,7 @@ use super::args::EventArgs;
 use super::batches::{BatchSink, find_file_line};
 use super::catalog_check::CatalogCheck;
 use super::error::{ImportError, ResumePoint};
-use super::event_spool::{EventSpool, NumberedEvent};
+use super::event_spool::{EventSpool, NumberedEvent, name_buyer};
 use super::homes::{EVENTS_PATH, HomeDirectory};
 use super::output::StoredEvents;
 use super::retrying_client::{ClusterClients, RetryingClient};
@@ -75,7 +75,7 @@ impl EventSink {
     /// Leaves out the people whose rows name homes in several domains. Such a country is that of a trip or of a parcel.
     fn keep_one_home(&mut self, events: &mut Vec<NumberedEvent>) {
         let mut is_kept = Vec::with_capacity(events.len());
-        for rows in events.chunk_by(|(_, a), (_, b)| a.person == b.person) {
+        for rows in events.chunk_by(|(_, a), (_, b)| name_buyer(a) == name_buyer(b)) {
             let mut domains =
                 rows.iter().filter_map(|(_, own)| self.homes.find_domain(own.home.as_ref()));
             let first = domains.next();
@@ -92,9 +92,11 @@ impl EventSink {
     async fn send_by_domain(&mut self, mut events: Vec<NumberedEvent>) -> Result<(), ImportError> {
         let homes = events.iter().filter_map(|(_, event)| event.home.as_ref());
         self.homes.resolve_homes(homes.collect()).await?;
-        events.sort_by(|(_, a), (_, b)| a.person.cmp(&b.person));
+        events.sort_by(|(_, a), (_, b)| name_buyer(a).cmp(&name_buyer(b)));
         self.keep_one_home(&mut events);
-        events.chunk_by_mut(|(_, a), (_, b)| a.person == b.person).for_each(spread_strictest);
+        events
+            .chunk_by_mut(|(_, a), (_, b)| name_buyer(a) == name_buyer(b))
+            .for_each(spread_strictest);
         part_shared_orders(&mut events);
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
@@ -180,7 +182,7 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
 fn part_shared_orders(events: &mut [NumberedEvent]) {
     let mut first_people = HashMap::new();
     let mut shared = HashSet::new();
-    for (_, event) in events.iter() {
+    for (_, event) in events.iter().filter(|(_, event)| !event.person.is_empty()) {
         let Some(order) = &event.order else { continue };
         if *first_people.entry(order).or_insert(&event.person) != &event.person {
             shared.insert(order.clone());

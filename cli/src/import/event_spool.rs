@@ -16,6 +16,11 @@ const PARTS_MAX: u64 = 512;
 /// An event with its line in the file.
 pub(super) type NumberedEvent = (u64, v1::ImportedEvent);
 
+/// Returns the name that the rows of one buyer share. An order without a customer has a buyer of its own.
+pub(super) fn name_buyer(event: &v1::ImportedEvent) -> [&str; 2] {
+    [event.person.as_str(), if event.person.is_empty() { event.order() } else { "" }]
+}
+
 /// The parts that are still to be sent, in temporary files without names.
 pub(super) struct EventSpool {
     /// The parts by their number from 1. Those that were sent, in this run or an earlier one, are `None`.
@@ -45,7 +50,7 @@ impl EventSpool {
     /// Adds an event to its person's part. Returns false if that part was already sent.
     pub(super) fn add_event(&mut self, line: u64, event: &v1::ImportedEvent) -> io::Result<bool> {
         // The hash is the same in every run, so a later run can skip parts.
-        let hash: [u8; 32] = Sha256::digest(&event.person).into();
+        let hash: [u8; 32] = Sha256::digest(name_buyer(event).concat()).into();
         let [a, b, c, d, ..] = hash;
         let at = u32::from_le_bytes([a, b, c, d]) as usize % self.parts.len();
         let Some(Some(part)) = self.parts.get_mut(at) else { return Ok(false) };

@@ -54,6 +54,7 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
         currency: args.currency,
         variants,
         is_literal: false,
+        gives_unowned: true,
         gives_undone: !args.common.dry_run,
     })
 }
@@ -168,7 +169,7 @@ fn format_row(row: &EventRow) -> String {
         .zip(row.currency)
         .map(|(price, currency)| format!("{} × {price:.2} {currency}", row.quantity.unwrap_or(1)));
     let parts = [
-        Some(row.person.as_str()),
+        Some(if row.person.is_empty() { "(no customer)" } else { row.person.as_str() }),
         Some(row.kind),
         Some(&row.item),
         value.as_deref(),

@@ -63,7 +63,9 @@ impl<'a> EventConverter<'a> {
             self.remarks.add_row(line, "no item by their nature, like a login or a page view");
             return Ok(Vec::new());
         }
-        let person = self.read_person(cells)?.to_owned();
+        let is_unowned =
+            matches!(action, Some(RowAction::Event("purchase"))) && self.is_unowned_order(cells);
+        let person = if is_unowned { "" } else { self.read_person(cells)? }.to_owned();
         let items = items
             .ok_or("no item id")?
             .split(LIST_SEPARATOR)
@@ -154,6 +156,9 @@ impl<'a> EventConverter<'a> {
         if !has_time && layout.columns.has_role(Time) {
             self.remarks.add_row(line, "no time, so the time of the import counts");
         }
+        if person.is_empty() {
+            self.remarks.add_row(line, "an order without a customer, which is only counted");
+        }
         if is_formatted_id(person) || items.iter().any(|item| is_formatted_id(item)) {
             self.remarks.add_row(
                 line,
@@ -221,6 +226,16 @@ impl<'a> EventConverter<'a> {
     fn is_sum(&self, cells: &StringRecord) -> bool {
         let first = cells.iter().find(|cell| !cell.trim().is_empty());
         !self.file.layout.options.is_literal && first.is_some_and(is_sum_label)
+    }
+
+    /// Returns whether a row has an order's number, and no customer. A damaged id is not a missing one.
+    fn is_unowned_order(&self, cells: &StringRecord) -> bool {
+        let layout = &self.file.layout;
+        let person = self.read_value(cells, Person).or(layout.options.person.as_deref());
+        let is_guest = |id: &str| layout.has_guest_zero && matches!(id, "0" | "0.0");
+        layout.options.gives_unowned
+            && !self.order.id.is_empty()
+            && person.and_then(unwrap_id).is_none_or(is_guest)
     }
 
     fn read_person<'b>(&'b self, cells: &'b StringRecord) -> Result<&'b str, String> {

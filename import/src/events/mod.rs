@@ -42,6 +42,8 @@ pub struct EventOptions {
     pub is_literal: bool,
     /// Whether the purchases of refunded and cancelled orders are given out too. They are reported in any case.
     pub gives_undone: bool,
+    /// Whether the purchases of orders without a customer are given out, with an empty person. Else they are reported.
+    pub gives_unowned: bool,
 }
 
 impl EventOptions {
@@ -55,7 +57,7 @@ impl EventOptions {
 pub struct EventRow {
     /// The first line of its row, from 1.
     pub line: u64,
-    /// The person's `sub`.
+    /// The person's `sub`. It is empty for an order without a customer.
     pub person: String,
     /// The item's id.
     pub item: String,
@@ -181,14 +183,18 @@ impl EventFile {
             let events = events.unwrap_or_default();
             if let Some(state) = events.first().and_then(|event| event.undone_state) {
                 summary.reported.add_row(line, &format!("the order was {state}"));
-                if !self.layout.options.gives_undone {
+                if !self.layout.options.gives_undone
+                    || events.iter().any(|event| event.person.is_empty())
+                {
                     return ControlFlow::Continue(());
                 }
                 return events.into_iter().try_for_each(&mut visit);
             }
             events.into_iter().try_for_each(|event| {
                 summary.events += 1;
-                people.add_text(&event.person);
+                if !event.person.is_empty() {
+                    people.add_text(&event.person);
+                }
                 items.add_text(&event.item);
                 visit(event)
             })

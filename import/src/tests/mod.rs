@@ -44,6 +44,7 @@ fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary),
             "kind" => options.kinds.push(value.parse().unwrap()),
             "scale" => options.scale = value.parse().ok(),
             "person" => options.person = Some(value.to_owned()),
+            "unowned" => options.gives_unowned = true,
             "currency" => options.currency = parse_currency(value),
             "items" => {
                 ItemFile::open(&sample_path(value), &read)?.update_variants(&mut options.variants)

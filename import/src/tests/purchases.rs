@@ -123,3 +123,12 @@ fn a_bad_amount_is_named_and_its_purchase_still_counts() {
         assert!(shown == expected && notes.concat().starts_with(note), "{rows}: {shown} {notes:?}");
     }
 }
+
+#[test]
+fn an_order_needs_a_customer_or_a_number() {
+    let file = "order_id,customer_id,sku,quantity\n1,ann,a,1\n1,,b,1\n2,,c,1\n,,d,1\n3,,e,-1\n";
+    check_events(&[
+        (file, "unowned:yes", "ann a purchase; ann b purchase;  c purchase; !5; !6"),
+        (file, "", "ann a purchase; ann b purchase; !4; !5; !6"),
+    ]);
+}

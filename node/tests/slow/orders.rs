@@ -99,6 +99,21 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn orders_without_a_customer_count_once_and_as_no_person() {
+    let world = TestCluster::with_one_node().await;
+    put_items(&world, 0..2).await;
+    let mut file = Vec::from_iter((0..6).flat_map(|customer| build_order(&world, customer, 1)));
+    file.iter_mut().for_each(|row| row.person.clear());
+    assert_eq!(import(&world, &file).await, [0, 12, 0], "no consent links them");
+    pass_days(&world, 1).await;
+    assert_eq!(import(&world, &file).await, [0, 0, 12]);
+    let items = Vec::from_iter(list_counts(&world).into_iter().flat_map(|group| group.items));
+    assert!(items.iter().all(|(_, count)| count.users + count.joint_users == 0));
+    assert_eq!(items.iter().map(|(_, count)| count.weight).sum::<f32>(), 12.0);
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn revenue_shows_on_the_next_day_and_a_refund_takes_its_part_back() {
     let world = TestCluster::with_one_node().await;
     put_items(&world, 0..2).await;

@@ -981,7 +981,7 @@ pub struct EventError {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportedEvent {
-    /// The user, as the tokens of the same issuer name them in `sub`.
+    /// The user, as the tokens of the same issuer name them in `sub`. A purchase with an `order` may leave it empty.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub person: ::prost::alloc::string::String,

@@ -73,8 +73,8 @@ pub struct UndoTarget {
 /// One checked row of an import.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ImportRow {
-    /// The user, as tokens name them in `sub`.
-    pub person: Subject,
+    /// The user, as tokens name them in `sub`. Only a purchase with an order may have none.
+    pub person: Option<Subject>,
     /// The user's home. If it is absent, the home of the import's token counts.
     pub home: Option<Jurisdiction>,
     /// The user's age.
@@ -156,8 +156,14 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
         quantity,
         currency,
     } = row;
+    let is_order_line = matches!(kind.parse(), Ok(EventKind::Purchase))
+        && order.as_ref().is_some_and(|order| !order.is_empty());
     Ok(ImportRow {
-        person: parse_id("person", &person)?,
+        person: if is_order_line && person.is_empty() {
+            None
+        } else {
+            Some(parse_id("person", &person)?)
+        },
         home: validate_optional(home, |text| parse_id("home", &text))?,
         age_band: validate_optional(age_band, |text| parse_enum("age_band", &text))?
             .unwrap_or(AgeBand::Unknown),

@@ -71,12 +71,13 @@ impl UploadRow for v1::PatchItemRequest {
 impl UploadRow for v1::ImportedEvent {
     const BATCH_ROWS_MAX: usize = limits::EVENTS_MAX;
 
-    /// A refusal or an age in one of a user's rows holds for all of them, so they are one group.
+    /// A refusal or an age in one of a user's rows holds for all of them, so they are one group. So is an order
+    /// without a customer.
     fn into_encoded(self) -> EncodedRow {
         EncodedRow {
             message: self.encode_to_vec().into(),
             version_needed: CallVersion::FIRST,
-            group: Some(self.person),
+            group: if self.person.is_empty() { self.order } else { Some(self.person) },
         }
     }
 }

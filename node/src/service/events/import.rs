@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_auth::{TokenRefusal, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::ids::{DomainId, EventId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
     AgeAssurance, Consent, Decision, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
@@ -27,6 +27,7 @@ use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
+use super::from_abroad::error_to_failure;
 use super::orders::OrderLines;
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
@@ -44,6 +45,14 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct ImportService {
     pub(crate) events: Arc<EventService>,
     pub(crate) control: Arc<ControlState>,
+}
+
+/// The owner of some rows.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum RowOwner {
+    User(Subject),
+    /// The unknown buyer of the order with this number.
+    Order(EventId),
 }
 
 /// The rows of one user in one call.
@@ -77,8 +86,8 @@ grpc_service!(
                 users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
             let orders = self.events.read_orders(&Vec::from_iter(events)).await?;
             let imports = users.into_iter().zip(orders);
-            let imports = imports
-                .map(|((subject, rows), lines)| self.import_user(token, subject, rows, lines));
+            let imports =
+                imports.map(|((owner, rows), lines)| self.import_rows(token, owner, rows, lines));
             let mut parts =
                 futures::stream::iter(Vec::from_iter(imports)).buffer_unordered(CONCURRENT_USERS);
             // The rows of some users may be stored before a failure.
@@ -139,7 +148,7 @@ impl ImportService {
         rows: Vec<v1::ImportedEvent>,
         now: UnixMillis,
         report: &mut ImportEventsResponse,
-    ) -> BTreeMap<Subject, UserRows> {
+    ) -> BTreeMap<RowOwner, UserRows> {
         let mut users = BTreeMap::new();
         for (line, row) in (1..).zip(rows) {
             if let Err(failure) = self.add_row(token, line, row, now, &mut users) {
@@ -155,7 +164,7 @@ impl ImportService {
         line: u32,
         row: v1::ImportedEvent,
         now: UnixMillis,
-        users: &mut BTreeMap<Subject, UserRows>,
+        users: &mut BTreeMap<RowOwner, UserRows>,
     ) -> Result<(), Failure> {
         let row = validate::validate_import_row(row)?;
         let home = row.home.unwrap_or_else(|| token.home.clone());
@@ -174,7 +183,9 @@ impl ImportService {
             gpc: GlobalPrivacyControl::Absent,
             stated_at: UnixMillis(0),
         };
-        let rows = users.entry(row.person).or_default();
+        let owner = row.person.map(RowOwner::User).or(row.event.order.clone().map(RowOwner::Order));
+        let owner = owner.ok_or_else(|| Failure::invalid_field("person", "person is empty"))?;
+        let rows = users.entry(owner).or_default();
         rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
         rows.currencies.check_event("", &row.event)?;
         rows.lacks_times |= row.event.at.is_none();
@@ -221,6 +232,63 @@ impl ImportService {
             users.share_word(user).await?;
         }
         Ok(facts.map(|facts| (facts, choices)))
+    }
+
+    async fn import_rows(
+        &self,
+        token: &VerifiedToken,
+        owner: RowOwner,
+        rows: UserRows,
+        orders: OrderLines,
+    ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
+        match owner {
+            RowOwner::User(subject) => self.import_user(token, subject, rows, orders).await,
+            RowOwner::Order(order) => self.import_unowned_order(order, rows, orders).await,
+        }
+    }
+
+    /// Counts an order without a customer, under the law of the home that its rows state. No consent can link it.
+    async fn import_unowned_order(
+        &self,
+        order: EventId,
+        rows: UserRows,
+        orders: OrderLines,
+    ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
+        let EventService { context, users, clock_monitor, .. } = &*self.events;
+        let mut report = ImportEventsResponse::default();
+        let (lines, events): (Vec<_>, Vec<_>) = rows.events.into_iter().unzip();
+        let LocalUser { key, shard } =
+            users.locate_key(users.shards.secret.unknown_buyer_key(order.as_str())).await?;
+        let Some(facts) = rows.stated.facts else { return Ok((report, StoredEvents::default())) };
+        if shard.group.require_log_version(LogVersion::BASKETS).is_err() {
+            let reason = "an order without a customer needs `cluster finalize-upgrade` first";
+            leave_out_all(reason, lines, &mut report);
+            return Ok((report, StoredEvents::default()));
+        }
+        let law = context.require_law(&facts.home, &facts.location)?;
+        let request_facts = facts.to_request_facts(&rows.stated.choices);
+        let decision = decide_with(&law, &request_facts);
+        let logged = DecisionSubject {
+            operation: "import",
+            user: None,
+            home: &facts.home,
+            location: &facts.location,
+        };
+        users.log_user_decision(logged, &request_facts, &decision)?;
+        let pending = PendingEvents {
+            key,
+            shard,
+            events,
+            facts,
+            asked_at: clock_monitor.now()?,
+            issued_by: None,
+            linked_from: Some(UnixMillis(i64::MAX)),
+            timeout: COMMAND_TIMEOUT,
+        };
+        let stored = self.events.store_unowned_order(&pending, &decision, &orders).await;
+        let stored = stored.map_err(error_to_failure)?;
+        report_outcome(&stored, &decision, &lines, &mut report);
+        Ok((report, stored))
     }
 
     async fn import_user(

@@ -132,6 +132,24 @@ impl EventService {
         Ok(stored)
     }
 
+    /// Counts an imported order without a customer. `pending.linked_from` must keep its events from being linked.
+    pub(super) async fn store_unowned_order(
+        &self,
+        pending: &PendingEvents,
+        decision: &Decision,
+        lines: &OrderLines,
+    ) -> Result<StoredEvents, RecordError> {
+        let counting = match CountingPolicy::from_decision(decision) {
+            CountingPolicy::Counted => CountingPolicy::WeightOnly,
+            other => other,
+        };
+        let SortedEvents { counted, repeats, lines, .. } =
+            self.sort_events(pending, decision, lines)?;
+        let mut counted = self.store_aggregate(pending, &counted, counting).await?;
+        counted.0.duplicates += repeats;
+        Ok(StoredEvents { counted, lines, ..StoredEvents::default() })
+    }
+
     /// The events are safe by now, so a failure only costs the report some revenue.
     async fn report_revenue(&self, pending: &PendingEvents, stored: &StoredEvents) {
         let purchases = stored.linked_purchases.iter().chain(&stored.counted_purchases);

@@ -122,6 +122,11 @@ impl DomainSecret {
         ])
     }
 
+    /// Returns the key that stands for the unknown buyer of an order. It chooses a group, and no row stands under it.
+    pub fn unknown_buyer_key(&self, order: &str) -> UserKey {
+        UserKey(self.order_key.compute_mac(&[b"buyer", order.as_bytes()]))
+    }
+
     /// Returns the id of a case about a user. The same `parts` give the same id, so a repeated request counts once.
     pub fn case_id(&self, user_key: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
         self.erasure_key.compute_mac_128(&[&[b"case", &user_key.0[..]], parts].concat())
