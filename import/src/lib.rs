@@ -35,6 +35,7 @@ pub use options::ReadOptions;
 pub use progress::ReadProgress;
 pub use report::{ReadSummary, RowGroup, RowReport};
 pub use values::currency::parse_currency;
+pub use values::fee::FeeDetector;
 pub use values::kind::KindChoice;
 pub use values::time::DateOrder;
 pub use values::words::parse_age_band;

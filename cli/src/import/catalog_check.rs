@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_import::EventRow;
+use bailiwick_import::{EventRow, FeeDetector, RowReport};
 use bailiwick_proto::v1;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
@@ -16,6 +16,8 @@ use super::retrying_client::RetryingClient;
 /// The most items that are looked up for a warning. They show whether two exports use the same ids.
 const CHECKED_ITEMS_MAX: usize = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
+const FEE_REASON: &str =
+    "the item seems to be postage or a fee, and is not added; `import items` adds any item";
 
 pub(super) struct CatalogCheck {
     router: RetryingClient,
@@ -25,6 +27,8 @@ pub(super) struct CatalogCheck {
     missing_count: usize,
     first_missing_line: Option<u64>,
     is_refused: bool,
+    /// The first line of each missing item that is no product.
+    fees: RowReport,
 }
 
 impl CatalogCheck {
@@ -38,6 +42,7 @@ impl CatalogCheck {
             missing_count: 0,
             first_missing_line: None,
             is_refused: false,
+            fees: RowReport::default(),
         }
     }
 
@@ -67,7 +72,13 @@ impl CatalogCheck {
         self.missing_count += missing.len();
         self.first_missing_line = self.first_missing_line.or(missing.first().map(|row| row.line));
         if let Some(sink) = &mut self.additions {
-            for part in missing.chunks(ItemSink::BATCH_ROWS) {
+            let detector = FeeDetector::from_ids(self.checked.iter().map(String::as_str));
+            let (fees, products): (Vec<&EventRow>, Vec<&EventRow>) =
+                missing.into_iter().partition(|row| {
+                    row.kind == "purchase" && detector.is_fee(&row.item, row.title.as_deref())
+                });
+            fees.iter().for_each(|row| self.fees.add_row(row.line, FEE_REASON));
+            for part in products.chunks(ItemSink::BATCH_ROWS) {
                 sink.send_batch(part.iter().map(|row| (row.line, event_to_item(row))).collect())
                     .await?;
             }
@@ -85,6 +96,7 @@ impl CatalogCheck {
             (Some(sink), _) => [
                 vec![format!("Items added to the catalog: {}", sink.upserted)],
                 sink.refused.to_sentences(),
+                self.fees.to_sentences(),
             ]
             .concat(),
             (None, Some(line)) => vec![format!(

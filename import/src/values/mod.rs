@@ -2,6 +2,7 @@
 
 pub(crate) mod currency;
 pub(crate) mod date_survey;
+pub(crate) mod fee;
 pub(crate) mod id;
 pub(crate) mod kind;
 pub(crate) mod number;
