@@ -34,7 +34,8 @@ impl PairMatrix {
         let mut rows = vec![Vec::new(); item_count];
         for &OrderPair { items: [one, other], users, orders, weight, .. } in &supported.pairs {
             let damping = (ORDERS_PER_BUYER_MAX * users as f32 / orders.max(1) as f32).sqrt();
-            let weight = weight * damping.min(1.0);
+            // One buyer's aggregate orders of a day all have weight, but count as one order.
+            let weight = weight.min(orders as f32) * damping.min(1.0);
             for (from, item) in [(one, other), (other, one)] {
                 if let Some(row) = rows.get_mut(from as usize)
                     && from != item

@@ -85,7 +85,7 @@ impl DomainSales {
                 && item == other
             {
                 own.buyers = own.buyers.max(pair.users);
-                own.recent = pair.weight;
+                own.recent = pair.weight.min(pair.orders as f32);
             }
         }
         items
