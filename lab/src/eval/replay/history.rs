@@ -68,7 +68,7 @@ impl ReplayHistory {
         say: &mut impl FnMut(&str),
     ) -> Result<Self, EvalError> {
         let read = ReadOptions::default();
-        let mut options = EventOptions::default();
+        let mut options = EventOptions { gives_unowned: true, ..EventOptions::default() };
         let items_file = items_file.map(|file| ItemFile::open(file, &read)).transpose()?;
         items_file.iter().for_each(|file| file.update_variants(&mut options.variants));
         let wants_orders = choice == EventChoice::Purchases;
