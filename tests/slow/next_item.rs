@@ -150,6 +150,28 @@ impl Shop {
         assert_eq!(found, [0, 0]);
     }
 
+    /// Each planted user orders their own items with the tent and the gas.
+    async fn planted_orders_stay_hidden(&self, domain: &str, home: &str) {
+        let order = |user: usize| {
+            let items =
+                planted_items("planted", user).into_iter().chain(["tent".into(), "gas".into()]);
+            items.map(move |item| json!({"person": format!("{domain}-{user}"), "age_band": "18+", "id": format!("bought-{item}"), "order": format!("planted-{user}"), "item": item, "kind": "purchase"}))
+        };
+        self.import(domain, home, &Vec::from_iter((0..PLANTED).flat_map(order))).await;
+        self.learn(domain).await.unwrap();
+        for user in 0..PLANTED {
+            let known = planted_items("planted", user);
+            let together = json!({"row": "together", "context": {"item": known[0]}, "fill": false});
+            let cart = json!({"row": "cart", "context": {"items": [known[0], known[1], "tent"]}, "fill": false});
+            for (request, has_gas) in [(together, false), (cart, true)] {
+                let answer = self.ask(domain, &serde_json::from_value(request).unwrap()).await;
+                let shown = item_ids(&answer);
+                assert!(shown.iter().all(|item| !item.starts_with("planted")), "{shown:?}");
+                assert_eq!(shown.contains(&"gas"), has_gas, "{shown:?}");
+            }
+        }
+    }
+
     async fn a_new_item_reaches_the_lists_without_a_command(&mut self) {
         self.add(["finale".to_owned()]).await;
         let rows = (0..30).flat_map(|user| {
@@ -180,4 +202,6 @@ async fn a_shop_learns_from_its_first_day_and_tells_of_nobody() {
     shop.orders_without_consent_teach_pairs().await;
     shop.planted_users_are_as_hard_to_guess_as_their_twins().await;
     shop.a_new_item_reaches_the_lists_without_a_command().await;
+    shop.planted_orders_stay_hidden("us", "US-CA").await;
+    shop.planted_orders_stay_hidden("eu", "EU-DE").await;
 }

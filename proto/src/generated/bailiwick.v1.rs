@@ -711,7 +711,7 @@ pub struct Lift {
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Notice {
-    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute, not_a_number or too_few_users.
+    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute, not_a_number, too_few_users or no_pairs.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub key: ::prost::alloc::string::String,

@@ -84,7 +84,7 @@ impl<'a> Evidence<'a> {
             || bailiwick_core::ranking::ItemLookup::vector(self.catalog, row).is_some()
     }
 
-    fn has_lists(&self, row: RowId) -> bool {
+    pub(super) fn has_lists(&self, row: RowId) -> bool {
         let Some(served) = self.lists else { return false };
         let lists = &served.lists;
         let users_min = served.lists.pair_users_min(self.floor);

@@ -172,6 +172,12 @@ impl<'a> RankingPlan<'a> {
         self.seed_sets.first().map_or(Occasion::NoSeeds, |seeds| seeds.occasion)
     }
 
+    /// Returns whether no list knows any of the leading seeds.
+    pub(super) fn has_only_cold_seeds(&self) -> bool {
+        let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
+        !seeds.any(|seed| self.evidence.has_lists(seed.row))
+    }
+
     /// Returns the mix of categories in the user's history, or else in the session.
     pub(super) fn preferred_categories(&self) -> CategoryDistribution {
         let personal =

@@ -204,11 +204,24 @@ impl<'a> RequestedRow<'a> {
             (RowKind::Popular, _) => BlendPart::list_weights(&[(Popular, 1.0)]),
             (RowKind::Trending, _) => BlendPart::list_weights(&[(Popular, 0.002), (Rising, 1.0)]),
             (RowKind::New | RowKind::Again, _) => Default::default(),
+            (_, Occasion::InView) if plan.has_only_cold_seeds() => {
+                raise_texts(&learned.get(leading))
+            }
             _ => return learned,
         };
         learned.set(leading, Blend { weights, ..learned.get(leading) });
         learned
     }
+}
+
+/// Returns the weights for an item without events. It has only its texts, whatever they weigh for other items.
+fn raise_texts(blend: &Blend) -> [f32; BlendPart::ALL.len()] {
+    let impersonal = [BlendPart::Popular, BlendPart::Rising, BlendPart::New];
+    let texts_min = impersonal.map(|part| blend.weight(part)).into_iter().fold(0.0, f32::max);
+    BlendPart::ALL.map(|part| match part {
+        BlendPart::RecentTexts => blend.weight(part).max(texts_min),
+        _ => blend.weight(part),
+    })
 }
 
 fn holds(schedule: &RowSchedule, request: &RecommendationInput<'_>) -> bool {

@@ -213,3 +213,21 @@ fn items_that_a_full_profile_only_lists_expire_too() {
     let profile = replica.read_user("anna").unwrap().profile;
     assert_eq!((profile.behavior.len(), profile.older_items.len()), (500, 0));
 }
+
+#[test]
+fn the_times_of_earlier_purchases_expire_with_their_events() {
+    let mut replica = UsersReplica::new();
+    let purchase =
+        |age| UserEvent { at: days_ago(age), ..test_event(&format!("e{age}"), "tea", "purchase") };
+    replica.record_events("anna", &[30, 300, 2].map(purchase));
+    let times = |replica: &UsersReplica| {
+        replica.read_user("anna").unwrap().profile.behavior.remove(0).purchase_times
+    };
+    assert_eq!(times(&replica), [300, 30, 2].map(days_ago));
+    expire(
+        &mut replica,
+        &["anna"],
+        RetentionLimits { events_before_ms: days_ago(180).0, ..KEEP_ALL },
+    );
+    assert_eq!(times(&replica), [30, 2].map(days_ago));
+}

@@ -145,3 +145,14 @@ fn held_back_orders_overrule_the_prior() {
     let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
     assert!(blend.weight(BlendPart::RecentTexts) > blend.weight(BlendPart::Orders), "{blend:?}");
 }
+
+#[test]
+fn an_item_without_events_finds_its_twin_although_texts_have_learned_no_weight() {
+    let weights = BlendPart::list_weights(&[(BlendPart::Adjacent, 0.7), (BlendPart::Popular, 0.3)]);
+    let mut lists = two_series();
+    lists.blends.set(Occasion::InView, Blend { weights, ..Blend::prior(Occasion::InView) });
+    let shop = shop_with(&Arc::new(lists));
+    let ranking =
+        answer(&shop.view(), &liked(&[]), from_json(json!({"context": {"item": "0300"}})));
+    assert_eq!(list_ids(&shop.view(), &ranking)[0], "0301");
+}
