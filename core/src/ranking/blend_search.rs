@@ -219,11 +219,12 @@ mod tests {
         let mut trial = BlendTrial::default();
         let mut rng = SplitMix64::new(7);
         let mut draw = || (rng.next_f64() as f32).powi(3);
+        let is_of_next_item = |part| part as usize <= BlendPart::New as usize;
         for _ in 0..cases {
             let mut candidate = |_| PartScores {
-                scores: [0; PART_COUNT].map(|_| draw()),
+                scores: BlendPart::ALL.map(|part| if is_of_next_item(part) { draw() } else { 0.0 }),
                 currency: draw(),
-                scales: FitScales::default().with(FitScale::Momentum, -3.0 * draw()),
+                scales: FitScales::default(),
             };
             let candidates: Vec<_> = (0..100).map(&mut candidate).collect();
             let taken =
@@ -244,10 +245,12 @@ mod tests {
 
     #[test]
     fn a_shop_with_seasons_learns_that_momentum_scales_a_fit() {
-        let in_season = |item: &PartScores| {
-            item.scores[BlendPart::Next as usize] * item.scales.get(FitScale::Momentum).exp()
-        };
-        let blend = trial(300, in_season).search_blend(Blend::prior(Occasion::Session), None);
+        let mut trial = trial(300, |item| item.scores[BlendPart::Next as usize] * item.currency);
+        // The same choices, but the search sees their cause only as momentum.
+        for (scales, currency) in trial.scales.iter_mut().zip(&mut trial.currencies) {
+            *scales = scales.with(FitScale::Momentum, std::mem::replace(currency, 1.0).ln());
+        }
+        let blend = trial.search_blend(Blend::prior(Occasion::Session), None);
         assert!(blend.powers.get(FitScale::Momentum) > 0.6, "{blend:?}");
     }
 

@@ -86,7 +86,10 @@ impl OrderLesson {
                 _ => trial.ask_for_whole(&evidence, order, &rows),
             }
         }
-        trial.cases.search_blend(prior, None).with_minimums(&prior)
+        // Texts gain only if variety falls too, and the search moves one number at a time.
+        let is_basket = matches!(occasion, Occasion::Together | Occasion::Cart);
+        let rival = is_basket.then(|| Blend::for_baskets(occasion, 1.0));
+        trial.cases.search_blend(prior, rival).with_minimums(&prior)
     }
 }
 

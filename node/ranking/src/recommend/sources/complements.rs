@@ -17,6 +17,8 @@ const KIND_SHARE_MIN: f32 = 0.15;
 /// From this share of its best complement on, a kind goes well with itself.
 const SECOND_ITEM_SHARE: f32 = 0.3;
 const SECOND_ITEM_NEED_MIN: f32 = 0.01;
+/// The need for an item of a kind that comes by chance. Any two best sellers meet in a few orders.
+const CHANCE_KIND_NEED: f32 = 0.6;
 
 /// The kinds that complete the seeds.
 pub(super) struct CountedComplements<'a> {
@@ -49,9 +51,14 @@ impl<'a> CountedComplements<'a> {
         Some(Self { evidence, rough, shares, second_needs })
     }
 
-    /// Returns 1, or less for an item of a seed's kind. A second novel goes with a first, but a second tent does not.
+    /// Returns the need for an item's kind, 0 to 1. A second novel goes with a first, but a second tent does not.
     pub(super) fn find_need(&self, row: RowId) -> f32 {
-        *self.evidence.kind_of(row).and_then(|kind| self.second_needs.get(&kind)).unwrap_or(&1.0)
+        let Some(kind) = self.evidence.kind_of(row) else { return 1.0 };
+        match self.second_needs.get(&kind) {
+            Some(need) => *need,
+            None if self.shares.contains_key(&kind) => 1.0,
+            None => CHANCE_KIND_NEED,
+        }
     }
 
     pub(super) fn score(&self, row: RowId) -> Option<f32> {

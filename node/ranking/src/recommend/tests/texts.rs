@@ -45,7 +45,9 @@ fn a_compound_finds_its_alternatives() {
 #[test]
 fn the_minimum_diversity_binds_related_items_but_no_alternatives() {
     let pack = include_str!("../../../../../deploy/policies/US.toml");
-    let pack = format!("{pack}\n[[rules]]\npurpose = [\"feed\"]\ndiversity_floor = 0.9\n");
+    let pack = format!(
+        "{pack}\n[[rules]]\npurpose = [\"feed\"]\ndiversity_floor = 0.9\ncite = \"a test\"\nstatus = \"firm\"\n"
+    );
     let packs = PackSet::compile([PackFile::parse(&pack).unwrap()]).unwrap();
     let input = DecisionInput {
         date: "2026-11-01".parse().unwrap(),
