@@ -117,7 +117,7 @@ def count_instructions(pids, work, *arguments):
     counts = {}
     for role, pid in pids.items():
         newest = max(STATE.glob(f"callgrind.out.{pid}.*"), key=os.path.getmtime)
-        counts[role] = int(re.search(r"^totals: (\d+)", newest.read_text(), re.M)[1])
+        counts[role] = int(re.search(r"^totals: (\d+)", newest.read_text(), re.MULTILINE)[1])
     return counts, seconds
 
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_cli_client::{encode_lines, learning, parse_response};
+use bailiwick_cli_client::{RetryBackoff, encode_lines, learning, parse_response};
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::add_items;
@@ -67,11 +67,17 @@ impl Shop {
             .unwrap();
         let client = client.with_deadline(Duration::from_secs(60));
         for rows in rows.chunks(1000) {
-            let raw = client
-                .send(Method::POST, "/v1/import/events", encode_lines(rows).unwrap())
-                .await
-                .unwrap();
-            assert_eq!(parse_response::<v1::ImportEventsResponse>(&raw).unwrap().left_out, []);
+            // On a busy machine a heartbeat can be late, and the answer then says to send the rows again.
+            let mut backoff = RetryBackoff::new(Duration::from_secs(60));
+            let report = loop {
+                let sent =
+                    client.send(Method::POST, "/v1/import/events", encode_lines(rows).unwrap());
+                match parse_response::<v1::ImportEventsResponse>(&sent.await.unwrap()) {
+                    Ok(report) => break report,
+                    Err(error) => backoff.wait_for_retry(error).await.unwrap(),
+                }
+            };
+            assert_eq!(report.left_out, []);
         }
     }
 
