@@ -8,7 +8,7 @@ use crate::cluster;
 
 const BATCH: &str = "POST /v1/recommendations/batch";
 
-/// A debug build encodes these megabytes for so long that stories beside this one would lose their quorum.
+/// A debug build encodes these megabytes slowly, so stories beside this one may lose their quorum.
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_batch_of_long_texts_is_answered_in_parts_or_refused_with_its_mend() {

@@ -17,7 +17,7 @@ const MODEL_LIST_LENGTH_MAX: usize = 40;
 const REGRESSORS_MAX: usize = 64;
 /// The ridges, in weights of a mean item. The floor sets counts to zero, so the first may leave a matrix indefinite.
 const RIDGES: [f32; 4] = [2.0, 8.0, 64.0, 1024.0];
-/// Beyond so many orders for each buyer, a pair grows only with their root. One buyer can't outweigh many.
+/// Beyond four orders for each buyer, a pair grows only with their root. One buyer can't outweigh many.
 const ORDERS_PER_BUYER_MAX: f32 = 4.0;
 
 /// The Gram matrix of the weighted orders.

@@ -10,7 +10,7 @@ const QUERY_TERMS_MAX: usize = 16;
 const INSIDE_WORD_WEIGHT: f32 = 0.6;
 /// The most titles that are read for a term that items also have as a whole word.
 const READ_TITLES_MAX: usize = 2000;
-/// A word that no item has may lose an ending of so many letters, if so many remain.
+/// A word that no item has may lose an ending of two letters, if five remain.
 const ENDING_LETTERS_MAX: usize = 2;
 const STEM_LETTERS_MIN: usize = 5;
 const PLACE_WEIGHTS: [(FeatureKind, f32); 5] = [

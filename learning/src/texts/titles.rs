@@ -118,7 +118,7 @@ impl TitleIndex {
         self.items_by_part.get(&part).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the inverse document frequency of a part that so many titles have.
+    /// Returns the inverse document frequency of a part that `item_count` titles have.
     pub(super) fn rarity(&self, item_count: usize) -> f32 {
         ((self.title_count + 1) as f32 / item_count as f32).ln().max(f32::EPSILON)
     }

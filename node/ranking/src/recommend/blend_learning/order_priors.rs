@@ -6,9 +6,9 @@ use crate::catalog::ItemCatalog;
 use crate::models::ServedLists;
 
 const SAMPLED_ITEMS_MAX: usize = 500;
-/// A partner resembles an item if it is among so many nearest ones by their texts.
+/// A partner resembles an item if it is among the five nearest ones by their texts.
 const ALIKE_ITEMS: usize = 5;
-/// The share of alike partners is shrunk as if so many more items had none.
+/// The share of alike partners is shrunk as if 20 more items had none.
 const PRIOR_ITEMS: f32 = 20.0;
 /// Brands and series explain up to this share of alike partners.
 const CHANCE_SHARE: f32 = 0.12;
