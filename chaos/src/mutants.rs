@@ -95,7 +95,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::ShowExcluded => (Scenario::Calm, "filters hold"),
         Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
-        Mutant::ReviveErased => (Scenario::Calm, "erased stays erased"),
+        Mutant::ReviveErased | Mutant::NoWordRecord => (Scenario::Calm, "erased stays erased"),
         Mutant::NewRulesEarly => (Scenario::Upgrade, "replicas agree"),
         Mutant::BelieveSender | Mutant::BelieveLeader | Mutant::BelieveSnapshot => {
             (Scenario::Authority, OWN_DOMAIN_ONLY)

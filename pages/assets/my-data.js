@@ -50,18 +50,18 @@ function buildRow(title, note, ...buttons) {
 
 async function send(events, said) {
   const answer = await call("POST", "/v1/events", { events: events.map((event) => ({ id: crypto.getRandomValues(new BigUint64Array(2)).join("-"), ...event })) });
-  return answer.stored === "none" ? "Nothing was stored, since your choices allow no profile." : said;
+  return answer.stored === "none" && !answer.undone ? "Nothing was stored, since your choices allow no profile." : said;
 }
 
 const titleOf = (item) => items.get(item)?.title || item;
 
-function showLikes(data, liked) {
+function showLikes(data, liked, deeds) {
   const counts = new Map();
   for (const name of liked.flatMap(({ item }) => items.get(item)?.category ?? [])) counts.set(name, (counts.get(name) ?? 0) + 1);
   const top = [...counts].sort((one, other) => other[1] - one[1]).slice(0, 3).map(([name]) => name);
   find("#categories").textContent = top.length ? `Mostly: ${top.join(", ")}.` : "";
   const rows = liked.map(({ item, kind, at }) => {
-    const kinds = new Set([kind, ...data.events.filter((event) => event.item === item && event.kind in DEEDS).map((event) => event.kind)]);
+    const kinds = new Set(deeds.filter((deed) => deed.item === item && deed.kind in DEEDS).map((deed) => deed.kind));
     const less = () => send([{ item, kind: "dislike" }], "You will see less like this.");
     const wrong = () => send([...kinds].map((of) => ({ item, kind: "undo", of })), "This no longer counts for you.");
     const title = titleOf(item);
@@ -73,6 +73,8 @@ function showLikes(data, liked) {
     const drop = (name) => call("PUT", "/v1/me/interests", { ...chosen, [field]: names.filter((other) => other !== name) });
     rows.push(...names.map((name) => buildRow(name, "You chose this interest.", buildButton("Wrong", name, () => drop(name).then(() => "The interest is gone.")))));
   }
+  const ofGuests = new Set(data.guests.flatMap(({ interests }) => Object.keys(chosen).flatMap((field) => interests[field].filter((name) => !chosen[field].includes(name)))));
+  rows.push(...[...ofGuests].map((name) => buildRow(name, "You chose this interest before you logged in. A fresh start deletes it.")));
   fill("#likes", rows, "Nothing. Your lists rest on no profile.");
 }
 
@@ -96,15 +98,22 @@ function countRest(selector, count) {
   if (count > LISTED_MAX) find(selector).append(build("li", "muted", `${count - LISTED_MAX} more are in the download.`));
 }
 
-function showChoices({ consent: { consent, sensitive, toggle }, blocked }) {
+function showChoices({ consent: { consent, sensitive, toggle }, blocked, guests }) {
   const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => "Your choice holds from now on.");
-  const hasConsent = ["granted", "parental"].includes(consent);
+  const isGiven = (answer) => ["granted", "parental"].includes(answer);
+  const withdraw = buildButton("Withdraw", "consent", choose({ consent: "withdrawn" }));
+  const grant = buildButton("Consent", "to a profile", choose({ consent: "granted" }));
+  const buildConsentRow = () => {
+    if (isGiven(consent)) return buildRow("You consent to a profile.", "", withdraw);
+    if (consent !== "none") return buildRow("You refuse a profile.", "", grant);
+    if (guests.some((guest) => isGiven(guest.consent.consent))) {
+      return buildRow("You consented to a profile before you logged in.", "That holds for what you did on that device, and not for your account.", grant, withdraw);
+    }
+    return buildRow("You have given no consent.", "", grant, buildButton("Refuse", "a profile", choose({ consent: "refused" })));
+  };
   fill("#choices", [
-    hasConsent
-      ? buildRow("You consent to a profile.", "", buildButton("Withdraw", "consent", choose({ consent: "withdrawn" })))
-      : buildRow(consent === "none" ? "You have given no consent." : "You refuse a profile.", "", buildButton("Consent", "to a profile", choose({ consent: "granted" })),
-          ...(consent === "none" ? [buildButton("Refuse", "a profile", choose({ consent: "refused" }))] : [])),
-    ...(sensitive === "yes" ? [buildRow("You allow the use of sensitive traits.", "", buildButton("Withdraw", "sensitive traits", choose({ sensitive: "no" })))] : []),
+    buildConsentRow(),
+    ...([sensitive, ...guests.map((guest) => guest.consent.sensitive)].includes("yes") ? [buildRow("You allow the use of sensitive traits.", "", buildButton("Withdraw", "sensitive traits", choose({ sensitive: "no" })))] : []),
     toggle === "off"
       ? buildRow("Personal lists are off.", "", buildButton("Switch on", "personal lists", choose({ toggle: "on" })))
       : buildRow("You have not switched personal lists off.", "", buildButton("Switch off", "personal lists", choose({ toggle: "off" }))),
@@ -113,27 +122,31 @@ function showChoices({ consent: { consent, sensitive, toggle }, blocked }) {
   ]);
 }
 
-async function showPlace({ found, visitor_slices, guests }) {
+async function showPlace({ found, consent, visitor_slices, guests }) {
   const { edges } = await call("GET", "/v1/edges");
   const own = edges.find(({ url }) => new URL(url).origin === location.origin);
   const home = own ? `Your data are stored in ${nameDomain(own.domain)}, encrypted.` : "Your data are stored in your home region, encrypted.";
-  const abroad = visitor_slices.map((domain) => ` What you did in ${nameDomain(domain)} is stored there, as its law demands.`);
+  const slices = new Set([...visitor_slices, ...guests.flatMap((guest) => guest.visitor_slices)]);
+  const abroad = [...slices].map((domain) => ` What you did in ${nameDomain(domain)} is stored there, as its law demands.`);
   const devices = guests.length ? " That includes what you did on a device before you logged in." : "";
-  find("#where").textContent = found ? home + devices + abroad.join("") : "Nothing is stored about you.";
+  const refuses = consent.consent !== "none" || consent.toggle === "off" || consent.sensitive === "no";
+  const nothing = refuses ? "Nothing is stored about you, except what you have refused." : "Nothing is stored about you.";
+  find("#where").textContent = found ? home + devices + abroad.join("") : nothing;
 }
 
 async function load() {
   const data = await call("GET", "/v1/me/export");
-  const disliked = new Set(data.profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
+  const profile = [data, ...data.guests].flatMap((part) => part.profile).sort((one, other) => new Date(other.at ?? 0) - new Date(one.at ?? 0));
+  const disliked = new Set(profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
   const isFirst = ({ item }, at, all) => all.findIndex((other) => other.item === item) === at;
-  const allLiked = data.profile.filter(({ item, kind }) => kind in DEEDS && !disliked.has(item)).filter(isFirst);
+  const allLiked = profile.filter(({ item, kind }) => kind in DEEDS && !disliked.has(item)).filter(isFirst);
   const events = [data, ...data.guests].flatMap((part) => part.events);
   const allShown = events.filter(({ kind }) => kind === "impression").sort((one, other) => new Date(other.at) - new Date(one.at));
   const [liked, impressions] = [allLiked, allShown].map((all) => all.slice(0, LISTED_MAX));
   const named = new Set([...[...liked, ...impressions].map(({ item }) => item), ...data.blocked.slice(0, LISTED_MAX)]);
   const fetchItem = (item) => call("GET", `/v1/items/${encodeURIComponent(item)}`).then((found) => items.set(item, found), () => {});
   await Promise.all([showPlace(data), ...[...named].filter((item) => !items.has(item)).map(fetchItem)]);
-  showLikes(data, liked);
+  showLikes(data, liked, [...events, ...profile]);
   showImpressions(data, impressions);
   showChoices(data);
   countRest("#likes", allLiked.length);

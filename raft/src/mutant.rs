@@ -36,6 +36,8 @@ pub enum Mutant {
     AdmitAbroad,
     /// An event from before a user's erasure counts as new when it is sent again.
     ReviveErased,
+    /// A tombstone keeps neither refusals nor the time of a reset.
+    NoWordRecord,
     /// Some replicas apply commands by the newest rules, before the log has that version.
     NewRulesEarly,
     /// A Raft message counts whoever sends it.
@@ -70,7 +72,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -87,6 +89,7 @@ impl Mutant {
         Self::ForgetFloors,
         Self::AdmitAbroad,
         Self::ReviveErased,
+        Self::NoWordRecord,
         Self::NewRulesEarly,
         Self::BelieveSender,
         Self::BelieveLeader,
@@ -123,6 +126,7 @@ impl Mutant {
             Self::ForgetFloors => "forget-floors",
             Self::AdmitAbroad => "admit-abroad",
             Self::ReviveErased => "revive-erased",
+            Self::NoWordRecord => "no-word-record",
             Self::NewRulesEarly => "new-rules-early",
             Self::BelieveSender => "believe-sender",
             Self::BelieveLeader => "believe-leader",

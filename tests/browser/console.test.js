@@ -262,6 +262,19 @@ test("a person sees their data, corrects them and contests a list, and an office
   await see(page, "#lead", "This link has ended");
 });
 
+test("a person who has consented only as a guest is told so, and corrects what the guest has kept", async (t) => {
+  const [account, guest] = ["gina", "gina-device"].map((sub) => runDev(folder, "token", "--sub", sub).stdout.trim());
+  await callAsUser("PUT", "/v1/me/consent", { consent: "granted" }, guest);
+  await callAsUser("POST", "/v1/events", { events: [{ id: "1", item: "dune", kind: "like" }] }, guest);
+  await callAsUser("POST", "/v1/me/merge", { token: guest }, account);
+  const page = await openPage(t, browser, `${cluster.edge}/me#${account}`);
+  await see(page, "#choices", "You consented to a profile before you logged in");
+  await press(page, "Wrong: <i>dune");
+  await see(page, "#likes", "Nothing");
+  await press(page, "Withdraw: consent");
+  await see(page, "#choices", "You refuse a profile");
+});
+
 test("an officer answers a request for access, erases, and gets the certificate", async () => {
   for (const [id, words] of [["lena@example.org", "No such person"], [" lena ", "are stored in the European Union"]]) {
     await ada.getByLabel("The person's id").fill(id);

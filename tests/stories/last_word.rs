@@ -10,8 +10,10 @@ use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
 
+use crate::backend::expect;
 use crate::cluster;
 use crate::erasure::{erase, held_in, move_home, send, settle};
+use crate::merge::{create_users, merge};
 
 async fn staff_client(home: &str, scope: &str, at: &str) -> ApiClient {
     let cluster = cluster().await;
@@ -39,7 +41,66 @@ async fn a_move_brings_back_nothing_that_was_erased() {
     new.set_consent(json!({"consent": "withdrawn"})).await;
     erase(&new).await;
     let v1::Consent { sensitive, toggle, .. } = move_home(&new, json!({})).await.consent.unwrap();
-    assert_eq!([held_in(&new, "eu").await, sensitive, toggle], ["none", "unset", "unset"]);
+    assert_eq!([held_in(&new, "eu").await, sensitive, toggle], ["withdrawn", "unset", "unset"]);
+}
+
+#[tokio::test]
+async fn a_refusal_outlives_an_erasure_and_follows_a_later_move() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-TX", "IN"].map(|home| TestUser::new(cluster, "tilda", home));
+    old.set_consent(json!({"toggle": "off"})).await;
+    erase(&old).await;
+    assert_eq!(import("US-TX", "us", &[("tilda", "18+", "granted")]).await.linked, 0);
+    assert_eq!(old.export().await.unwrap().consent.unwrap().toggle, "off");
+    assert_eq!(move_home(&new, json!({"from": "US"})).await.consent.unwrap().toggle, "off");
+}
+
+#[tokio::test]
+async fn no_import_at_a_new_home_undoes_a_reset_or_an_undo() {
+    let cluster = cluster().await;
+    let undo = json!({"events": [{"id": "u", "item": "a", "kind": "undo", "of": "view"}]});
+    for (name, route, body) in
+        [("resets", "POST /v1/me/reset", json!({})), ("undoes", "POST /v1/events", undo)]
+    {
+        let [old, new] = ["US-TX", "IN"].map(|home| TestUser::new(cluster, name, home));
+        let rows = [(name, "18+", "granted")];
+        assert_eq!(import("US-TX", "us", &rows).await.linked, 1);
+        expect(&old.client_at("us"), route, body).await;
+        assert_eq!(import("US-TX", "us", &rows).await.linked, 0, "{name}");
+        assert!(move_home(&new, json!({"from": "US"})).await.done);
+        assert_eq!(import("IN", "in", &rows).await.linked, 0, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_profile_follows_a_login_and_a_move_and_what_is_undone_stays_so() {
+    let [account, guest] = create_users("carried", "US-TX").await;
+    let [mover, _] = create_users("carried", "IN").await;
+    let list_items = async |user: &TestUser<'_>| {
+        Vec::from_iter(user.export().await.unwrap().profile.into_iter().map(|it| it.item))
+    };
+    // This event is too old to come along, so only the profile can bring its item.
+    let at = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(200 * 24)).to_string();
+    send(&guest, json!([{"id": "1", "item": "a", "kind": "purchase", "at": at}, {"id": "2", "item": "b", "kind": "like"}])).await;
+    account.set_consent(json!({"consent": "granted"})).await;
+    assert!(merge(&account, &guest).await["left_behind"].as_str().unwrap().contains("stays"));
+    assert_eq!(guest.export().await.unwrap().events.len(), 2);
+    assert!(!move_home(&mover, json!({"from": "US"})).await.done);
+    assert_eq!(list_items(&mover).await, ["b", "a"]);
+    let undos = json!([{"id": "3", "item": "a", "kind": "undo", "of": "purchase"}, {"id": "4", "item": "b", "kind": "undo", "of": "like"}]);
+    send(&mover, undos).await;
+    assert!(move_home(&mover, json!({"from": "US", "erase_rest": true})).await.done);
+    assert!(list_items(&mover).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_history_returns_to_the_home_that_it_has_left() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-TX", "IN"].map(|home| TestUser::new(cluster, "returns", home));
+    settle(&old, json!({"consent": "granted"})).await;
+    assert!(move_home(&new, json!({"from": "US"})).await.done);
+    assert!(move_home(&old, json!({"from": "IN"})).await.done);
+    assert_eq!(held_in(&old, "us").await, "granted a b noir");
 }
 
 #[tokio::test]

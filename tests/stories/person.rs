@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::backend::{call, connect, expect, expect_refusal, name_adult, run_key, with_headers};
 use crate::cluster;
-use crate::erasure::{erase, held_in, move_home, settle, stored_abroad};
+use crate::erasure::{erase, held_in, move_home, send, settle, stored_abroad};
 use crate::merge::{MERGE, create_users, merge};
 
 const MOVE: &str = "POST /v1/me/move";
@@ -43,6 +43,9 @@ async fn an_account_exports_its_guest_and_refuses_for_it() {
     assert_eq!(exported.consent.as_ref().unwrap().consent, "refused");
     assert!(export.decisions.iter().any(|decision| decision.operation == "events"));
     assert_eq!(guest.export().await.unwrap().guests, [], "a device shows nothing of the account");
+    send(&account, json!([{"id": "2", "item": item_id("noir", 2), "kind": "undo", "of": "view"}]))
+        .await;
+    assert_eq!(guest.export().await.unwrap().profile, [], "the account's undo reaches it");
 }
 
 #[tokio::test]
@@ -112,6 +115,7 @@ async fn an_erasure_reaches_the_slice_of_a_guest_without_its_token() {
     assert!(
         merge(&account, &guest).await["left_behind"].as_str().unwrap().contains("other domains")
     );
+    assert_eq!(held_in(&guest, "eu").await, "none a", "a login deletes nothing");
 
     let [account, guest] = create_users("traveling", "US-CA").await;
     merge(&account, &guest).await;

@@ -144,8 +144,7 @@ impl UserService {
         self.revisions.wait_for(request.revision.as_deref()).await?;
         let user = self.users.require_stored_user(caller).await?;
         self.users.ensure_fresh(&user).await?;
-        let record = user.shard.read_user(&user.key)?;
-        let consent = self.context.open_local(&record)?.consent.clone();
+        let consent = self.users.read_known(&user)?.choices;
         Ok(self.consent_to_proto(caller, &user, &consent, None))
     }
 
@@ -242,10 +241,14 @@ impl UserService {
 
     async fn reset_user(&self, caller: &VerifiedCaller) -> Result<v1::ResetResponse, Failure> {
         let user = self.users.require_stored_user(caller).await?;
-        for guest in self.users.list_guests(&user).await? {
-            self.users.delete_history(&guest).await?;
+        let (index, events) = self.users.delete_history(&user, None).await?;
+        // A merged guest's history has gone to its account.
+        let named = self.users.read_links(&user).await?.account;
+        let account = self.users.find_account(&user, named).await?.map(|(account, _)| account);
+        let guests = self.users.list_guests(account.as_ref().unwrap_or(&user)).await?;
+        for other in account.iter().chain(&guests).filter(|other| other.key != user.key) {
+            self.users.delete_history(other, None).await?;
         }
-        let (index, events) = self.users.delete_history(&user).await?;
         Ok(v1::ResetResponse {
             events,
             revision: self.revisions.mint(user.shard.group.id(), index),

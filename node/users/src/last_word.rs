@@ -1,5 +1,5 @@
-//! The rule that merges what is known about a user. Consent, refusal, age and erasure reach a user by six ways: an
-//! app, a token, the buffer, an import, a move, and another id of the same person. Each calls [`KnownUser::merge`].
+//! The rule that merges what is known about a user. Consent, refusal, age, reset and erasure reach a user by an app, a
+//! token, the buffer, an import, another home, or another id of the same person. Each way calls [`KnownUser::merge`].
 //!
 //! The user's last word holds. Where the order of two words is unknown, the stricter one does.
 
@@ -27,6 +27,8 @@ pub struct KnownUser {
     pub facts: Option<StoredRequestFacts>,
     /// The time at which the user last asked for an erasure.
     pub erased_at: Option<UnixMillis>,
+    /// The time up to which the history is forgotten: that of the last reset or erasure, in any home.
+    pub forgotten_at: Option<UnixMillis>,
     /// The user's part in merges.
     pub role: UserRole,
 }
@@ -44,9 +46,11 @@ pub enum UserClaim<'a> {
     Import(&'a StoredRequestFacts, Consent),
     /// The knowledge of a former home, when the user moves here.
     Arrival(&'a KnownUser),
+    /// The knowledge of another home, without a move. No permission comes with it.
+    OtherHome(&'a KnownUser),
     /// The time at which the user moved away, and left rows behind.
     Departure(UnixMillis),
-    /// The knowledge about this guest's account. Its refusals, its age and its departure hold, whatever the guest says.
+    /// The knowledge about this guest's account. Its refusals, age, reset and departure hold, whatever the guest says.
     Account(&'a KnownUser),
     /// The knowledge about one of this account's guests. The app has dropped that id, so a later word of the account holds.
     Guest(&'a KnownUser),
@@ -70,7 +74,11 @@ impl KnownUser {
             UserClaim::Arrival(former) => merged.take_former_home(former),
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
-            UserClaim::Guest(guest) => merged.follow_guest(guest),
+            UserClaim::Guest(guest) => merged.take_later_word(guest),
+            UserClaim::OtherHome(other) => {
+                merged.take_later_word(other);
+                merged.take_forgetting(other);
+            }
             UserClaim::NewGuest(guest, joined_at) => {
                 merged.take_refusals(&guest.choices, |_, at| Some(at.max(joined_at)));
             }
@@ -111,17 +119,22 @@ impl KnownUser {
     fn follow_account(&mut self, account: &Self) {
         self.take_refusals(&account.choices, |_, at| Some(at));
         self.take_child_age(account);
+        self.take_forgetting(account);
         if let Some(left_at) = account.choices.left_at {
             self.end_permissions(left_at);
         }
     }
 
-    fn follow_guest(&mut self, guest: &Self) {
-        self.take_refusals(&guest.choices, |own_at, at| (at >= own_at).then_some(at));
+    fn take_later_word(&mut self, other: &Self) {
+        self.take_refusals(&other.choices, |own_at, at| (at >= own_at).then_some(at));
         let stated_at = |user: &Self| user.facts.as_ref().map(|facts| facts.stated_at);
-        if stated_at(guest) > stated_at(self) {
-            self.take_child_age(guest);
+        if stated_at(other) > stated_at(self) {
+            self.take_child_age(other);
         }
+    }
+
+    fn take_forgetting(&mut self, other: &Self) {
+        self.forgotten_at = self.forgotten_at.max(other.forgotten_at);
     }
 
     /// Takes each refusal that `date_refusal` gives a time. It gets the times of the own answer and of the refusal.
@@ -258,6 +271,7 @@ impl KnownUser {
 
     fn take_former_home(&mut self, former: &Self) {
         self.erased_at = self.erased_at.max(former.erased_at);
+        self.take_forgetting(former);
         let own = &mut self.choices;
         let other = &former.choices;
         let order = AnswerOrder {
@@ -455,6 +469,17 @@ mod tests {
         let guest = KnownUser { role: UserRole::Guest, ..KnownUser::default() };
         let guest = guest.merge(UserClaim::Account(&child)).unwrap();
         assert_eq!(guest.merge(UserClaim::Token(&adult)).unwrap().facts, child.facts);
+    }
+
+    #[test]
+    fn the_latest_reset_holds_but_that_of_a_device_wipes_no_account() {
+        let [early, late] = [3, 7]
+            .map(|at| KnownUser { forgotten_at: Some(UnixMillis(at)), ..KnownUser::default() });
+        for claim in [UserClaim::Arrival, UserClaim::OtherHome, UserClaim::Account] {
+            assert_eq!(early.merge(claim(&late)).unwrap(), late);
+            assert_eq!(late.merge(claim(&early)).unwrap(), late);
+        }
+        assert_eq!(early.merge(UserClaim::Guest(&late)).unwrap(), early);
     }
 
     #[test]

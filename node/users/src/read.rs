@@ -8,6 +8,7 @@ mod erasures;
 mod event_pages;
 mod log_heads;
 mod merged;
+mod moving_profile;
 mod orders;
 mod pair_sums;
 mod row_reader;
@@ -31,12 +32,13 @@ pub use self::cases::{StoredCase, read_cases, read_complaints};
 pub use self::counts::{GroupCount, GroupCounts, read_counts};
 pub use self::domain_order::{read_home_learning, read_statements};
 pub use self::erasures::{
-    ErasureCounts, ErasureProgress, are_dedup_hashes_expired, count_erased_since, list_erasures,
+    ErasureCounts, ErasureProgress, are_dedup_hashes_expired, count_departures, list_erasures,
     read_erasure, read_last_erasure, read_refused_index, weigh_departure,
 };
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
 pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
+pub use self::moving_profile::read_moving_profile;
 pub use self::orders::read_line_states;
 pub use self::pair_sums::{sum_item_pairs, sum_kind_orders};
 pub use self::row_reader::RowReader;
@@ -51,7 +53,9 @@ use super::rows::facts::StoredRequestFacts;
 use super::rows::outcome::CommandRefusal;
 use super::rows::row_cipher::{RowCipher, decode_row};
 use super::rows::schema::UsersRowKind;
-use super::rows::tombstone::{ErasureRecord, find_departure, tombstone_key};
+use super::rows::tombstone::{
+    ErasureRecord, find_forgotten_at, tombstone_key, tombstone_to_choices,
+};
 use crate::crypto::{SealError, UserKey};
 
 /// The number of rows read at once.
@@ -158,6 +162,8 @@ pub struct TrainingProfile {
     pub role: UserRole,
     /// The time at which the user's rows were made; 0 if an earlier release made them.
     pub created_at: UnixMillis,
+    /// The time at which the role or the facts last changed, while the user had a history.
+    pub restated_at: Option<UnixMillis>,
 }
 
 /// Reads the data of a user for training. Returns `None` if the user is unknown, or if no app has sent the
@@ -213,10 +219,11 @@ pub fn read_known_user(
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
     let mut known = KnownUser::default();
-    if let Some(row) = read_tombstone(reader, user)? {
+    if let Some(row) = read_any_tombstone(reader, user)? {
         known.erased_at =
             Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0);
-        known.choices.left_at = find_departure(&row);
+        known.forgotten_at = find_forgotten_at(&row);
+        known.choices = tombstone_to_choices(&row);
     }
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
         known.has_rows = true;
@@ -237,7 +244,16 @@ pub fn read_erased_at(
     Ok(wished_ms.filter(|ms| *ms > 0).map(UnixMillis))
 }
 
+/// Reads the tombstone of a user whose rows were erased.
 fn read_tombstone(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<TombstoneRow>, UserReadError> {
+    Ok(read_any_tombstone(reader, user)?.filter(|row| row.life != 0))
+}
+
+/// Also reads the one that a reset alone has written.
+fn read_any_tombstone(
     reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<TombstoneRow>, UserReadError> {
@@ -249,9 +265,9 @@ pub fn has_rows(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadErro
     Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.is_some())
 }
 
-/// Returns whether the group has rows of the user, or a tombstone.
+/// Returns whether the group has rows of the user, or has erased them.
 pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
-    Ok(has_rows(reader, user)? || reader.get(&tombstone_key(user))?.is_some())
+    Ok(has_rows(reader, user)? || read_tombstone(reader, user)?.is_some())
 }
 
 /// Reads a user's rows. Returns `None` if the group has no user under that key.
@@ -338,7 +354,7 @@ pub(super) fn read_erasure_record(
     user: &UserKey,
     now: UnixMillis,
 ) -> Result<ErasureRecord, UserReadError> {
-    Ok(ErasureRecord::from_row(cipher, user, read_tombstone(reader, user)?, now)?)
+    Ok(ErasureRecord::from_row(cipher, user, read_any_tombstone(reader, user)?, now)?)
 }
 
 /// Reads all rows under a prefix.

@@ -67,7 +67,7 @@ pub fn may_train_on(
             .is_none_or(|most| total_epsilon.is_some_and(|epsilon| epsilon <= most))
 }
 
-/// Users who withdrew or were erased since the served model was learned. The difference between two models would
+/// Users who have left in any way since the served model was learned. The difference between two models would
 /// reveal these few. So the next model leaves out others too, until `missing_users_min` users are missing together.
 #[derive(Debug, Clone, Copy)]
 pub struct DepartedUsers<'a> {
@@ -83,11 +83,18 @@ impl DepartedUsers<'_> {
     /// Returns whether a user who may not be trained on now could have been in the served model.
     fn weigh_user(&self, person: &TrainingProfile) -> ErasedLearning {
         let taken = !person.profile.explicit.is_empty() || !person.profile.behavior.is_empty();
-        let since =
-            self.model_learned_at.filter(|since| taken && person.consent.changed_at > *since);
-        since.map_or(ErasedLearning::No, |at| {
-            read::weigh_departure(person.role, person.created_at, at)
-        })
+        let Some(since) = self.model_learned_at.filter(|_| taken) else {
+            return ErasedLearning::No;
+        };
+        let weight = read::weigh_departure(person.role, person.created_at, since);
+        if person.consent.changed_at > since {
+            weight
+        } else if person.restated_at > Some(since) {
+            // The earlier facts may have barred the user too.
+            weight.min(ErasedLearning::Perhaps)
+        } else {
+            ErasedLearning::No
+        }
     }
 
     /// The number of other users to leave out, besides those who left and those who were erased. Users who may not
@@ -159,7 +166,7 @@ impl DomainHistories {
     ) -> Result<Self, TrainingDataError> {
         let mut found = Self::default();
         if let Some(since) = departed.and_then(|departed| departed.model_learned_at) {
-            found.gone = read::count_erased_since(reader, since)?;
+            found.gone = read::count_departures(reader, since)?;
         }
         let mut scan = UserScan::new(reader, cipher, None);
         let mut interactions = 0;
@@ -215,6 +222,8 @@ fn exclude_random_users(kept: &mut Vec<UserHistory>, departed: &DepartedUsers<'_
     if others == 0 {
         return;
     }
+    // A user without items is in no model, and so hides nobody.
+    kept.retain(|user| !user.items.is_empty());
     let mut draws: Vec<_> = kept.iter().map(|user| departed.draw_hash(user.tag)).collect();
     draws.sort_unstable();
     match draws.get(others) {

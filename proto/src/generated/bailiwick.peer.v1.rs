@@ -375,8 +375,11 @@ pub struct HandoverRequest {
     /// For a handover: true once the new home has the user's choices. The rows that stay then teach nothing.
     #[prost(bool, tag = "4")]
     pub has_moved: bool,
+    /// With `has_moved`: the time of the last reset or erasure in any home.
+    #[prost(int64, optional, tag = "5")]
+    pub forgotten_ms: ::core::option::Option<i64>,
 }
-/// The instructions that a user gave a former home. All fields are empty if the domain was no home of the user.
+/// The instructions that a user gave a former home. Without a fingerprint, they are at most those of a tombstone.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Handover {
     /// A keyed hash of the stored state.
@@ -395,7 +398,7 @@ pub struct Handover {
     /// The domains that a later erasure must reach.
     #[prost(string, repeated, tag = "7")]
     pub slices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// True if there are interests, or events other than instructions.
+    /// True if there are interests, a profile, or events other than instructions.
     #[prost(bool, tag = "8")]
     pub has_history: bool,
     /// True if the history may go to the new home.
@@ -419,6 +422,12 @@ pub struct Handover {
     /// True if a complaint waits for its answer. Only this domain's staff can give it.
     #[prost(bool, tag = "15")]
     pub has_open_complaint: bool,
+    /// The time of the last reset or erasure.
+    #[prost(int64, optional, tag = "16")]
+    pub forgotten_ms: ::core::option::Option<i64>,
+    /// Without `has_history`: true if some events were undone. Their ids travel as a history does.
+    #[prost(bool, tag = "17")]
+    pub has_undos: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChildAge {
@@ -466,7 +475,7 @@ pub struct InstructionAnswer {
     #[prost(uint32, tag = "3")]
     pub past: u32,
 }
-/// A page of a user's history, for the new home. The first one has the interests.
+/// A page of a user's history, for the new home. The first one has the interests and the profile.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryPage {
     /// Each is a bailiwick.store.v1.EventRow.
@@ -480,6 +489,9 @@ pub struct HistoryPage {
     pub languages: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bytes = "vec", optional, tag = "5")]
     pub next: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// A bailiwick.store.v1.MovingProfile. Releases up to 0.4 send none.
+    #[prost(bytes = "vec", tag = "6")]
+    pub profile: ::prost::alloc::vec::Vec<u8>,
 }
 /// Tells a domain to erase the token's user, if it has that user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1048,7 +1048,7 @@ pub struct UsersCommand {
     pub tenant: u32,
     #[prost(
         oneof = "users_command::Change",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14"
     )]
     pub change: ::core::option::Option<users_command::Change>,
 }
@@ -1067,6 +1067,9 @@ pub mod users_command {
         /// From log version 10 on.
         #[prost(message, tag = "8")]
         Expire(super::Expire),
+        /// From log version 14 on.
+        #[prost(message, tag = "16")]
+        Reset(super::ResetPerson),
         /// This change and the next two exist from log version 12 on.
         #[prost(message, tag = "9")]
         DeskCase(super::CaseChange),
@@ -1255,12 +1258,40 @@ pub struct Expire {
     /// This field and the next exist from log version 12 on.
     #[prost(int64, tag = "7")]
     pub heads_before_ms: i64,
-    /// True if the users have asked to start afresh. Their choices then stay.
+    /// True if the users have asked to start afresh. From log version 14 on, ResetPerson does that.
     #[prost(bool, tag = "8")]
     pub is_reset: bool,
     /// From log version 13 on.
     #[prost(message, repeated, tag = "9")]
     pub renewals: ::prost::alloc::vec::Vec<KeyRenewal>,
+}
+/// Deletes what a user did and liked, and notes the time in the tombstone. One command does a bounded amount of work.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetPerson {
+    #[prost(bytes = "vec", tag = "1")]
+    pub row_key: ::prost::alloc::vec::Vec<u8>,
+    /// Later data stay. Absent: none do.
+    #[prost(int64, optional, tag = "2")]
+    pub until_ms: ::core::option::Option<i64>,
+    /// A new key for the marks of the deleted event ids.
+    #[prost(message, optional, tag = "3")]
+    pub marks: ::core::option::Option<WrappedKey>,
+}
+/// The times in which the group had a profile that is gone without an erasure. It names no user.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeparturesRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// They don't overlap. The oldest is first.
+    #[prost(message, repeated, tag = "2")]
+    pub spans: ::prost::alloc::vec::Vec<ProfileSpan>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProfileSpan {
+    #[prost(int64, tag = "1")]
+    pub from_ms: i64,
+    #[prost(int64, tag = "2")]
+    pub until_ms: i64,
 }
 /// Gives a user another data key, and seals all rows again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1377,7 +1408,7 @@ pub struct NoteErased {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersonBody {
-    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub change: ::core::option::Option<person_body::Change>,
 }
 /// Nested message and enum types in `PersonBody`.
@@ -1398,7 +1429,31 @@ pub mod person_body {
         /// From log version 12 on.
         #[prost(message, tag = "6")]
         Complaint(super::ComplaintRow),
+        /// From log version 14 on.
+        #[prost(message, tag = "7")]
+        Profile(super::MovingProfile),
     }
+}
+/// The profile of a guest, or from a former home.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MovingProfile {
+    /// The opinions and the observations.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<Interaction>,
+    #[prost(message, repeated, tag = "2")]
+    pub follows: ::prost::alloc::vec::Vec<Interaction>,
+    /// The items of `ProfileRow.older`, as views.
+    #[prost(message, repeated, tag = "3")]
+    pub older: ::prost::alloc::vec::Vec<Interaction>,
+    /// The time up to which the source has forgotten the user's history.
+    #[prost(int64, optional, tag = "4")]
+    pub forgotten_ms: ::core::option::Option<i64>,
+    /// The time at which the interests were declared, if the source knows it.
+    #[prost(int64, optional, tag = "5")]
+    pub interests_ms: ::core::option::Option<i64>,
+    /// In a command: the items for which the user counts.
+    #[prost(string, repeated, tag = "6")]
+    pub counted_items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Absent fields stay as they are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1836,6 +1891,15 @@ pub struct HeadRow {
     /// The time at which the user's rows were made. 0 if they are older than that version.
     #[prost(int64, tag = "13")]
     pub created_ms: i64,
+    /// This field and the next two exist from log version 14 on. The time of the last change of `facts` or `role`.
+    #[prost(int64, optional, tag = "14")]
+    pub restated_ms: ::core::option::Option<i64>,
+    /// The time at which the interests were declared.
+    #[prost(int64, optional, tag = "15")]
+    pub interests_ms: ::core::option::Option<i64>,
+    /// The time of the newest stored undo that names no event.
+    #[prost(int64, optional, tag = "16")]
+    pub undone_ms: ::core::option::Option<i64>,
 }
 /// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2039,8 +2103,8 @@ pub struct Interaction {
     #[prost(int64, repeated, tag = "8")]
     pub earlier_bought_ms: ::prost::alloc::vec::Vec<i64>,
 }
-/// The tombstone of an erased user. Events and requests from before the erasure no longer count, however late they
-/// arrive.
+/// The record of a user's word that outlasts the rows. Data from before an erasure or a reset no longer count, however
+/// late they arrive.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TombstoneRow {
     #[prost(uint32, tag = "1")]
@@ -2051,7 +2115,7 @@ pub struct TombstoneRow {
     /// The time when the erasure was applied, by the leader's clock.
     #[prost(int64, tag = "3")]
     pub erased_ms: i64,
-    /// The log index of the erasure.
+    /// The log index of the erasure. 0 for a user who has only started afresh.
     #[prost(uint64, tag = "4")]
     pub life: u64,
     /// The key of the marks that distinguish erased event ids from new ones. It exists as long as the marks.
@@ -2069,6 +2133,27 @@ pub struct TombstoneRow {
     /// From log version 13 on: the account of a guest, until the guest has its link again.
     #[prost(bytes = "vec", optional, tag = "9")]
     pub merged_into: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// This field and the next two exist from log version 14 on. The refusals, until the user has rows again.
+    #[prost(message, optional, tag = "10")]
+    pub refusals: ::core::option::Option<KeptRefusals>,
+    /// The time up to which a reset has deleted the history.
+    #[prost(int64, optional, tag = "11")]
+    pub reset_ms: ::core::option::Option<i64>,
+    /// The time at which a reset was last applied, by the leader's clock.
+    #[prost(int64, optional, tag = "12")]
+    pub reset_applied_ms: ::core::option::Option<i64>,
+}
+/// The time of each refusal of an erased user.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptRefusals {
+    #[prost(int64, optional, tag = "1")]
+    pub consent_ms: ::core::option::Option<i64>,
+    #[prost(bool, tag = "2")]
+    pub is_withdrawn: bool,
+    #[prost(int64, optional, tag = "3")]
+    pub sensitive_ms: ::core::option::Option<i64>,
+    #[prost(int64, optional, tag = "4")]
+    pub toggle_ms: ::core::option::Option<i64>,
 }
 /// The state of an erasure. It names no user, except a merged one whose slices are left.
 #[derive(Clone, PartialEq, ::prost::Message)]

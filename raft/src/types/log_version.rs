@@ -105,6 +105,8 @@ impl LogVersion {
 
     /// The times of an item's earlier purchases in a profile.
     pub const PURCHASE_TIMES: Self = Self(14);
+    /// Refusals and resets in tombstones, profiles and undos that move, and all departures from training.
+    pub const WORD_RECORD: Self = Self(14);
     /// Sealed baskets in place of counters of pairs, and orders without a customer.
     pub const BASKETS: Self = Self(14);
 

@@ -102,7 +102,7 @@ const STORES: [UserDataStore; 11] = [
     },
     UserDataStore {
         name: "tombstone",
-        contents: "the time of the erasure, under a keyed hash of the person",
+        contents: "the time of the erasure and any refusal, under a keyed hash of the person; a refusal does not expire",
         waits_for: "it keeps old data and an old consent from coming back",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.tombstone),

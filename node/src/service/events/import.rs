@@ -397,7 +397,11 @@ fn report_outcome(
         report.not_undone = total.unmatched;
     }
     report.duplicates = total.duplicates;
-    report.leave_out("the person was erased since", total.erased, lines_if_all(total.erased));
+    report.leave_out(
+        "the person was erased since, or started afresh",
+        total.erased,
+        lines_if_all(total.erased),
+    );
     let barred = sent.saturating_sub(total.accepted + total.duplicates + total.erased);
     let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
     let reason = format!("the law allows no storage ({})", codes.join(", "));

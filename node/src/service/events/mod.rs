@@ -8,6 +8,7 @@
 
 mod buffered;
 mod from_abroad;
+mod guest_undos;
 mod import;
 mod orders;
 mod revenue;

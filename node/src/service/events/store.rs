@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
 use bailiwick_node_users::{
@@ -54,12 +55,21 @@ impl EventService {
         decision: &Decision,
         event: &UserEvent,
     ) -> EventPlacement {
+        self.place_item(decision, &event.item, event.meant_kind())
+    }
+
+    /// Returns the place of an event of this kind, or of the entry that it makes in a profile.
+    pub(in crate::service) fn place_item(
+        &self,
+        decision: &Decision,
+        item: &ItemId,
+        kind: EventKind,
+    ) -> EventPlacement {
         let catalog = self.item_catalog.view();
         let sensitive = catalog
-            .find_row(&event.item)
+            .find_row(item)
             .filter(|row| catalog.is_sensitive(*row))
             .map(|_| Signal::Sensitive);
-        let kind = event.undo.as_ref().map_or(event.kind, |target| target.kind);
         decision.place_event(sensitive.into_iter().chain([kind.required_signal()]).collect())
     }
 
@@ -111,6 +121,7 @@ impl EventService {
                 stored.has_lost_instructions = true
             }
         }
+        self.undo_for_guests(pending, &mut stored.linked.0).await?;
         if !has_links && decision.home_domain.as_ref() == Some(here) {
             let user = pending.user();
             let is_stored = stored.linked.0.accepted > 0;

@@ -2,12 +2,12 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
-use bailiwick_core::ids::{DomainId, Jurisdiction};
+use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::{
-    BlockedItem, ConsentState, DeclaredInterests, StoredRequestFacts, UserClaim, UserProfile,
-    UserRecord, read,
+    BlockedItem, ConsentState, DeclaredInterests, KnownUser, StoredRequestFacts, UserClaim,
+    UserProfile, UserRecord, read,
 };
 use bailiwick_proto::export::MovingHistory;
 use bailiwick_proto::failure::Failure;
@@ -73,6 +73,9 @@ impl UserService {
         if request.has_moved && self.read_former_user(&user).await?.is_some() {
             let now = self.context.now();
             self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
+            let forgotten_at = request.forgotten_ms.map(UnixMillis);
+            let new_home = KnownUser { forgotten_at, ..KnownUser::default() };
+            self.users.merge_choices(&user, UserClaim::OtherHome(&new_home), now).await?;
             self.users.share_word(&user).await?;
             if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
                 self.record_new_home(&user, from.domain()).await?;
@@ -95,15 +98,23 @@ impl UserService {
         MovingHistory::new(page, &reach, from.domain()).ok_or_else(refused)
     }
 
-    /// Reads the events after a position. The first page also has the interests.
+    /// Reads the events after a position. The first page also has the interests and the profile.
     pub(super) async fn read_history_page(
         &self,
         user: &LocalUser,
         interests: DeclaredInterests,
         after: Vec<u8>,
     ) -> Result<HistoryPage, Failure> {
-        let mut page =
-            if after.is_empty() { interests_to_page(interests) } else { HistoryPage::default() };
+        let mut page = HistoryPage::default();
+        if after.is_empty() {
+            let LocalUser { key, shard } = user;
+            let profile = shard
+                .group
+                .read(|rows| read::read_moving_profile(rows, &shard.cipher, key))
+                .await?;
+            page = interests_to_page(interests);
+            page.profile = self.context.open_local(&profile)?.encode_to_vec();
+        }
         let rows = self.scan_events(user, move |events| events.read_by_row(&after)).await?;
         let rows = self.context.open_local(&rows)?;
         page.events = rows.events.iter().map(|event| event.to_row().encode_to_vec()).collect();
@@ -141,9 +152,13 @@ impl UserService {
         let former = self.read_former_user(user).await?;
         let erased_ms =
             read::read_erased_at(user.shard.group.reader(), &user.key)?.map_or(0, |at| at.0);
-        let Some(FormerUser { record, reach }) = former else {
-            return Ok(Handover { erased_ms, ..Handover::default() });
+        let known = self.users.read_known(user)?;
+        let word = Handover {
+            erased_ms,
+            forgotten_ms: known.forgotten_at.map(|at| at.0),
+            ..choices_to_handover(&known.choices, former.is_some())
         };
+        let Some(FormerUser { record, reach }) = former else { return Ok(word) };
         let signals = self.scan_events(user, |events| events.count_signals()).await?;
         let hash = |parts: &[&[u8]]| {
             sha256_of(&[user.key.as_bytes().as_slice(), &parts.concat()].concat())
@@ -159,20 +174,13 @@ impl UserService {
             ..Instruction::default()
         };
         let migration = Handover {
-            fingerprint: Vec::new(),
-            consent: record.consent.consent.to_string(),
-            sensitive: record.consent.sensitive.to_string(),
-            toggle: record.consent.toggle.to_string(),
-            asked_ms: record.consent.asked_at.0,
-            answered_ms: record.consent.answered_at.to_stored(),
-            erased_ms,
             blocks: record.blocked_items.iter().map(to_instruction).collect(),
             slices: record.slices.iter().map(DomainId::to_string).collect(),
-            has_history: signals > 0 || record.interests != DeclaredInterests::default(),
+            has_history: signals > 0 || has_preferences(&record),
             is_in_reach: reach.contains(new_home),
-            has_guest_history: self.has_guest_history(user).await?,
+            has_guest_history: self.has_guest_history(user, &record).await?,
             has_open_complaint: self.has_open_complaint(user).await?,
-            ..Handover::default()
+            ..word
         };
         let interests = interests_to_page(record.interests).encode_to_vec();
         let fingerprint = hash(&[&signals.to_le_bytes(), &migration.encode_to_vec(), &interests]);
@@ -181,16 +189,34 @@ impl UserService {
             assurance: facts.age_assurance.to_string(),
             stated_ms: facts.stated_at.0,
         });
-        let is_account = self.users.read_known(user)?.is_account()
-            || !self.users.read_merged(user).await?.guests.is_empty();
-        Ok(Handover { fingerprint: fingerprint.to_vec(), child, is_account, ..migration })
+        let is_account =
+            known.is_account() || !self.users.read_merged(user).await?.guests.is_empty();
+        let has_undos =
+            !migration.has_history && self.scan_events(user, |events| events.has_undos()).await?;
+        Ok(Handover {
+            fingerprint: fingerprint.to_vec(),
+            has_undos,
+            child,
+            is_account,
+            ..migration
+        })
     }
 
-    async fn has_guest_history(&self, account: &LocalUser) -> Result<bool, Failure> {
+    /// Returns whether a guest has something that the handover of its account lacks.
+    async fn has_guest_history(
+        &self,
+        account: &LocalUser,
+        own: &UserRecord,
+    ) -> Result<bool, Failure> {
         for guest in self.users.list_guests(account).await? {
             let record = guest.shard.read_user(&guest.key)?;
-            let UserRecord { profile, interests, .. } = self.context.open_local(&record)?;
-            if *profile != UserProfile::default() || *interests != DeclaredInterests::default() {
+            let record = self.context.open_local(&record)?;
+            let is_missing =
+                |block: &BlockedItem| own.blocked_items.iter().all(|it| it.item != block.item);
+            if has_preferences(record)
+                || !record.slices.is_empty()
+                || record.blocked_items.iter().any(is_missing)
+            {
                 return Ok(true);
             }
         }
@@ -227,6 +253,25 @@ impl UserService {
             _ => self.find_common_reach(here).unwrap_or(DomainSet::none()),
         };
         Ok(Some(FormerUser { record, reach }))
+    }
+}
+
+fn has_preferences(record: &UserRecord) -> bool {
+    record.profile != UserProfile::default() || record.interests != DeclaredInterests::default()
+}
+
+/// A user with neither rows nor refusals gets the empty handover of an unknown id.
+fn choices_to_handover(choices: &ConsentState, has_rows: bool) -> Handover {
+    if !has_rows && choices.asked_at.0 == 0 {
+        return Handover::default();
+    }
+    Handover {
+        consent: choices.consent.to_string(),
+        sensitive: choices.sensitive.to_string(),
+        toggle: choices.toggle.to_string(),
+        asked_ms: choices.asked_at.0,
+        answered_ms: choices.answered_at.to_stored(),
+        ..Handover::default()
     }
 }
 

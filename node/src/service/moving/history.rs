@@ -1,9 +1,9 @@
-//! Fetches a user's events and interests from a former home or a guest, and stores those that the new law links.
+//! Fetches a user's events, profile and interests from a former home or a guest, and stores what the new law links.
 
 use std::collections::BTreeSet;
 
 use bailiwick_core::hash::sha256_of;
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::ids::{DomainId, ItemId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
 use bailiwick_core::time::DAY_MS;
@@ -13,8 +13,9 @@ use bailiwick_node_users::{
     CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::HistoryPage;
-use bailiwick_proto::store::EventRow;
+use bailiwick_proto::peer::{Handover, HistoryPage};
+use bailiwick_proto::store::{EventRow, MovingProfile};
+use bailiwick_raft::types::LogVersion;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
@@ -23,11 +24,10 @@ use super::{UserMove, unfinished_move, unreadable_answer};
 use crate::service::log_decision::DecisionSubject;
 use crate::service::user::access::LocalUser;
 
-const NOT_LINKED: &str =
+pub(super) const NOT_LINKED: &str =
     "the new home may not store some events or interests with your present choices";
-const TOO_OLD: &str = "some events are older than the law of the new home keeps them";
-const ERASED: &str =
-    "some events or interests are from before an erasure, or a move away from the new home";
+pub(super) const TOO_OLD: &str = "some events are older than the law of the new home keeps them";
+const ERASED: &str = "some events or interests are from before an erasure, a reset, or a move away from the new home";
 const TOO_MANY: &str = "the interests of both homes are too many for one list";
 
 /// The part of a history that came along, and the reasons for the rest.
@@ -45,44 +45,72 @@ pub(super) enum HistorySource<'a> {
     Guest(&'a LocalUser, &'a DeclaredInterests, &'a Decision),
 }
 
+/// The decisions that must both allow a part of a history.
+#[derive(Clone, Copy)]
+pub(super) struct HistoryTerms<'a> {
+    pub(super) receiver: &'a Decision,
+    guest: Option<&'a Decision>,
+}
+
+impl<'a> HistoryTerms<'a> {
+    fn list_decisions(self) -> impl Iterator<Item = &'a Decision> {
+        self.guest.into_iter().chain([self.receiver])
+    }
+}
+
 impl UserMove<'_> {
-    /// Returns the next page. Of a guest's, it has only what the guest's own law and choices link.
     async fn fetch_page(
         &self,
         source: HistorySource<'_>,
         after: Vec<u8>,
-        moved: &mut MovedHistory,
     ) -> Result<HistoryPage, Failure> {
-        let (guest, interests, decision) = match source {
+        match source {
             HistorySource::FormerHome(domain) => {
                 let request = self.build_request(after);
                 let page = self.client.call_domain::<rpc::UserHistory>(domain, &request).await;
-                return page.map_err(|_| unfinished_move(domain));
+                page.map_err(|_| unfinished_move(domain))
             }
-            HistorySource::Guest(guest, interests, decision) => (guest, interests, decision),
-        };
-        let may_keep = decision.trace.storable_signals.contains(Signal::Explicit);
-        let kept = if may_keep { interests.clone() } else { DeclaredInterests::default() };
-        moved.left_behind.extend((kept != *interests).then_some(NOT_LINKED));
-        let mut page = self.service.read_history_page(guest, kept, after).await?;
-        for row in std::mem::take(&mut page.events) {
-            let event = decode_event(&row)?;
-            match self.service.events.place_event(decision, &event) {
-                EventPlacement::Linked(_) => page.events.push(row),
-                _ => moved.left_behind.extend((!event.kind.is_instruction()).then_some(NOT_LINKED)),
+            HistorySource::Guest(guest, interests, _) => {
+                self.service.read_history_page(guest, interests.clone(), after).await
             }
         }
-        Ok(page)
     }
 
-    /// `chosen_at` is the time of the user's last choice at the former home. Interests have no time of their own.
+    pub(super) fn is_linked(
+        &self,
+        terms: HistoryTerms<'_>,
+        item: &ItemId,
+        kind: EventKind,
+    ) -> bool {
+        let place = |decision| self.service.events.place_item(decision, item, kind);
+        terms.list_decisions().all(|decision| matches!(place(decision), EventPlacement::Linked(_)))
+    }
+
+    /// Returns whether data of this time are forgotten. They neither come along, nor count as left behind.
+    pub(super) fn is_forgotten(&self, at: UnixMillis) -> bool {
+        Some(at) <= self.word.forgotten_at
+    }
+
+    /// Returns the oldest time that the new home keeps. A shorter limit counts only once it may delete.
+    pub(super) fn find_oldest(&self, kind: LimitKind, decision: &Decision) -> UnixMillis {
+        let context = &self.service.context;
+        let confirmed = context.policy.find_days(self.caller.home(), kind, context.now());
+        let days = i64::from(confirmed.unwrap_or(decision.policy.limits.get(kind)));
+        context.now().plus_ms(-days * DAY_MS)
+    }
+
     pub(super) async fn fetch_history(
         &self,
         source: HistorySource<'_>,
-        chosen_at: UnixMillis,
+        migration: &Handover,
     ) -> Result<MovedHistory, Failure> {
         let mut moved = MovedHistory::default();
-        let mut next = Some(Vec::new());
+        let mut profile = MovingProfile::default();
+        let guest = match source {
+            HistorySource::Guest(_, _, decision) => Some(decision),
+            HistorySource::FormerHome(_) => None,
+        };
+        let mut next = (migration.has_history || migration.has_undos).then(Vec::new);
         let mut logged = None;
         while let Some(after) = next {
             // Each page is decided anew, since the user may withdraw during a long move.
@@ -91,17 +119,13 @@ impl UserMove<'_> {
             let known =
                 self.service.users.read_known(&self.user)?.merge(UserClaim::Token(&stated))?;
             let stored = known.facts.unwrap_or(stated);
-            let facts = stored.to_request_facts(&record.consent);
+            let facts = stored.to_request_facts(&known.choices);
             let law = self.service.context.require_law(&stored.home, &stored.home)?;
             let decision = decide_with(&law, &facts);
             if logged.replace(facts) != Some(facts) {
                 self.service.users.log_user_decision(
                     DecisionSubject {
-                        operation: if matches!(source, HistorySource::Guest(..)) {
-                            "merge"
-                        } else {
-                            "move"
-                        },
+                        operation: if guest.is_some() { "merge" } else { "move" },
                         user: Some(&self.user),
                         home: &stored.home,
                         location: &stored.home,
@@ -111,21 +135,20 @@ impl UserMove<'_> {
                 )?;
             }
             if decision.trace.storable_signals.intersection(SignalSet::STORED).is_empty() {
-                moved.left_behind.insert(NOT_LINKED);
+                moved.left_behind.extend(migration.has_history.then_some(NOT_LINKED));
                 break;
             }
-            let page = self.fetch_page(source, after, &mut moved).await?;
-            let has_interests = [&page.categories, &page.creators, &page.languages]
-                .iter()
-                .any(|own| !own.is_empty());
-            moved.left_behind.extend(if has_interests && Some(chosen_at) < self.erased_at {
-                Some(ERASED)
-            } else {
-                self.add_interests(&page, &record, &decision).await?
+            let terms = HistoryTerms { receiver: &decision, guest };
+            let page = self.fetch_page(source, after).await?;
+            profile.merge(page.profile.as_slice()).map_err(unreadable_answer)?;
+            moved.left_behind.extend(match profile.interests_ms {
+                Some(at_ms) if self.is_forgotten(UnixMillis(at_ms)) => None,
+                None if self.may_be_forgotten(&page, migration) => Some(ERASED),
+                _ => self.add_interests(&page, &record, terms).await?,
             });
             let select = |rows| {
                 let mut found = MovedHistory::default();
-                let selected = self.select_events(&rows, &page, &record, &decision, &mut found);
+                let selected = self.select_events(&rows, &page, &record, terms, &mut found);
                 std::future::ready(selected.map(|events| (events, found)))
             };
             let (events, found) = self.user.shard.group.scan(select).await?;
@@ -133,11 +156,23 @@ impl UserMove<'_> {
             moved.left_behind.extend(found.left_behind);
             let outcome =
                 self.service.events.store_moved_events(self.caller, &events, &decision).await?;
-            moved.events += outcome.accepted + outcome.duplicates;
+            moved.events += (outcome.accepted + outcome.duplicates)
+                .saturating_sub(outcome.undone + outcome.unmatched);
             moved.left_behind.extend((outcome.erased > 0).then_some(ERASED));
             next = page.next;
+            if next.is_none() {
+                self.add_profile(std::mem::take(&mut profile), terms, &mut moved).await?;
+            }
         }
         Ok(moved)
+    }
+
+    /// Returns whether a page has interests that may be forgotten. Releases up to 0.4 gave them no time, so that of the
+    /// source's last choice or erasure stands in.
+    fn may_be_forgotten(&self, page: &HistoryPage, migration: &Handover) -> bool {
+        let known_ms = migration.asked_ms.max(migration.erased_ms).max(migration.forgotten_ms());
+        [&page.categories, &page.creators, &page.languages].iter().any(|own| !own.is_empty())
+            && Some(UnixMillis(known_ms)) < self.word.forgotten_at.max(self.word.erased_at)
     }
 
     /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
@@ -146,28 +181,27 @@ impl UserMove<'_> {
         rows: &RowReader,
         page: &HistoryPage,
         record: &UserRecord,
-        decision: &Decision,
+        terms: HistoryTerms<'_>,
         moved: &mut MovedHistory,
     ) -> Result<Vec<UserEvent>, Failure> {
-        // The source is erased afterwards, so a shorter time counts only once it may delete.
-        let context = &self.service.context;
-        let kind = LimitKind::EventsDays;
-        let confirmed = context.policy.find_days(self.caller.home(), kind, context.now());
-        let days = i64::from(confirmed.unwrap_or(decision.policy.limits.get(kind)));
         let shard = &self.user.shard;
-        let oldest = self.service.context.now().plus_ms(-days * DAY_MS);
+        let oldest = self.find_oldest(LimitKind::EventsDays, terms.receiver);
+        let takes_undos = shard.group.require_log_version(LogVersion::WORD_RECORD).is_ok();
         let stored = EventReader::open(rows, &shard.cipher, &self.user.key)?;
         let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
         let mut selected = Vec::new();
         for row in &page.events {
             let mut event = decode_event(row)?;
-            let is_linked = matches!(
-                self.service.events.place_event(decision, &event),
-                EventPlacement::Linked(_)
-            );
-            let obstacle = ((Some(event.at) <= self.erased_at).then_some(ERASED))
-                .or((!is_linked).then_some(NOT_LINKED))
-                .or((event.at < oldest).then_some(TOO_OLD));
+            if self.is_forgotten(event.at) {
+                continue;
+            }
+            let is_linked = self.is_linked(terms, &event.item, event.meant_kind());
+            let obstacle =
+                (!is_linked).then_some(NOT_LINKED).or((event.at < oldest).then_some(TOO_OLD));
+            if event.is_undone() && takes_undos && obstacle.is_none() {
+                selected.push(event);
+                continue;
+            }
             // The blocks have come already. A dislike that still holds is a rating as well.
             let is_rating = event.kind == EventKind::Dislike
                 && blocked.contains(&event.item)
@@ -195,7 +229,7 @@ impl UserMove<'_> {
         &self,
         page: &HistoryPage,
         record: &UserRecord,
-        decision: &Decision,
+        terms: HistoryTerms<'_>,
     ) -> Result<Option<&'static str>, Failure> {
         let mut joined = record.interests.clone();
         for (own, former) in [
@@ -212,7 +246,7 @@ impl UserMove<'_> {
         if joined == record.interests {
             return Ok(None);
         }
-        if !decision.trace.storable_signals.contains(Signal::Explicit) {
+        if !terms.list_decisions().all(|it| it.trace.storable_signals.contains(Signal::Explicit)) {
             return Ok(Some(NOT_LINKED));
         }
         let shard = &self.user.shard;

@@ -1,5 +1,5 @@
 //! A guest's history joins an account. It is a move within one domain: refusals first, then blocks, then the history,
-//! and last the guest is erased. Each step can be repeated.
+//! and last the guest is erased, if all has arrived. Each step can be repeated.
 //!
 //! Both keep a row that names the other, so that a refusal, an age, an export and an erasure reach what the guest still has
 //! or gets later.
@@ -23,11 +23,11 @@ use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 
-const KEPT: &str = "the law or a choice of one of the two keeps the history out; it stays with the guest, until both allow it and are merged again";
+const KEPT: &str = "the law or a choice of one of the two keeps some of the history out; it stays with the guest, until both allow it and are merged again";
 const DROPPED: &str =
-    "the law or a choice of one of the two keeps a part of the history out; that part is erased";
-const SLICES_DROPPED: &str =
-    "the guest's events in other domains can't come along; they are erased";
+    "a child's law or the account's reset keeps some of the history out; that part is erased";
+const SLICES_STAY: &str =
+    "the guest's events in other domains can't come along; they stay with the guest";
 const MERGED_ELSEWHERE: &str =
     "it was merged with another user; give the device a new guest after each login";
 /// A merge that is sent twice at once may find its guest erased by the other.
@@ -170,8 +170,10 @@ impl UserService {
         self.move_complaints(&guest.user, &account.user, asked_at).await?;
         let migration = self.build_migration(&guest.user, self.context.domain()).await?;
         let moved = self.bring_history(account, guest, &migration).await?;
-        // The history must not count twice, as that of two people. A guest who is still active stays for the next merge.
-        let is_erased = moved.events > 0
+        // A guest who is still active stays for the next merge.
+        let is_erased = migration.has_history
+            && moved.left_behind.is_empty()
+            && migration.slices.is_empty()
             && !migration.has_open_complaint
             && self.build_migration(&guest.user, self.context.domain()).await?.fingerprint
                 == migration.fingerprint;
@@ -191,7 +193,7 @@ impl UserService {
         let left_behind = match (moved.left_behind.is_empty(), is_kept) {
             (false, true) => Some(KEPT),
             (false, false) => Some(DROPPED),
-            (true, _) => (is_erased && !migration.slices.is_empty()).then_some(SLICES_DROPPED),
+            (true, _) => (!migration.slices.is_empty()).then_some(SLICES_STAY),
         };
         account.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let consent = self.users.read_known(&account.user)?.choices;
@@ -259,21 +261,18 @@ impl UserService {
             user: account.user.clone(),
             client: self.users.remote_domains.with_timeout(super::CALL_TIMEOUT),
             erase_rest: false,
-            erased_at: self.users.read_known(&account.user)?.erased_at,
+            word: self.users.read_known(&account.user)?,
         };
         // The guest's slices abroad stand under the guest's own id.
         attempt
             .adopt_blocks_and_slices(&Handover { slices: Vec::new(), ..migration.clone() })
             .await?;
         let record = self.read_newest_record(&guest.user).await?;
-        if !migration.has_history {
-            return Ok(MovedHistory::default());
-        }
         let Some(record) = record else { return Ok(MovedHistory::default()) };
         let law = self.context.resolve_law(&guest.facts.home, &guest.facts.home);
         let decision = decide_with(&law, &guest.facts.to_request_facts(&record.consent));
         let source = HistorySource::Guest(&guest.user, &record.interests, &decision);
-        attempt.fetch_history(source, UnixMillis(migration.asked_ms)).await
+        attempt.fetch_history(source, migration).await
     }
 
     pub(super) async fn store_merge(

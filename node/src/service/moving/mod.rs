@@ -8,6 +8,7 @@ mod erasure;
 mod former_home;
 mod history;
 mod merge;
+mod profile;
 mod search;
 
 use std::time::Duration;
@@ -49,8 +50,8 @@ struct UserMove<'a> {
     user: LocalUser,
     client: RemoteDomainClient,
     erase_rest: bool,
-    /// The time of the user's last erasure. Nothing from before it comes along.
-    erased_at: Option<UnixMillis>,
+    /// The user's word, merged from all homes. Nothing that it has forgotten comes along.
+    word: KnownUser,
 }
 
 impl UserService {
@@ -66,8 +67,14 @@ impl UserService {
         let (domains, not_asked) = self.choose_domains(caller, request)?;
         let client = self.users.remote_domains.with_timeout(CALL_TIMEOUT);
         let erase_rest = request.erase_rest;
-        let mut attempt =
-            UserMove { service: self, caller, user, client, erase_rest, erased_at: None };
+        let mut attempt = UserMove {
+            service: self,
+            caller,
+            user,
+            client,
+            erase_rest,
+            word: KnownUser::default(),
+        };
         let mut answer = v1::MoveResponse {
             not_asked: not_asked.iter().map(DomainId::to_string).collect(),
             ..v1::MoveResponse::default()
@@ -106,7 +113,7 @@ impl UserService {
             return Err(Failure::new(ErrorKind::Unavailable, words));
         }
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
-        attempt.erased_at = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
+        attempt.word = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
         for (_, migration) in &migrations {
             attempt.adopt_facts(migration).await.map_err(mark_half_done)?;
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
@@ -119,8 +126,11 @@ impl UserService {
             }
             answer.former_homes.push(former.map_err(mark_half_done)?);
         }
-        let consent = attempt.read_record().await.map_err(mark_half_done)?.consent;
-        if self.users.read_known(&attempt.user)?.has_rows {
+        let caught_up =
+            attempt.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await;
+        caught_up.map_err(|error| mark_half_done(error.into()))?;
+        let KnownUser { has_rows, choices: consent, .. } = self.users.read_known(&attempt.user)?;
+        if has_rows {
             self.users.note_token_of_change(caller, &attempt.user).await;
         }
         answer.consent = Some(self.consent_to_proto(caller, &attempt.user, &consent, None));
@@ -192,6 +202,7 @@ impl UserMove<'_> {
             token: self.caller.token.clone().unwrap_or_default(),
             after,
             has_moved: false,
+            forgotten_ms: None,
         }
     }
 
@@ -199,18 +210,15 @@ impl UserMove<'_> {
         Ok(self.service.read_newest_record(&self.user).await?.unwrap_or_default())
     }
 
-    /// Stores the choices of former homes. Returns the time of the user's last erasure in any of them, or here.
-    async fn adopt_choices(
-        &self,
-        former_homes: &[KnownUser],
-    ) -> Result<Option<UnixMillis>, Failure> {
+    /// Stores the choices of former homes. Returns all that is known then.
+    async fn adopt_choices(&self, former_homes: &[KnownUser]) -> Result<KnownUser, Failure> {
         let users = &self.service.users;
         self.user.shard.group.read_barrier(self.service.context.time_limits.write_timeout).await?;
         // One change for all homes, or a permission would hold until the next home's refusal is stored.
         let merge = |all: KnownUser, former| all.merge(UserClaim::Arrival(former));
         let former = former_homes.iter().try_fold(KnownUser::default(), merge)?;
         let claim = UserClaim::Arrival(&former);
-        Ok(users.merge_choices(&self.user, claim, self.caller.asked_at).await?.erased_at)
+        users.merge_choices(&self.user, claim, self.caller.asked_at).await
     }
 
     /// Makes this domain the home of rows that it has, and stores a child's age and the mark of an account.
@@ -238,7 +246,7 @@ impl UserMove<'_> {
     async fn adopt_blocks_and_slices(&self, migration: &Handover) -> Result<(), Failure> {
         // An earlier release tells no time.
         let is_left = |own: &&Instruction| {
-            own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.erased_at
+            own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.word.erased_at
         };
         let blocks = Vec::from_iter(migration.blocks.iter().filter(is_left).cloned());
         if self.service.events.store_foreign_instructions(self.caller, &blocks).await?.erased > 0 {
@@ -256,7 +264,11 @@ impl UserMove<'_> {
     /// Tells a former home that its rows stay behind, and notes that an erasure must reach them.
     async fn leave_rows_behind(&self, domain: &DomainId) -> Result<(), Failure> {
         self.service.record_slice(&self.user, domain).await?;
-        let request = HandoverRequest { has_moved: true, ..self.build_request(Vec::new()) };
+        let request = HandoverRequest {
+            has_moved: true,
+            forgotten_ms: self.word.forgotten_at.map(|at| at.0),
+            ..self.build_request(Vec::new())
+        };
         let told = self.client.call_domain::<rpc::UserHandover>(domain, &request);
         told.await.map(drop).map_err(|_| unfinished_move(domain))
     }
@@ -267,17 +279,12 @@ impl UserMove<'_> {
         domain: &DomainId,
         migration: Handover,
     ) -> Result<v1::FormerHome, Failure> {
-        let mut moved = match (migration.has_history, migration.is_in_reach) {
-            (false, _) => MovedHistory::default(),
-            (true, false) => MovedHistory { events: 0, left_behind: [BARRED].into() },
-            (true, true) => {
-                self.fetch_history(
-                    HistorySource::FormerHome(domain),
-                    UnixMillis(migration.asked_ms),
-                )
-                .await?
-            }
-        };
+        let mut moved = MovedHistory::default();
+        if migration.is_in_reach {
+            moved = self.fetch_history(HistorySource::FormerHome(domain), &migration).await?;
+        } else if migration.has_history {
+            moved.left_behind.insert(BARRED);
+        }
         moved.left_behind.extend(migration.has_guest_history.then_some(GUESTS_STAY));
         moved.left_behind.extend(migration.has_open_complaint.then_some(COMPLAINT_WAITS));
         let erased = self.erase_rest || moved.left_behind.is_empty();
@@ -314,14 +321,15 @@ impl UserMove<'_> {
 
 fn migration_to_known(migration: &Handover) -> Result<KnownUser, Failure> {
     let erased_at = Some(UnixMillis(migration.erased_ms)).filter(|at| at.0 > 0);
-    if migration.fingerprint.is_empty() {
-        return Ok(KnownUser { erased_at, ..KnownUser::default() });
+    let forgotten_at = migration.forgotten_ms.map(UnixMillis).max(erased_at);
+    if migration.consent.is_empty() {
+        return Ok(KnownUser { erased_at, forgotten_at, ..KnownUser::default() });
     }
     let Handover { consent, sensitive, toggle, asked_ms, answered_ms, .. } = migration.clone();
     let row =
         ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, ..Default::default() };
     let choices = ConsentState::from_row(&row).map_err(unreadable_answer)?;
-    Ok(KnownUser { choices, erased_at, ..KnownUser::default() })
+    Ok(KnownUser { choices, erased_at, forgotten_at, ..KnownUser::default() })
 }
 
 /// `unavailable` would promise that nothing was stored.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bailiwick_auth::{KeyMode, TokenRefusal, VerifiedToken, check_access};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Jurisdiction, Subject};
+use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
@@ -336,14 +336,20 @@ impl UserAccess {
         Ok((committed.log_index, outcome))
     }
 
-    /// Deletes what a user did and liked, in bounded steps as an expiry does. Returns the last log index, and the number
-    /// of events.
+    /// Deletes what a user did and liked: up to a time, or else all. Returns the last log index, and the number of events.
     pub(in crate::service) async fn delete_history(
         &self,
         user: &LocalUser,
+        until: Option<UnixMillis>,
     ) -> Result<(u64, u32), Failure> {
-        let users = vec![ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() }];
-        let reset = Change::Expire(Expire { users, is_reset: true, ..Expire::default() });
+        let reset = match user.shard.group.require_log_version(LogVersion::WORD_RECORD) {
+            Ok(()) => user.shard.builder.plan_reset(&user.key, until)?,
+            Err(error) if until.is_some() => return Err(error.into()),
+            Err(_) => {
+                let due = ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() };
+                Change::Expire(Expire { users: vec![due], is_reset: true, ..Expire::default() })
+            }
+        };
         let mut events = 0;
         loop {
             let (index, outcome) = self.commit_plain(&user.shard, reset.clone()).await?;

@@ -32,7 +32,7 @@ impl UserAccess {
         Ok(known.merge(caller.to_claim(&stated))?)
     }
 
-    /// Stores the choices after a claim of a move, an import or a merge, and returns all that is known then.
+    /// Stores the choices and the reset after a claim of a move, an import or a merge, and returns all that is known then.
     pub(in crate::service) async fn merge_choices(
         &self,
         user: &LocalUser,
@@ -64,6 +64,11 @@ impl UserAccess {
             let (committed, _) = self.propose_with_retry(shard, &build).await?;
             let timeout = self.context.time_limits.write_timeout;
             shard.group.wait_applied(committed.log_index, timeout).await?;
+        }
+        if merged.forgotten_at > known.forgotten_at
+            && shard.group.require_log_version(LogVersion::WORD_RECORD).is_ok()
+        {
+            Box::pin(self.delete_history(user, merged.forgotten_at)).await?;
         }
         Ok(merged)
     }

@@ -223,7 +223,7 @@ impl UserAccess {
             self.note_token(caller, user, open.facts.as_ref()).await;
             let choices = open.consent.clone();
             let facts = open.facts.clone();
-            KnownUser { has_rows: true, choices, facts, role: open.role, erased_at: None }
+            KnownUser { has_rows: true, choices, facts, role: open.role, ..KnownUser::default() }
         };
         let mut known = self.merge_caller(caller, &known)?;
         if is_planted(Mutant::StaleConsent) && known.choices.consent != Consent::None {

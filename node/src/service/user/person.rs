@@ -134,7 +134,7 @@ impl UserAccess {
         let known = self.store_shared(guest, UserClaim::Account(account)).await?;
         let can_delete = guest.shard.group.require_log_version(LogVersion::RIGHTS).is_ok();
         if can_delete && self.has_barred_history(guest, &known, account)? {
-            self.delete_history(guest).await?;
+            self.delete_history(guest, None).await?;
         }
         Ok(())
     }

@@ -12,18 +12,20 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::restored_part::{AppliedPart, keep_wishes};
+use super::undo::is_moved_undo;
 use super::user_writer::{ProposedKey, UserWriter};
 use super::{
-    anonymous_events, cases, domain_order, erase, event_rows, expire, links, log_heads, orders,
-    tallies, user_events,
+    anonymous_events, cases, domain_order, erase, event_rows, expire, key_renewal, links,
+    log_heads, orders, reset, tallies, transfer, user_events,
 };
-use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::rows::command_batch::{CommandBatch, CommandWrites};
 use crate::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+use crate::rows::event::UserEvent;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind};
-use crate::rows::tombstone::{ErasureRecord, tombstone_key};
+use crate::rows::tombstone::{ErasureRecord, EventArrival, tombstone_key};
 
 /// Decodes a command, and checks that this version knows its format and tenant.
 pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefusal> {
@@ -71,7 +73,11 @@ pub(crate) fn apply_command(
             Ok(CommandOutcome::default())
         }
         Some(Change::Expire(change)) if only_wishes && !change.is_reset => {
-            Ok(CommandOutcome::default())
+            // The former keys may be stolen.
+            key_renewal::renew_keys(&mut batch, &change.renewals).map(|_| CommandOutcome::default())
+        }
+        Some(Change::Reset(change)) if at.log_version >= LogVersion::WORD_RECORD => {
+            reset::apply(&mut batch, change, now)
         }
         Some(Change::Person(change)) => change_user(&mut batch, change, now, restored_until),
         Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, change, now),
@@ -96,6 +102,7 @@ pub(crate) fn apply_command(
         }
         Some(
             Change::Expire(_)
+            | Change::Reset(_)
             | Change::Orders(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
@@ -163,7 +170,10 @@ fn change_user(
     }
     let outcome = match body {
         Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
-        Body::Interests(row) => put_interests(batch, &user, &writer.key, row),
+        Body::Interests(row) => put_interests(batch, &mut writer, row, now),
+        Body::Profile(moving) if batch.log_version() >= LogVersion::WORD_RECORD => {
+            transfer::add_profile(batch, &mut writer, moving, erasure.forgotten_at(), now)
+        }
         Body::Slice(note) => {
             links::record_slice(batch, &writer, &note).map(|()| CommandOutcome::default())
         }
@@ -173,10 +183,10 @@ fn change_user(
         Body::Complaint(row) if batch.log_version() >= LogVersion::RIGHTS => {
             cases::record_complaint(batch, &writer, row)
         }
-        Body::Merged(_) | Body::Complaint(_) => Err(missing()),
+        Body::Merged(_) | Body::Complaint(_) | Body::Profile(_) => Err(missing()),
         Body::Events(_) => Ok(CommandOutcome::default()),
     }?;
-    writer.finish(batch).map(|()| outcome)
+    writer.finish(batch, now).map(|()| outcome)
 }
 
 pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
@@ -219,7 +229,8 @@ fn record_events(
 ) -> Result<CommandOutcome, ApplyError> {
     let events_sent = user_events::parse_events(events, batch.log_version(), now)?;
     let sent = events_sent.len();
-    let remaining = user_events::without_erased(batch, erasure, events_sent, asked_at)?;
+    let arrival = EventArrival { origin, asked_at, log_version: batch.log_version() };
+    let remaining = user_events::without_erased(batch, erasure, events_sent, arrival)?;
     let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);
     // Events or facts from before the erasure must not create the user again.
     let is_late =
@@ -229,7 +240,9 @@ fn record_events(
     }
     // Nor must an undo create a user of whom nothing is stored.
     let is_stored = batch.contains_key(&UsersRowKind::Key.user_row_key(user));
-    if !is_stored && !remaining.is_empty() && remaining.iter().all(|event| event.undo.is_some()) {
+    let needs_user =
+        |event: &UserEvent| event.undo.is_some() && !is_moved_undo(batch, origin, event);
+    if !is_stored && !remaining.is_empty() && remaining.iter().all(needs_user) {
         let undos = u32::try_from(remaining.len()).unwrap_or(u32::MAX);
         return Ok(CommandOutcome {
             accepted: undos,
@@ -244,7 +257,7 @@ fn record_events(
         writer.note_use(now);
     }
     let outcome = user_events::apply(batch, &mut writer, &remaining, events, now)?;
-    writer.finish(batch)?;
+    writer.finish(batch, now)?;
     Ok(CommandOutcome { erased, ..outcome })
 }
 
@@ -287,11 +300,16 @@ fn put_consent(
 
 fn put_interests(
     batch: &mut CommandBatch<'_, '_>,
-    user: &UserKey,
-    key: &DataKey,
+    writer: &mut UserWriter,
     row: InterestsRow,
+    now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let row = DeclaredInterests::from(row).to_row()?;
-    batch.put_sealed(key, UsersRowKind::Interests.user_row_key(user), &row)?;
+    batch.put_sealed(&writer.key, writer.row_key(UsersRowKind::Interests), &row)?;
+    if let Some(record) = &mut writer.record
+        && batch.log_version() >= LogVersion::WORD_RECORD
+    {
+        record.interests_ms = Some(now.0);
+    }
     Ok(CommandOutcome::default())
 }

@@ -14,8 +14,9 @@ use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
     AggregateBody, AggregateEvents, BasketChange, CensusRow, ChangeOrigin, ComplaintRow,
-    ErasePerson, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow, NoteErased,
-    PersonBody, PersonChange, RevenueChange, SliceNote, TallyChange, UsersCommand, WrappedKey,
+    ErasePerson, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow, MovingProfile,
+    NoteErased, PersonBody, PersonChange, ResetPerson, RevenueChange, SliceNote, TallyChange,
+    UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -32,6 +33,7 @@ use crate::rows::facts::StoredRequestFacts;
 use crate::rows::outcome::CommandRefusal;
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::FORMAT;
+use crate::rows::tombstone::EventArrival;
 
 /// The error for a command that could not be built. Nothing was proposed.
 #[derive(Debug, thiserror::Error)]
@@ -171,6 +173,31 @@ impl CommandBuilder {
         let change =
             Body::Events(LinkedEvents { events, facts, uncounted, instructions_only: false });
         self.build_user_change(reader, user, change, when.into())
+    }
+
+    /// Adds the profile of a guest or a former home. It needs log version 14.
+    pub fn add_profile(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        profile: MovingProfile,
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::Profile(profile), when)
+    }
+
+    /// Returns the change that deletes what a user did and liked: up to a time, or else all. It needs log version 14.
+    pub fn plan_reset(
+        &self,
+        user: &UserKey,
+        until: Option<UnixMillis>,
+    ) -> Result<Change, CommandBuildError> {
+        let hash_key = DataKey::generate(self.entropy.as_ref())?;
+        Ok(Change::Reset(ResetPerson {
+            row_key: user.as_bytes().into(),
+            until_ms: until.map(|at| at.0),
+            marks: Some(self.cipher.wrap_dedup_key(user, &hash_key)?),
+        }))
     }
 
     /// Records the instructions of a user who has no profile. They feed no profile, no count and no model.
@@ -314,10 +341,9 @@ impl CommandBuilder {
         let erasure = read_erasure_record(reader, &self.cipher, user, now)?;
         let has = |key: &[u8]| reader.get(key).is_ok_and(|row| row.is_some());
         // Replicas need not agree on what a proposer leaves out, so the newest rule holds here.
-        let is_erased = |event: &UserEvent| {
-            erasure.is_erased_after(asked_at)
-                || erasure.covers_event(event, LogVersion::NEWEST, has)
-        };
+        let arrival =
+            EventArrival { origin: self.origin, asked_at, log_version: LogVersion::NEWEST };
+        let is_erased = |event: &UserEvent| erasure.covers_event(event, arrival, has);
         self.build_aggregate(reader, now, |salt| {
             let remaining = events.iter().filter(|event| !is_erased(event));
             let baskets = events.iter().any(|event| event.kind == EventKind::Purchase).then(|| {

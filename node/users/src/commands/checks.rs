@@ -42,6 +42,11 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
                 change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
             cipher.unwrap_dedup_key(&user, &hash_key)?;
         }
+        Some(Change::Reset(change)) => {
+            let hash_key =
+                change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+            cipher.unwrap_dedup_key(&parse_user_key(&change.row_key)?, &hash_key)?;
+        }
         Some(Change::Expire(change)) => {
             for renewal in &change.renewals {
                 let user = parse_user_key(&renewal.row_key)?;

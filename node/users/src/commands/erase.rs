@@ -16,11 +16,13 @@ use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::rows::bucket::open_bucket;
 use crate::rows::command_batch::CommandBatch;
+use crate::rows::consent::ConsentState;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, RequestTime, skip_damaged};
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
 use crate::rows::tombstone::{
-    ErasureRecord, ErasureStamp, PendingTombstone, find_departure, tombstone_key,
+    ErasureRecord, ErasureStamp, PendingTombstone, choices_to_refusals, find_departure,
+    tombstone_key,
 };
 
 /// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
@@ -96,14 +98,21 @@ pub(crate) fn apply(
         }
     }
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
+    let mut refusals = earlier.refusals;
     if let Some(writer) = opened {
-        left_ms = skip_damaged(writer.read_consent(batch))?.flatten().map_or(0, |it| it.left_ms);
+        let consent = skip_damaged(writer.read_consent(batch))?.flatten();
+        left_ms = consent.as_ref().map_or(0, |it| it.left_ms);
+        refusals = consent.and_then(|it| choices_to_refusals(&ConsentState::from_row(&it).ok()?));
         CommandRefusal::check_request_time(time, |at| check_no_later_choice(batch, &writer, at))?;
         describe_user(batch, &writer, change, &mut row)?;
         uncount_and_mark(batch, &writer, &tombstone)?;
     }
     delete_user(batch, &user);
     let mut tombstone = tombstone.row().clone();
+    // A move has handed the refusals over. A copy here would not hear of a later consent.
+    if batch.log_version() >= LogVersion::WORD_RECORD && !change.is_move {
+        tombstone.refusals = refusals;
+    }
     if batch.log_version() >= LogVersion::PERSONS {
         row.linked = change.linked.iter().take(LINKED_ERASURES_MAX).cloned().collect();
         mark_departure(&mut tombstone, change, left_ms);

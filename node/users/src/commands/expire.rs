@@ -18,10 +18,11 @@ use crate::rows::bucket::key_to_bound;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
 use crate::rows::counters::day_of;
+use crate::rows::departures::note_departure;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::rows::record::RetentionLimits;
 use crate::rows::schema::{FORMAT, UsersRowKind, is_row_expired};
-use crate::{AnswerMeaning, UserAnswer as _};
+use crate::{AnswerMeaning, UserAnswer as _, UserEvent};
 
 /// After reading this many events, a command leaves the other users to the next one.
 const READ_EVENTS_MAX: usize = 4000;
@@ -30,9 +31,10 @@ const READ_BUCKETS_MAX: usize = 64;
 
 /// The work of a command so far.
 #[derive(Default)]
-struct ExpiryProgress {
+pub(super) struct ExpiryProgress {
     read_events: usize,
-    outcome: CommandOutcome,
+    pub(super) deleted: Vec<UserEvent>,
+    pub(super) outcome: CommandOutcome,
 }
 
 pub(super) fn apply(
@@ -93,7 +95,7 @@ fn expire_user(
     let Some(mut writer) = UserWriter::open(batch, user)? else { return Ok(()) };
     let Some(record) = writer.record.as_ref().filter(|record| !record.has_event_rows) else {
         progress.read_events += writer.convert(batch, now)?;
-        return writer.finish(batch).map(|()| progress.outcome.is_unfinished = true);
+        return writer.finish(batch, now).map(|()| progress.outcome.is_unfinished = true);
     };
     let ExpireUser { events_before_ms, unused_before_ms, .. } = *due;
     let limits = RetentionLimits { events_before_ms, unused_before_ms };
@@ -106,6 +108,7 @@ fn expire_user(
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
     if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer, due) {
         writer.update_counters(batch, &Default::default())?;
+        writer.record.iter().try_for_each(|record| note_departure(batch, record, now))?;
         delete_user(batch, user);
         return Ok(());
     }
@@ -130,11 +133,11 @@ fn expire_user(
         }
         record.expire_older_items(limits.unused_before_ms);
     }
-    writer.finish(batch).map(|()| progress.outcome.is_unfinished |= !is_finished)
+    writer.finish(batch, now).map(|()| progress.outcome.is_unfinished |= !is_finished)
 }
 
 /// Deletes the older events from the next buckets. Returns whether no older one is left.
-fn expire_events(
+pub(super) fn expire_events(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
     before_ms: i64,
@@ -158,9 +161,10 @@ fn expire_events(
             continue;
         };
         progress.read_events += bucket.events.len();
-        let expired = bucket.events.extract_if(.., |event| event.at.0 < before_ms).count();
-        bucket.is_changed = expired > 0;
-        progress.outcome.accepted += expired as u32;
+        let expired = Vec::from_iter(bucket.events.extract_if(.., |event| event.at.0 < before_ms));
+        bucket.is_changed = !expired.is_empty();
+        progress.outcome.accepted += expired.len() as u32;
+        progress.deleted.extend(expired);
         oldest_ms = bucket.events.iter().map(|event| event.at.0).chain(oldest_ms).min();
     }
     let upto = rows

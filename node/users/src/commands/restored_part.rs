@@ -4,6 +4,7 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::store::person_body::Change as Body;
 
+use crate::rows::profile::trim_entry;
 use crate::{CommandRefusal, ConsentPatch, EventKind, StoredRequestFacts};
 
 /// The part of a log that a replica applies.
@@ -12,7 +13,7 @@ pub enum AppliedPart {
     /// Every command.
     #[default]
     All,
-    /// After this time only erasures, choices and blocks. A restore to an earlier time must not undo them.
+    /// After this time only erasures, resets, choices, blocks and new keys. A restore to an earlier time must not undo them.
     WishesAfter(UnixMillis),
 }
 
@@ -38,6 +39,14 @@ pub(super) fn keep_wishes(body: &mut Body, origin: ChangeOrigin, until: UnixMill
                 let is_earlier = origin == ChangeOrigin::Transfer && event.at_ms <= until.0;
                 is_earlier || is_instruction(&event.kind) || is_instruction(&event.of)
             });
+            true
+        }
+        (Body::Profile(moving), _) => {
+            for part in [&mut moving.entries, &mut moving.follows, &mut moving.older] {
+                part.retain_mut(|entry| {
+                    entry.at_ms <= until.0 || trim_entry(entry, |at_ms| at_ms > until.0)
+                });
+            }
             true
         }
         _ => true,

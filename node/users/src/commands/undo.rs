@@ -3,11 +3,13 @@
 //!
 //! An undo that finds nothing stores nothing. So it needs no consent, and links no user to an item.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::validate::UndoTarget;
+use bailiwick_proto::store::{ChangeOrigin, Interaction};
+use bailiwick_proto::validate::{EventKindSet, UndoTarget};
+use bailiwick_raft::types::LogVersion;
 
 use super::event_rows::convert_events;
 use super::user_writer::UserWriter;
@@ -15,7 +17,78 @@ use crate::rows::blocks::BlockedItemsBuilder;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::event::{EventKind, UserEvent, profile_section};
 use crate::rows::outcome::{ApplyError, CommandRefusal};
-use crate::rows::profile::ProfileBuilder;
+use crate::rows::profile::{ProfileBuilder, trim_entry};
+
+/// Returns whether a move or a merge brings an undone event. It is stored, so that no import here brings it back.
+pub(super) fn is_moved_undo(
+    batch: &CommandBatch<'_, '_>,
+    origin: ChangeOrigin,
+    event: &UserEvent,
+) -> bool {
+    origin == ChangeOrigin::Transfer
+        && batch.log_version() >= LogVersion::WORD_RECORD
+        && event.is_undone()
+}
+
+/// A user's undos by their items. They also hold for what arrives later without an id, or with another one.
+#[derive(Default)]
+pub(super) struct StoredUndos(BTreeMap<String, Vec<UserEvent>>);
+
+impl StoredUndos {
+    pub(super) fn read_all(
+        batch: &CommandBatch<'_, '_>,
+        writer: &mut UserWriter,
+    ) -> Result<Self, ApplyError> {
+        let mut undos = Self::default();
+        for undo in writer.select_events(batch, |event| event.undo.is_some())? {
+            undos.0.entry(undo.item.to_string()).or_default().push(undo);
+        }
+        Ok(undos)
+    }
+
+    /// Reads the undos only if one of them is later than one of the events.
+    pub(super) fn read_for_events(
+        batch: &CommandBatch<'_, '_>,
+        writer: &mut UserWriter,
+        events: &[UserEvent],
+    ) -> Result<Self, ApplyError> {
+        let undone_ms = writer.record.as_ref().and_then(|record| record.undone_ms);
+        if events.iter().any(|event| Some(event.at.0) < undone_ms) {
+            Self::read_all(batch, writer)
+        } else {
+            Ok(Self::default())
+        }
+    }
+
+    pub(super) fn has_item(&self, item: &str) -> bool {
+        self.0.contains_key(item)
+    }
+
+    fn list_undos(&self, item: &str) -> &[UserEvent] {
+        self.0.get(item).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns whether a later undo has taken back all events of this kind and item.
+    pub(super) fn covers_event(&self, event: &UserEvent) -> bool {
+        let covers = |undo: &UserEvent| {
+            !undo.is_undone() && undo.meant_kind() == event.kind && event.at < undo.at
+        };
+        self.list_undos(event.item.as_str()).iter().any(covers)
+    }
+
+    /// Takes from an entry of another profile what was undone here. Returns whether something is left.
+    pub(super) fn trim_entry(&self, entry: &mut Interaction) -> bool {
+        let undos = self.list_undos(&entry.item);
+        let own =
+            Vec::from_iter(undos.iter().filter(|undo| undo.meant_kind().as_str() == entry.kind));
+        let is_gone = |at_ms| {
+            own.iter().any(|undo| at_ms == undo.at.0 || at_ms < undo.at.0 && !undo.is_undone())
+        };
+        let is_left = own.is_empty() || trim_entry(entry, is_gone);
+        entry.other_kinds &= !EventKindSet::from_iter(undos.iter().map(UserEvent::meant_kind)).0;
+        is_left
+    }
+}
 
 /// An undo, with the events that it means.
 #[derive(Clone, Copy)]
@@ -46,7 +119,8 @@ impl<'a> UndoableEvents<'a> {
         }
     }
 
-    /// Applies an undo. Returns the events that it found. The first one reads all events of the user.
+    /// Applies an undo. Returns the events that it took back, or `None` if it found nothing. The first one reads all
+    /// events of the user.
     pub(super) fn take_back(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
@@ -54,12 +128,12 @@ impl<'a> UndoableEvents<'a> {
         request: UndoRequest<'_>,
         profile: &mut ProfileBuilder,
         blocks: &mut BlockedItemsBuilder<'_>,
-    ) -> Result<Vec<UserEvent>, ApplyError> {
+    ) -> Result<Option<Vec<UserEvent>>, ApplyError> {
         let UndoRequest { undo, target } = request;
         writer.record.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
         let is_stored = target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()?;
         if is_stored == Some(false) && !undo.is_by_order {
-            return Ok(Vec::new());
+            return Ok(None);
         }
         if self.events.is_none() {
             convert_events(batch, writer, usize::MAX)?;
@@ -79,7 +153,12 @@ impl<'a> UndoableEvents<'a> {
             is_of_kind(event) && meant_id.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
         };
         let undone = Vec::from_iter(events.extract_if(.., is_meant));
-        let Some(oldest) = undone.iter().map(|event| event.at).min() else { return Ok(undone) };
+        // An entry outlives its events.
+        let has_entry = batch.log_version() >= LogVersion::WORD_RECORD
+            && target.event.is_none()
+            && profile.has_entry(undo.item.as_str(), target.kind, undo.at.0);
+        let oldest = undone.iter().map(|event| event.at).min();
+        let Some(oldest) = oldest.or(has_entry.then_some(undo.at)) else { return Ok(None) };
         for UserEvent { id, at, .. } in undone.iter().cloned() {
             let target = Some(UndoTarget { kind: target.kind, event: Some(id.clone()) });
             writer.replace_event(batch, UserEvent { id, at, undo: target, ..undo.clone() })?;
@@ -90,7 +169,7 @@ impl<'a> UndoableEvents<'a> {
         {
             record.counted_days.remove(undo.item.as_str());
         }
-        Self::rebuild_item(batch, request, oldest, &left, profile, blocks).map(|()| undone)
+        Self::rebuild_item(batch, request, oldest, &left, profile, blocks).map(|()| Some(undone))
     }
 
     /// Makes the profile and the blocks of the undo's item what its events that are `left` make them. What an expired

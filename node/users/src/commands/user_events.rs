@@ -5,7 +5,7 @@ use bailiwick_proto::store::LinkedEvents;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
-use super::undo::{UndoRequest, UndoableEvents};
+use super::undo::{StoredUndos, UndoRequest, UndoableEvents, is_moved_undo};
 use super::user_writer::UserWriter;
 use crate::rows::blocks::BlockedItemsBuilder;
 use crate::rows::command_batch::CommandBatch;
@@ -13,7 +13,7 @@ use crate::rows::event::{EventKind, UserEvent, check_event_count};
 use crate::rows::facts::merge_facts;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::profile::ProfileBuilder;
-use crate::rows::tombstone::ErasureRecord;
+use crate::rows::tombstone::{ErasureRecord, EventArrival};
 
 /// Parses the events of a command. An event time after the command's own time counts as the command's time.
 pub(super) fn parse_events(
@@ -32,20 +32,16 @@ pub(super) fn parse_events(
     events.events.iter().map(|row| UserEvent::from_row(row).map(clamped)).collect()
 }
 
-/// Drops events from before an erasure, and returns the others. If the request was made before the erasure, all
-/// events are dropped. Each dropped event gets a deduplication hash, so that the group recognizes it if it is sent
-/// again.
+/// Drops events from before an erasure or a reset, and returns the others. Each dropped event gets a deduplication
+/// hash, so that the group recognizes it if it is sent again.
 pub(super) fn without_erased(
     batch: &mut CommandBatch<'_, '_>,
     erasure: &ErasureRecord,
     events: Vec<UserEvent>,
-    asked_at: UnixMillis,
+    arrival: EventArrival,
 ) -> Result<Vec<UserEvent>, ApplyError> {
-    let all_erased = erasure.is_erased_after(asked_at);
-    let is_erased = |event: &UserEvent| {
-        let has = |key: &[u8]| batch.contains_key(key);
-        all_erased || erasure.covers_event(event, batch.log_version(), has)
-    };
+    let is_erased =
+        |event: &UserEvent| erasure.covers_event(event, arrival, |key| batch.contains_key(key));
     let (erased, remaining): (Vec<_>, Vec<_>) = events.into_iter().partition(is_erased);
     let dedup_hashes = erased.iter().filter_map(|event| erasure.event_hash_key(event));
     dedup_hashes.into_iter().try_for_each(|dedup_hash| batch.put(dedup_hash, Vec::new()))?;
@@ -77,8 +73,13 @@ pub(super) fn apply(
         ProfileBuilder::new(writer.read_profile(batch)?).with_log_version(batch.log_version());
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
+    let undos = StoredUndos::read_for_events(batch, writer, events)?;
     for event in events {
-        if writer.has_event(batch, &event.id)? && !is_planted(Mutant::CountTwice) {
+        let is_stored = writer.has_event(batch, &event.id)?;
+        let is_moved_undo = is_moved_undo(batch, writer.origin, event);
+        if is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice)
+            || undos.covers_event(event)
+        {
             outcome.duplicates += 1;
             continue;
         }
@@ -92,13 +93,22 @@ pub(super) fn apply(
                 &mut profile,
                 &mut blocks,
             )?;
-            let is_matched = !undone.is_empty();
+            let is_matched = undone.is_some();
             let is_booked =
                 |event: &&UserEvent| event.sale.as_ref().is_some_and(|it| it.booked_day.is_some());
-            outcome.refunds.extend(undone.iter().filter(is_booked).map(UserEvent::to_row));
+            outcome
+                .refunds
+                .extend(undone.iter().flatten().filter(is_booked).map(UserEvent::to_row));
             *if is_matched { &mut outcome.undone } else { &mut outcome.unmatched } += 1;
             // The stored undo lets a repeated one leave newer events alone. One that names its event needs none.
             if is_matched && target.event.is_none() {
+                writer.add_event(batch, event, None)?;
+                if let Some(record) = &mut writer.record
+                    && batch.log_version() >= LogVersion::WORD_RECORD
+                {
+                    record.undone_ms = record.undone_ms.max(Some(event.at.0));
+                }
+            } else if is_moved_undo && !is_stored {
                 writer.add_event(batch, event, None)?;
             }
             continue;
@@ -110,7 +120,7 @@ pub(super) fn apply(
             profile.add_event(event);
         }
         match event.kind {
-            EventKind::Follow if is_model_2 => profile.add_follow(event),
+            EventKind::Follow if is_model_2 => profile.add_follow(event.item.as_str(), event.at.0),
             EventKind::Block => blocks.add_block(batch, event)?,
             EventKind::Dislike if batch.log_version() >= LogVersion::INSTRUCTIONS => {
                 blocks.add_block(batch, event)?

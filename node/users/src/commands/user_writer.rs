@@ -9,8 +9,8 @@ use std::collections::btree_map::Entry;
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    ChangeOrigin, ConsentRow, DecisionFacts, FactsRow, KeyRow, ProfileRow, TombstoneRow, UserRole,
-    WrappedKey,
+    ChangeOrigin, ConsentRow, DecisionFacts, FactsRow, Interaction, KeyRow, ProfileRow,
+    TombstoneRow, UserRole, WrappedKey,
 };
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
@@ -22,12 +22,13 @@ use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, 
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
 use crate::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
+use crate::rows::departures::note_departure;
 use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
 use crate::rows::outcome::ApplyError;
 use crate::rows::record::StoredUserRecord;
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind};
-use crate::rows::tombstone::{find_departure, tombstone_key};
+use crate::rows::tombstone::{tombstone_key, tombstone_to_choices};
 
 /// The data key that a command brings, wrapped and open.
 pub(super) struct ProposedKey {
@@ -51,7 +52,9 @@ pub(super) struct UserWriter {
     /// The record as it is stored.
     stored_record: Option<StoredUserRecord>,
     buckets: BTreeMap<u64, OpenBucket>,
-    origin: ChangeOrigin,
+    /// The times of the items that have come without an event.
+    moved_times: BTreeMap<String, i64>,
+    pub(super) origin: ChangeOrigin,
 }
 
 impl UserWriter {
@@ -71,6 +74,7 @@ impl UserWriter {
             stored_record: record.clone(),
             record,
             buckets: BTreeMap::new(),
+            moved_times: BTreeMap::new(),
             origin: ChangeOrigin::Request,
         }))
     }
@@ -90,6 +94,7 @@ impl UserWriter {
             record: None,
             stored_record: None,
             buckets: BTreeMap::new(),
+            moved_times: BTreeMap::new(),
             origin: ChangeOrigin::Request,
         })
     }
@@ -135,11 +140,14 @@ impl UserWriter {
         if let Some(record) = record.as_mut()
             && batch.log_version() >= LogVersion::PERSONS
         {
-            // New rows don't bring back a user who has moved away.
-            let tombstone: Option<TombstoneRow> = batch.get_plain(&tombstone_key(user))?;
-            let left_at = tombstone.as_ref().and_then(find_departure);
-            record.consent =
-                left_at.map(|_| ConsentState { left_at, ..Default::default() }.to_row());
+            // New rows end neither a departure nor a refusal. From now on, only the record has the refusals.
+            let at = tombstone_key(user);
+            let mut tombstone: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
+            let choices = tombstone_to_choices(&tombstone);
+            record.consent = (choices != ConsentState::default()).then(|| choices.to_row());
+            if tombstone.refusals.take().is_some() {
+                batch.put_plain(at, &tombstone)?;
+            }
             record.created_ms = now.0;
         }
         let new = Self {
@@ -149,6 +157,7 @@ impl UserWriter {
             record,
             stored_record: None,
             buckets: BTreeMap::new(),
+            moved_times: BTreeMap::new(),
             origin: ChangeOrigin::Request,
         };
         let row = KeyRow { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
@@ -200,6 +209,12 @@ impl UserWriter {
         {
             record.used_ms = record.used_ms.max(Some(at.0));
         }
+    }
+
+    /// Notes the time of an item without an event. A full profile keeps only its id and its day.
+    pub(super) fn date_item(&mut self, entry: &Interaction) {
+        let at_ms = self.moved_times.entry(entry.item.clone()).or_default();
+        *at_ms = entry.at_ms.max(*at_ms);
     }
 
     pub(super) fn role(&self) -> UserRole {
@@ -401,7 +416,11 @@ impl UserWriter {
     }
 
     /// Writes the record and the buckets that have changed, and makes the counters follow the record.
-    pub(super) fn finish(mut self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
+    pub(super) fn finish(
+        mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        now: UnixMillis,
+    ) -> Result<(), ApplyError> {
         let Some(mut record) = self.record.take() else { return Ok(()) };
         for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
             batch.delete(bucket_key(&self.user, *bound));
@@ -415,12 +434,22 @@ impl UserWriter {
         if batch.log_version() >= LogVersion::PERSONS {
             let events = self.buckets.values().flat_map(|bucket| &bucket.events);
             let events = events.map(|event| (event.item.as_str(), event.at.0));
-            record.date_each_older_item(self.stored_record.as_ref(), events);
+            let moved = self.moved_times.iter().map(|(item, at_ms)| (item.as_str(), *at_ms));
+            record.date_each_older_item(self.stored_record.as_ref(), events.chain(moved));
         } else {
             record.date_older_items(self.stored_record.as_ref());
         }
         if Some(&record) == self.stored_record.as_ref() {
             return Ok(());
+        }
+        if let Some(before) = &self.stored_record
+            && batch.log_version() >= LogVersion::WORD_RECORD
+        {
+            if !record.can_teach() {
+                note_departure(batch, before, now)?;
+            } else if record.is_restated(before) {
+                record.restated_ms = Some(now.0);
+            }
         }
         self.update_counters(batch, &record.counted_days)?;
         let at = self.row_key(UsersRowKind::Key);

@@ -117,12 +117,18 @@ pub struct ErasureCounts {
     pub maybe_trained_on: u32,
 }
 
-/// Counts the users erased since a given time.
-pub fn count_erased_since(
+/// Counts the users whose histories have gone since a given time. Those without an erasure count as one.
+pub fn count_departures(
     reader: &RowReader,
     since: UnixMillis,
 ) -> Result<ErasureCounts, UserReadError> {
     let mut found = ErasureCounts::default();
+    if let Some(row) = reader.get(&UsersRowKind::Departures.prefix())? {
+        let store::DeparturesRow { spans, .. } = decode_row(&row)?;
+        if spans.iter().any(|span| (span.from_ms..span.until_ms).contains(&since.0)) {
+            found.count_user(ErasedLearning::Perhaps);
+        }
+    }
     visit_erasures(reader, |row| {
         if row.erased_ms > since.0 {
             let weight = weigh_departure(row.role(), UnixMillis(row.created_ms), since);

@@ -89,16 +89,23 @@ impl<'a> EventReader<'a> {
         Ok(count)
     }
 
+    /// Returns whether some event was undone.
+    pub fn has_undos(&self) -> Result<bool, UserReadError> {
+        let mut is_found = false;
+        self.visit_all(|event| is_found |= event.is_undone())?;
+        Ok(is_found)
+    }
+
     /// Returns whether an event with the same id is stored.
     pub fn has_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
         Ok(self.find_event(&event.id)?.is_some())
     }
 
-    /// Returns whether an event with the same id, but another item or kind, is stored.
+    /// Returns whether an event with the same id, but another item or kind, is stored. An undone one is the same.
     pub fn has_other_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
-        Ok(self
-            .find_event(&event.id)?
-            .is_some_and(|stored| (&stored.item, stored.kind) != (&event.item, event.kind)))
+        Ok(self.find_event(&event.id)?.is_some_and(|stored| {
+            stored.item != event.item || stored.meant_kind() != event.meant_kind()
+        }))
     }
 
     fn find_event(&self, id: &EventId) -> Result<Option<UserEvent>, UserReadError> {

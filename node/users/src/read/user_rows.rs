@@ -74,6 +74,7 @@ impl<'a> UserRows<'a> {
             facts,
             role: self.record.role,
             created_at: UnixMillis(self.record.created_ms),
+            restated_at: self.record.restated_ms.map(UnixMillis),
             profile: self.record.profile.try_into()?,
         };
         Ok(Some(Pinned::new(self.cipher.home().clone(), found)))

@@ -159,6 +159,16 @@ impl UserEvent {
         }
     }
 
+    /// Returns the kind of the event. For an undo, it is the kind that it takes back.
+    pub fn meant_kind(&self) -> EventKind {
+        self.undo.as_ref().map_or(self.kind, |target| target.kind)
+    }
+
+    /// Returns whether this is what an undo has left of an event: its id, item and time.
+    pub fn is_undone(&self) -> bool {
+        self.undo.as_ref().is_some_and(|target| target.event.as_ref() == Some(&self.id))
+    }
+
     /// Returns whether the event speaks for the item. Only then is the user counted for the item.
     pub fn is_positive(&self) -> bool {
         self.weight() > 0.0

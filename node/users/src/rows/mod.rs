@@ -5,6 +5,7 @@ pub(super) mod bucket;
 pub(super) mod command_batch;
 pub(super) mod consent;
 pub(super) mod counters;
+pub(super) mod departures;
 pub(super) mod event;
 pub(super) mod facts;
 pub(super) mod outcome;

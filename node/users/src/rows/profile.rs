@@ -74,41 +74,60 @@ impl ProfileBuilder {
 
     /// Adds an event to the profile.
     pub(crate) fn add_event(&mut self, event: &UserEvent) {
-        let part = match profile_section(event.kind) {
-            ProfileSection::Excluded => return,
-            ProfileSection::Explicit => &mut self.row.explicit,
-            ProfileSection::Behavior => &mut self.row.behaviour,
-        };
-        self.changed = true;
-        let new = Interaction {
+        let entry = Interaction {
             item: event.item.as_str().to_owned(),
             weight: event.weight(),
             at_ms: event.at.0,
             kind: event.kind.as_str().to_owned(),
             ..Interaction::default()
         };
+        self.add_entry(entry, event.kind);
+    }
+
+    /// Adds an entry of this kind. The same entry again changes nothing.
+    pub(crate) fn add_entry(&mut self, new: Interaction, kind: EventKind) {
+        let part = match profile_section(kind) {
+            ProfileSection::Excluded => return,
+            ProfileSection::Explicit => &mut self.row.explicit,
+            ProfileSection::Behavior => &mut self.row.behaviour,
+        };
+        self.changed = true;
         match part.iter_mut().find(|old| old.item == new.item) {
             Some(old) if self.log_version >= LogVersion::PURCHASE_TIMES => {
                 let earlier = list_earlier_purchases(old, &new);
-                merge_with_kinds(old, new, event.kind);
+                merge_with_kinds(old, new, kind);
                 old.earlier_bought_ms = earlier;
             }
             Some(old) if self.log_version >= LogVersion::PROFILE_KINDS => {
-                merge_with_kinds(old, new, event.kind)
+                merge_with_kinds(old, new, kind)
             }
-            Some(old) => merge_interaction(old, new, profile_section(event.kind)),
+            Some(old) => merge_interaction(old, new, profile_section(kind)),
             None => part.push(new),
         }
     }
 
-    /// Adds a follow to the list of its own.
-    pub(crate) fn add_follow(&mut self, event: &UserEvent) {
+    /// Adds an item of which only the id is known.
+    pub(crate) fn add_older_item(&mut self, item: &str) {
         self.changed = true;
-        match self.row.follows.iter_mut().find(|old| old.item == event.item.as_str()) {
-            Some(old) => old.at_ms = old.at_ms.max(event.at.0),
+        self.row.older.push(item.to_owned());
+    }
+
+    /// Returns whether an event of this kind has made the item's entry or follow, by that time.
+    pub(crate) fn has_entry(&self, item: &str, kind: EventKind, until_ms: i64) -> bool {
+        let is_meant = |entry: &Interaction| entry.item == item && entry.at_ms <= until_ms;
+        let mut entries = self.row.explicit.iter().chain(&self.row.behaviour);
+        entries.any(|entry| is_meant(entry) && entry.kind == kind.as_str())
+            || kind == EventKind::Follow && self.row.follows.iter().any(is_meant)
+    }
+
+    /// Adds a follow to the list of its own.
+    pub(crate) fn add_follow(&mut self, item: &str, at_ms: i64) {
+        self.changed = true;
+        match self.row.follows.iter_mut().find(|old| old.item == item) {
+            Some(old) => old.at_ms = old.at_ms.max(at_ms),
             None => self.row.follows.push(Interaction {
-                item: event.item.to_string(),
-                at_ms: event.at.0,
+                item: item.to_owned(),
+                at_ms,
                 ..Interaction::default()
             }),
         }
@@ -171,10 +190,32 @@ pub(crate) fn last_purchase_ms(entry: &Interaction) -> Option<i64> {
     (entry.kind == EventKind::Purchase.as_str()).then(|| entry.bought_ms.unwrap_or(entry.at_ms))
 }
 
+fn list_purchases(entry: &Interaction) -> impl Iterator<Item = i64> {
+    entry.earlier_bought_ms.iter().copied().chain(last_purchase_ms(entry))
+}
+
+/// Takes from an entry all that may come from an event at a time that `is_gone` accepts. Returns whether something is
+/// left. An entry does not date its other kinds, so only events that are still stored can bring those back.
+pub(crate) fn trim_entry(entry: &mut Interaction, is_gone: impl Fn(i64) -> bool) -> bool {
+    let is_mixed = std::mem::take(&mut entry.other_kinds) != 0;
+    if last_purchase_ms(entry).is_none() {
+        // The strongest observation has the time of the newest.
+        let is_observed =
+            entry.kind.parse().is_ok_and(|kind| profile_section(kind) == ProfileSection::Behavior);
+        return !(is_gone(entry.at_ms) || is_mixed && is_observed);
+    }
+    let mut times = Vec::from_iter(list_purchases(entry).filter(|at_ms| !is_gone(*at_ms)));
+    let Some(last_ms) = times.pop() else { return false };
+    entry.at_ms = last_ms;
+    entry.bought_ms = None;
+    entry.is_bought_again = !times.is_empty();
+    entry.earlier_bought_ms = times;
+    true
+}
+
 /// Returns the times of the purchases of both entries, except the last. Two lines of one moment are one purchase.
 fn list_earlier_purchases(old: &Interaction, new: &Interaction) -> Vec<i64> {
-    let mut times = old.earlier_bought_ms.clone();
-    times.extend([old, new].into_iter().filter_map(last_purchase_ms));
+    let mut times = Vec::from_iter([old, new].into_iter().flat_map(list_purchases));
     times.sort_unstable();
     times.dedup();
     times.pop();
@@ -187,9 +228,11 @@ fn merge_with_kinds(old: &mut Interaction, new: Interaction, kind: EventKind) {
         .kind
         .parse()
         .into_iter()
-        .fold(EventKindSet(old.other_kinds).with(kind), EventKindSet::with);
+        .fold(EventKindSet(old.other_kinds | new.other_kinds).with(kind), EventKindSet::with);
     let purchases = [last_purchase_ms(old), last_purchase_ms(&new)];
-    let is_bought_again = old.is_bought_again || matches!(purchases, [Some(a), Some(b)] if a != b);
+    let is_bought_again = old.is_bought_again
+        || new.is_bought_again
+        || matches!(purchases, [Some(a), Some(b)] if a != b);
     merge_interaction(old, new, profile_section(kind));
     old.other_kinds = kinds.0 & !EventKindSet::from_iter(old.kind.parse()).0;
     old.bought_ms = purchases.into_iter().flatten().max().filter(|at| *at != old.at_ms);

@@ -47,11 +47,30 @@ pub(crate) struct StoredUserRecord {
     pub(crate) older_days: Vec<i64>,
     pub(crate) role: UserRole,
     pub(crate) created_ms: i64,
+    pub(crate) restated_ms: Option<i64>,
+    pub(crate) interests_ms: Option<i64>,
+    pub(crate) undone_ms: Option<i64>,
 }
 
 impl StoredUserRecord {
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Interaction> {
         self.profile.explicit.iter().chain(&self.profile.behaviour)
+    }
+
+    /// Returns whether the record has what training reads, whatever the law says.
+    pub(crate) fn can_teach(&self) -> bool {
+        self.facts.is_some() && self.entries().any(|entry| entry.weight > 0.0)
+    }
+
+    /// Returns whether a user with a history has got another role, or other facts that decide about training.
+    pub(crate) fn is_restated(&self, before: &Self) -> bool {
+        let (Some(new), Some(old)) = (&self.facts, &before.facts) else { return false };
+        before.can_teach()
+            && (self.role != before.role
+                || new.home != old.home
+                || new.service != old.service
+                || new.age_band != old.age_band
+                || new.age_assurance != old.age_assurance)
     }
 
     pub(crate) fn is_unused(&self, limits: RetentionLimits) -> bool {
@@ -92,7 +111,7 @@ impl StoredUserRecord {
     }
 
     /// Lists the older items, each with a time that is not after its last event.
-    fn list_older_items(&self) -> impl Iterator<Item = (&str, i64)> {
+    pub(crate) fn list_older_items(&self) -> impl Iterator<Item = (&str, i64)> {
         let times = self.older_days.iter().map(|day| day * DAY_MS);
         let times = times.chain(std::iter::repeat(self.older_ms.unwrap_or_default()));
         self.profile.older.iter().map(String::as_str).zip(times)
@@ -168,6 +187,9 @@ impl StoredUserRecord {
             older_ms: self.older_ms,
             role: self.role.into(),
             created_ms: self.created_ms,
+            restated_ms: self.restated_ms,
+            interests_ms: self.interests_ms,
+            undone_ms: self.undone_ms,
         }
     }
 
@@ -254,6 +276,9 @@ impl StoredUserRecord {
             converted_upto,
             older_ms,
             created_ms,
+            restated_ms,
+            interests_ms,
+            undone_ms,
             ..
         } = row;
         Some(Self {
@@ -271,6 +296,9 @@ impl StoredUserRecord {
             older_days: steps_to_times(if has_counts { &packed.older_days } else { &[] }).collect(),
             role,
             created_ms,
+            restated_ms,
+            interests_ms,
+            undone_ms,
         })
     }
 }

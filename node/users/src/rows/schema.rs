@@ -9,6 +9,7 @@ use bailiwick_proto::store::{
 };
 
 use super::row_cipher::decode_row;
+use super::tombstone::find_written_at;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 
 /// The version of the group's commands and rows.
@@ -66,12 +67,14 @@ pub enum UsersRowKind {
     /// deduplication hash keyed with a tombstone's key is the id of an event that was erased the day before. The
     /// deduplication hash of an order has an `OrderRow`, and that of a buyer a `BuyerRow`, both sealed under the salt.
     DedupHash = b'm',
-    /// user -> `TombstoneRow`, in plain text: the user was erased, and when.
+    /// user -> `TombstoneRow`, in plain text: the user's erasure, reset, departure and refusals.
     Tombstone = b't',
     /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
     Erasure = b'r',
     /// -> `ScanRow`, in plain text.
     Scan = b'x',
+    /// -> `DeparturesRow`, in plain text. It names no user.
+    Departures = b'd',
     /// user -> `MergedRow`*
     Merged = b'j',
     /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The rows of
@@ -105,7 +108,7 @@ pub enum UsersRowKind {
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -125,6 +128,7 @@ impl UsersRowKind {
         Self::Tombstone,
         Self::Erasure,
         Self::Scan,
+        Self::Departures,
         Self::Merged,
         Self::Tally,
         Self::Case,
@@ -174,6 +178,7 @@ impl UsersRowKind {
             | Self::OrderSpan
             | Self::Revenue
             | Self::Lineage
+            | Self::Departures
             | Self::Scan => false,
         }
     }
@@ -305,6 +310,7 @@ roots! {
     HeadRow: "a head",
     BucketRow: "a bucket of events",
     ScanRow: "the row of the scan",
+    DeparturesRow: "the row of departures",
     CounterRow: "a counter row",
     OrderRow: "an order's row",
     BasketKeyRow: "the key of a day's baskets",
@@ -332,7 +338,9 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
     match UsersRowKind::from_key(key) {
         // A backend may keep an old address for ever. So the tombstone of a move stays until the user is erased.
         Some(UsersRowKind::Tombstone) => decode_row(value).is_ok_and(|row: TombstoneRow| {
-            row.erased_ms < limits.traces_before_ms && row.left_ms != Some(row.asked_ms)
+            find_written_at(&row).0 < limits.traces_before_ms
+                && (row.life == 0 || row.left_ms != Some(row.asked_ms))
+                && row.refusals.is_none()
         }),
         Some(UsersRowKind::Erasure) => {
             decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)

@@ -1,21 +1,24 @@
-//! The tombstone of an erased user. It lets the group recognize data from before the erasure that arrives late.
+//! The tombstone: the record of a user's word that outlasts the rows. An erasure, a reset and a move write it. It has the
+//! refusals, the departure, and the time up to which all is forgotten.
 //!
 //! A command names the erasure that its proposer last saw, so no late command brings back the old data key.
-//! Requests made before the erasure change nothing. Events are dropped if they happened before it, or if their
-//! id was erased in the last two days.
+//! Requests made before the erasure change nothing. Events are dropped if they happened before it or before a
+//! reset, or if their id was deleted in the last two days.
 
 use bailiwick_core::ids::{EventId, UnixMillis};
+use bailiwick_core::policy::{Consent, PersonalizationToggle, SensitiveConsent};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{PersonChange, TombstoneRow, WrappedKey};
+use bailiwick_proto::store::{ChangeOrigin, KeptRefusals, PersonChange, TombstoneRow, WrappedKey};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::counters::day_of;
-use super::event::UserEvent;
+use super::event::{EventKind, UserEvent};
 use super::outcome::CommandRefusal;
 use super::row_cipher::RowCipher;
 use super::schema::{FORMAT, UsersRowKind, dedup_hash_key};
 use crate::crypto::{DataKey, SealError, UserKey};
+use crate::{AnswerMeaning, BEFORE_ANY_CHOICE, ConsentState, UserAnswer as _};
 
 /// The age up to which the ids of erased events are remembered. No event waits that long to be sent again.
 const MARKED_EVENT_AGE_MS_MAX: i64 = 2 * DAY_MS;
@@ -32,7 +35,57 @@ pub(crate) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
     row.left_ms.or(unwished_ms).filter(|ms| *ms > 0).map(UnixMillis)
 }
 
-/// The record of a user's last erasure. It is empty for a user who was never erased.
+/// Returns the time of the last reset, or of the last erasure that the user asked for.
+pub(crate) fn find_forgotten_at(row: &TombstoneRow) -> Option<UnixMillis> {
+    row.wished_ms.max(row.reset_ms).filter(|ms| *ms > 0).map(UnixMillis)
+}
+
+/// Returns the choices of a user without rows. New rows begin with them.
+pub(crate) fn tombstone_to_choices(row: &TombstoneRow) -> ConsentState {
+    let mut choices = ConsentState { left_at: find_departure(row), ..ConsentState::default() };
+    let refusals = row.refusals.unwrap_or_default();
+    if let Some(at_ms) = refusals.consent_ms {
+        choices.consent = if refusals.is_withdrawn { Consent::Withdrawn } else { Consent::Refused };
+        choices.answered_at.consent = UnixMillis(at_ms);
+    }
+    if let Some(at_ms) = refusals.sensitive_ms {
+        choices.sensitive = SensitiveConsent::No;
+        choices.answered_at.sensitive = UnixMillis(at_ms);
+    }
+    if let Some(at_ms) = refusals.toggle_ms {
+        choices.toggle = PersonalizationToggle::Off;
+        choices.answered_at.toggle = UnixMillis(at_ms);
+    }
+    ConsentState { asked_at: choices.answered_at.latest(), ..choices }
+}
+
+/// Returns the part of the choices that outlives an erasure.
+pub(crate) fn choices_to_refusals(choices: &ConsentState) -> Option<KeptRefusals> {
+    let date = |meaning, at: UnixMillis| (meaning == AnswerMeaning::Refuses).then_some(at.0);
+    let refusals = KeptRefusals {
+        consent_ms: date(choices.consent.meaning(), choices.answered_at.consent),
+        is_withdrawn: choices.consent == Consent::Withdrawn,
+        sensitive_ms: date(choices.sensitive.meaning(), choices.answered_at.sensitive),
+        toggle_ms: date(choices.toggle.meaning(), choices.answered_at.toggle),
+    };
+    (refusals != KeptRefusals::default() && !is_planted(Mutant::NoWordRecord)).then_some(refusals)
+}
+
+/// Returns the time at which the last erasure or reset was applied.
+pub(crate) fn find_written_at(row: &TombstoneRow) -> UnixMillis {
+    UnixMillis(row.erased_ms.max(row.reset_applied_ms()))
+}
+
+/// The way and the time by which some events have come.
+#[derive(Clone, Copy)]
+pub(crate) struct EventArrival {
+    pub(crate) origin: ChangeOrigin,
+    /// [`BEFORE_ANY_CHOICE`] for imported events without a time of their own.
+    pub(crate) asked_at: UnixMillis,
+    pub(crate) log_version: LogVersion,
+}
+
+/// An opened tombstone. It is empty for a user who has none.
 #[derive(Default)]
 pub(crate) struct ErasureRecord {
     row: Option<TombstoneRow>,
@@ -57,6 +110,10 @@ impl ErasureRecord {
 
     pub(crate) fn row(&self) -> Option<&TombstoneRow> {
         self.row.as_ref()
+    }
+
+    pub(crate) fn forgotten_at(&self) -> Option<UnixMillis> {
+        self.row.as_ref().and_then(find_forgotten_at)
     }
 
     /// Returns the log index of the last erasure, or 0 if there was none. Commands name the epoch they were
@@ -84,16 +141,30 @@ impl ErasureRecord {
         asked_at.0 != 0 && self.row.as_ref().is_some_and(|row| asked_at.0 < row.asked_ms)
     }
 
-    /// Returns whether an event is from before the erasure. `has` tells whether a row exists.
+    /// Returns whether an event is from before an erasure or a reset. `has` tells whether a row exists.
     pub(crate) fn covers_event(
         &self,
         event: &UserEvent,
-        log_version: LogVersion,
+        EventArrival { origin, asked_at, log_version }: EventArrival,
         has: impl Fn(&[u8]) -> bool,
     ) -> bool {
         let Some(row) = &self.row else { return false };
+        if self.is_erased_after(asked_at) {
+            return true;
+        }
         if is_planted(Mutant::ReviveErased) {
             return false;
+        }
+        // A history may return to the home that it has left. Its times are true, and its ids may be another user's.
+        let knows_cause = row.wished_ms.is_some() || row.life == 0;
+        if origin == ChangeOrigin::Transfer && log_version >= LogVersion::WORD_RECORD && knows_cause
+        {
+            return Some(event.at) <= self.forgotten_at();
+        }
+        let is_reset = |until_ms| event.at.0 <= until_ms || asked_at == BEFORE_ANY_CHOICE;
+        let outlasts_reset = matches!(event.kind, EventKind::Block | EventKind::Unblock);
+        if row.reset_ms.is_some_and(is_reset) && !outlasts_reset {
+            return true;
         }
         let hash_key = || self.dedup_key.as_ref().zip(dedup_day(row));
         // Deduplication hashes of an erasure on the day before still exist, under a day of their own.
@@ -116,7 +187,7 @@ impl ErasureRecord {
 /// Returns the day under which the deduplication hashes of erased event ids are stored: the day after the erasure. The
 /// deduplication hashes are deleted with that day.
 fn dedup_day(row: &TombstoneRow) -> Option<u32> {
-    day_of(UnixMillis(row.erased_ms))?.checked_add(1)
+    day_of(find_written_at(row))?.checked_add(1)
 }
 
 fn erased_event_hash_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
@@ -130,15 +201,14 @@ pub(crate) struct ErasureStamp {
     pub(crate) erasure_epoch: u64,
 }
 
-/// A tombstone that an erasure is about to write.
+/// A tombstone that an erasure or a reset is about to write.
 pub(crate) struct PendingTombstone {
     row: TombstoneRow,
     dedup_key: DataKey,
 }
 
 impl PendingTombstone {
-    /// Creates the tombstone. If the deduplication hashes of a `previous` erasure still exist, new deduplication hashes
-    /// use the same key, so that no deduplication hash is lost. Otherwise they use the `proposed` key.
+    /// Creates the tombstone of an erasure.
     pub(crate) fn new(
         cipher: &RowCipher,
         user: &UserKey,
@@ -146,20 +216,31 @@ impl PendingTombstone {
         ErasureStamp { asked_at, erased_at, erasure_epoch }: ErasureStamp,
         proposed: &WrappedKey,
     ) -> Result<Self, SealError> {
-        let existing = previous.row.and_then(|row| row.marks).zip(previous.dedup_key);
-        let (wrapped, hash_key) = match existing {
-            Some(existing) => existing,
-            None => (proposed.clone(), cipher.unwrap_dedup_key(user, proposed)?),
-        };
         let row = TombstoneRow {
-            format: FORMAT,
             asked_ms: asked_at.0,
             erased_ms: erased_at.0,
             life: erasure_epoch,
-            marks: Some(wrapped),
+            reset_ms: previous.row().and_then(|row| row.reset_ms),
             ..TombstoneRow::default()
         };
-        Ok(Self { row, dedup_key: hash_key })
+        Self::from_row(cipher, user, previous, row, proposed)
+    }
+
+    /// Gives a row the key of the `previous` deduplication hashes, so that none is lost. Once they have expired, it gets
+    /// the `proposed` key.
+    pub(crate) fn from_row(
+        cipher: &RowCipher,
+        user: &UserKey,
+        previous: ErasureRecord,
+        row: TombstoneRow,
+        proposed: &WrappedKey,
+    ) -> Result<Self, SealError> {
+        let existing = previous.row.and_then(|row| row.marks).zip(previous.dedup_key);
+        let (wrapped, dedup_key) = match existing {
+            Some(existing) => existing,
+            None => (proposed.clone(), cipher.unwrap_dedup_key(user, proposed)?),
+        };
+        Ok(Self { row: TombstoneRow { format: FORMAT, marks: Some(wrapped), ..row }, dedup_key })
     }
 
     pub(crate) fn row(&self) -> &TombstoneRow {
@@ -169,7 +250,7 @@ impl PendingTombstone {
     /// Returns the key of the deduplication hash by which an erased event is recognized if it is sent again. Returns
     /// `None` if the event is too old for that.
     pub(crate) fn event_hash_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
-        let recent = event.at.0 > self.row.erased_ms.saturating_sub(MARKED_EVENT_AGE_MS_MAX);
+        let recent = event.at > find_written_at(&self.row).plus_ms(-MARKED_EVENT_AGE_MS_MAX);
         let day = dedup_day(&self.row)?;
         recent.then(|| erased_event_hash_key(&self.dedup_key, day, &event.id))
     }

@@ -79,6 +79,7 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         | Kind::Learning
         | Kind::OrderHash
         | Kind::OrderSpan
+        | Kind::Departures
         | Kind::Lineage => RowFate::Untouched,
     }
 }

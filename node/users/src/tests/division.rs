@@ -5,7 +5,7 @@ use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, JointBuyers, LineageRo
 use super::anonymous_events::aggregate;
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
-use crate::read::{count_erased_since, read_counts, read_erasure, read_lineage};
+use crate::read::{count_departures, read_counts, read_erasure, read_lineage};
 use crate::shard_split::{ShardSplit, SplitPage};
 use crate::testing::{test_cipher, test_secret};
 
@@ -156,9 +156,8 @@ fn an_erased_user_stays_erased_and_counts_once_for_training() {
         parent.apply(command.unwrap()).unwrap();
         erase(&mut parent, &anna, receipt, at);
     }
-    let count_erased = |replica: &UsersReplica| {
-        count_erased_since(&replica.reader(), NOW).unwrap().maybe_trained_on
-    };
+    let count_erased =
+        |replica: &UsersReplica| count_departures(&replica.reader(), NOW).unwrap().maybe_trained_on;
     assert_eq!(count_erased(&parent), 2);
 
     let mut groups = divide(parent);

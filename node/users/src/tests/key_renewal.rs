@@ -106,3 +106,14 @@ fn a_renewal_after_an_erasure_brings_nobody_back_and_the_erasure_outlasts_it() {
     assert_eq!(replica.read_user("anna"), None);
     assert_eq!(read_refused_index(&replica.reader(), &anna).unwrap(), 4, "the renewal's entry");
 }
+
+#[test]
+fn a_restore_to_an_earlier_time_keeps_the_new_keys() {
+    let mut replica = open_after_theft();
+    replica.restore_until(NOW.plus_ms(-1));
+    let renewals = plan_renewals(&replica);
+    assert_eq!(renewals.len(), 1);
+    apply_renewals(&mut replica, renewals);
+    assert_eq!(plan_renewals(&replica), []);
+    assert_eq!(replica.read_events("anna").len(), 500);
+}

@@ -30,6 +30,7 @@ mod properties;
 mod retention;
 mod training;
 mod undo;
+mod word;
 
 fn consent(consent: Consent) -> ConsentPatch {
     ConsentPatch { consent: Some(consent), ..ConsentPatch::default() }

@@ -22,7 +22,7 @@ fn state_age(age_band: AgeBand) -> StoredRequestFacts {
 }
 
 impl UsersReplica {
-    fn choose(&mut self, subject: &str, patch: ConsentPatch) {
+    pub(super) fn choose(&mut self, subject: &str, patch: ConsentPatch) {
         let command = self.builder.put_consent(&self.reader(), &test_user_key(subject), patch, NOW);
         self.apply(command.unwrap()).unwrap();
     }
@@ -52,7 +52,7 @@ impl UsersReplica {
         self.apply(command.unwrap()).unwrap();
     }
 
-    fn erase(&mut self, subject: &str, erasure: UserErasure, at: UnixMillis) {
+    pub(super) fn erase(&mut self, subject: &str, erasure: UserErasure, at: UnixMillis) {
         let receipt_hash =
             bailiwick_core::hash::sha256_of(format!("{subject} {}", at.0).as_bytes());
         let erasure = UserErasure { receipt_hash, is_trainable: true, ..erasure };
@@ -60,7 +60,7 @@ impl UsersReplica {
             .unwrap();
     }
 
-    fn read_known(&self, subject: &str) -> KnownUser {
+    pub(super) fn read_known(&self, subject: &str) -> KnownUser {
         let known = read::read_known_user(&self.reader(), &self.cipher, &test_user_key(subject));
         known
             .unwrap()
@@ -169,7 +169,7 @@ fn only_a_further_person_of_the_last_model_covers_another() {
             replica.link("anna", "account");
         }
         replica.erase("anna", UserErasure { merged_into, ..Default::default() }, NOW.plus_ms(9));
-        let gone = read::count_erased_since(&replica.reader(), learned_at).unwrap();
+        let gone = read::count_departures(&replica.reader(), learned_at).unwrap();
         (gone.trained_on, gone.maybe_trained_on)
     };
     assert_eq!(count_gone(NOW, false, None), (1, 0));

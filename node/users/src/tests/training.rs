@@ -11,6 +11,7 @@ use bailiwick_core::policy::{
 use bailiwick_learning::{
     DomainUpdate, InteractionMatrix, ItemNumbering, TrainingOptions, TrainingRound, TrainingRun,
 };
+use bailiwick_proto::store::{Expire, ExpireUser};
 
 use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use crate::training::{DepartedUsers, DomainHistories, GroupRows, build_matrix, may_train_on};
@@ -202,6 +203,39 @@ fn who_leaves_is_not_the_only_one_missing() {
     };
     assert_eq!(rows(b"run"), rows(b"run"), "a session that begins anew leaves out the same");
     assert_ne!(rows(b"run"), rows(b"other"), "each run leaves out others");
+}
+
+#[test]
+fn a_reset_a_child_s_age_and_an_expiry_are_departures_too() {
+    let mut replica = adults();
+    let check = |replica: &UsersReplica, left_at: UnixMillis, remaining: usize| {
+        let counts = [left_at.plus_ms(-1), left_at].map(|at| {
+            let departed =
+                DepartedUsers { model_learned_at: Some(at), run: b"run", missing_users_min: 10 };
+            read_by(replica, packs(), None, Some(departed)).user_count()
+        });
+        assert_eq!(counts, [remaining - 10, remaining]);
+    };
+    let [corrected_at, expired_at, reset_at] = [10, 20, 30].map(|ms| LEFT_AT.plus_ms(ms));
+    let child = facts(AgeBand::Twelve);
+    let command = replica.builder.record_linked_events(
+        &replica.reader(),
+        &test_user_key("adult-1"),
+        &[],
+        Some(&child),
+        CountingPolicy::Uncounted,
+        corrected_at,
+    );
+    replica.apply(command.unwrap()).unwrap();
+    check(&replica, corrected_at, 29);
+    let row_key = test_user_key("adult-2").as_bytes().into();
+    let users = vec![ExpireUser { row_key, unused_before_ms: LEFT_AT.0, ..Default::default() }];
+    replica
+        .apply(replica.builder.expire(Expire { users, ..Expire::default() }, expired_at))
+        .unwrap();
+    check(&replica, expired_at, 28);
+    replica.reset("adult-3", None, reset_at);
+    check(&replica, reset_at, 27);
 }
 
 fn erase(replica: &mut UsersReplica, who: &str, receipt: u8, learnable: bool, at: UnixMillis) {

@@ -4,7 +4,7 @@ use bailiwick_proto::validate::UndoTarget;
 
 use super::*;
 
-fn undo(kind: &str, event: Option<&str>) -> UserEvent {
+pub(super) fn undo(kind: &str, event: Option<&str>) -> UserEvent {
     let target =
         UndoTarget { kind: kind.parse().unwrap(), event: event.map(|id| id.parse().unwrap()) };
     UserEvent { undo: Some(target), ..test_event("u", "tent", "undo") }

@@ -1,0 +1,100 @@
+//! A fresh start. It deletes what a user did and liked up to a time, and the tombstone keeps that from coming back.
+//! Choices and blocks stay.
+
+use std::collections::BTreeSet;
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRow};
+use bailiwick_raft::mutant::{Mutant, is_planted};
+
+use super::apply::parse_user_key;
+use super::expire::{ExpiryProgress, expire_events};
+use super::user_writer::UserWriter;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::departures::note_departure;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::profile::{ProfileBuilder, trim_entry};
+use crate::rows::schema::UsersRowKind;
+use crate::rows::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
+
+/// Does the next step of a reset. Only the last one stores its time, so a reset that broke off is done again.
+pub(super) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &ResetPerson,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let user = parse_user_key(&change.row_key)?;
+    let dedup_key =
+        change.marks.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+    let at = tombstone_key(&user);
+    let previous = ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&at)?, now)?;
+    let until_ms = change.until_ms.unwrap_or(i64::MAX);
+    if Some(UnixMillis(until_ms)) <= previous.forgotten_at() {
+        return Ok(CommandOutcome::default());
+    }
+    let row = TombstoneRow {
+        reset_applied_ms: Some(now.0),
+        ..previous.row().cloned().unwrap_or_default()
+    };
+    let tombstone = PendingTombstone::from_row(batch.cipher, &user, previous, row, dedup_key)?;
+    let mut progress = ExpiryProgress::default();
+    if let Some(mut writer) = UserWriter::open(batch, &user)? {
+        if writer.has_event_rows() {
+            writer.convert(batch, now)?;
+            progress.outcome.is_unfinished = true;
+        } else if expire_events(batch, &mut writer, until_ms.saturating_add(1), &mut progress)? {
+            forget_profile(batch, &mut writer, until_ms, now)?;
+        } else {
+            progress.outcome.is_unfinished = true;
+        }
+        if change.until_ms.is_none() {
+            writer.note_use(now);
+        }
+        writer.finish(batch, now)?;
+    }
+    if is_planted(Mutant::NoWordRecord) {
+        return Ok(progress.outcome);
+    }
+    for dedup_hash in progress.deleted.iter().filter_map(|event| tombstone.event_hash_key(event)) {
+        batch.put(dedup_hash, Vec::new())?;
+    }
+    let mut row = tombstone.row().clone();
+    if !progress.outcome.is_unfinished {
+        row.reset_ms = row.reset_ms.max(Some(until_ms.min(now.0)));
+    }
+    batch.put_plain(at, &row).map(|()| progress.outcome)
+}
+
+/// Leaves of the profile and the interests what is later. The earlier events are gone by now.
+fn forget_profile(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &mut UserWriter,
+    until_ms: i64,
+    now: UnixMillis,
+) -> Result<(), ApplyError> {
+    let Some(record) = &mut writer.record else { return Ok(()) };
+    if record.interests_ms <= Some(until_ms) {
+        record.interests_ms = None;
+        batch.delete(UsersRowKind::Interests.user_row_key(&writer.user));
+    }
+    if record.entries().any(|entry| entry.at_ms <= until_ms) {
+        note_departure(batch, record, now)?;
+    }
+    let later = record.entries().filter(|entry| entry.at_ms > until_ms);
+    let later_items = BTreeSet::from_iter(later.map(|entry| entry.item.clone()));
+    let trim = |entry: &mut Interaction| trim_entry(entry, |at_ms| at_ms <= until_ms);
+    record.profile.explicit.retain_mut(trim);
+    record.profile.behaviour.retain_mut(trim);
+    record.profile.follows.retain_mut(trim);
+    record.expire_older_items(until_ms.saturating_add(1));
+    if later_items.is_empty() {
+        return Ok(());
+    }
+    let mut profile =
+        ProfileBuilder::new(Some(record.profile.clone())).with_log_version(batch.log_version());
+    let events = writer.select_events(batch, |event| {
+        !event.kind.is_instruction() && later_items.contains(event.item.as_str())
+    })?;
+    events.iter().for_each(|event| profile.add_event(event));
+    profile.into_row().map_or(Ok(()), |row| writer.put_profile(batch, row))
+}

@@ -1,0 +1,44 @@
+//! Reads a profile for its way to an account or a new home.
+
+use bailiwick_core::pinned::Pinned;
+use bailiwick_proto::store::{Interaction, MovingProfile};
+
+use super::{RowReader, UserReadError, UserRows, read_any_tombstone};
+use crate::crypto::UserKey;
+use crate::rows::schema::UsersRowKind;
+use crate::rows::tombstone::find_forgotten_at;
+use crate::{EventKind, RowCipher};
+
+/// Reads a user's whole profile. Each part has the kind of event by which a law decides about it.
+pub fn read_moving_profile(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<Pinned<MovingProfile>, UserReadError> {
+    let forgotten_at = read_any_tombstone(reader, user)?.as_ref().and_then(find_forgotten_at);
+    // Other readers skip the days of older items.
+    let key_row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
+    let record = match key_row.map(|row| cipher.open_key_row(user, &row, true)).transpose()? {
+        Some((_, _, Some(record))) => record,
+        _ => UserRows::open(reader, cipher, user)?.map(|rows| rows.record).unwrap_or_default(),
+    };
+    let build_entry = |item: &str, at_ms, kind: EventKind| Interaction {
+        item: item.to_owned(),
+        at_ms,
+        kind: kind.as_str().to_owned(),
+        ..Interaction::default()
+    };
+    // Profiles from before log version 4 hold blocks, which move as instructions.
+    let entries = record.entries().filter(|entry| entry.kind != EventKind::Block.as_str());
+    let follows = record.profile.follows.iter();
+    let older = record.list_older_items();
+    let profile = MovingProfile {
+        entries: entries.cloned().collect(),
+        follows: follows.map(|it| build_entry(&it.item, it.at_ms, EventKind::Follow)).collect(),
+        older: older.map(|(item, at_ms)| build_entry(item, at_ms, EventKind::View)).collect(),
+        forgotten_ms: forgotten_at.map(|at| at.0),
+        interests_ms: record.interests_ms,
+        counted_items: Vec::new(),
+    };
+    Ok(Pinned::new(cipher.home().clone(), profile))
+}
