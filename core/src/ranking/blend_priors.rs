@@ -1,6 +1,7 @@
 //! The blends from which a domain starts its search. They hold where it has too few cases.
 
 use super::{Blend, BlendPart, FitScale, FitScales, Occasion, ScoreWeights};
+use crate::math::add_scaled;
 
 impl Blend {
     /// Returns the blend of a domain that has too few users to learn one.
@@ -58,6 +59,16 @@ impl Blend {
             BlendPart::list_weights(&[(BlendPart::Repeats, 0.9), (BlendPart::RecentRepeats, 0.1)]);
         let powers = FitScales::default().with(FitScale::Sales, 0.15).with(FitScale::Momentum, 0.2);
         Self { weights, stale: 1.0, powers }
+    }
+
+    /// Returns the prior where items are wanted for a day or two, as on a news site. Their lists come too late to lead.
+    pub fn for_short_lives(occasion: Occasion) -> Self {
+        use BlendPart::*;
+        const LASTING_SHARE: f32 = 0.5;
+        let lasting = Self::prior(occasion);
+        let mut weights = BlendPart::list_weights(&[(Rising, 0.3), (New, 0.4)]);
+        add_scaled(&mut weights, &lasting.weights, LASTING_SHARE);
+        Self { weights, stale: 0.1, ..lasting }.normalized()
     }
 
     /// Returns the blend for histories whose order says nothing. It has the weights that were learned with the model.

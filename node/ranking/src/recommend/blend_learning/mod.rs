@@ -4,6 +4,7 @@
 mod next_items;
 mod order_priors;
 mod orders;
+mod short_lives;
 
 pub use next_items::BlendLesson;
 pub use order_priors::choose_order_priors;

@@ -14,6 +14,7 @@ use bailiwick_core::ranking::{
 use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_proto::validate::EventKind;
 
+use super::short_lives::has_short_lives;
 use super::{CASES_MIN, TrialQuestion};
 use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
 use crate::models::ServedLists;
@@ -142,9 +143,14 @@ impl BlendLesson<'_> {
         let catalog = catalog.view();
         let model = catalog.served_model().map(|model| model.embeddings().score_weights());
         drop(catalog);
+        let has_short_lives = has_short_lives(self.timeline, &self.cases);
         let mut blends = Blends::default();
         for (occasion, trial) in OCCASIONS.into_iter().zip(trials) {
-            let prior = Blend::prior(occasion);
+            let prior = if has_short_lives {
+                Blend::for_short_lives(occasion)
+            } else {
+                Blend::prior(occasion)
+            };
             let taste = if occasion == Occasion::Profile { model } else { None };
             let learned = trial.search_blend(prior, taste.map(Blend::for_taste));
             blends.set(occasion, learned.with_minimums(&prior));
