@@ -41,10 +41,20 @@ fn measure_line_ns(bytes: usize, run: usize) -> Result<f64, AnnError> {
     Ok((0..ROUNDS).map(round).fold(f64::INFINITY, f64::min))
 }
 
+/// The loops are plain, so that the time is the memory's in every build profile.
 fn read_lines(table: &[u8], starts: &[usize], run: usize) {
-    let lines = || starts.iter().flat_map(|&start| (0..run).map(move |line| start + line * LINE));
-    lines().for_each(|at| prefetch_line(table, at));
-    let sum: u64 = lines().map(|at| u64::from(table.get(at).copied().unwrap_or_default())).sum();
+    for start in starts {
+        for line in 0..run {
+            prefetch_line(table, start + line * LINE);
+        }
+    }
+    let mut sum = 0;
+    for start in starts {
+        for line in 0..run {
+            let Some(byte) = table.get(start + line * LINE) else { break };
+            sum += u64::from(*byte);
+        }
+    }
     black_box(sum);
 }
 
