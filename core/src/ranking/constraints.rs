@@ -57,9 +57,14 @@ pub fn intra_list_diversity(catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
 }
 
 impl SlateConstraints {
+    /// Returns the diversity of `rows`, as far as the minimum needs it. Without a minimum, no vector is read.
+    pub(super) fn measure_diversity(&self, catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
+        if self.diversity > 0.0 { intra_list_diversity(catalog, rows) } else { 0.0 }
+    }
+
     /// Returns the minimums that `rows` miss.
     pub fn find_unmet(&self, catalog: &dyn ItemLookup, rows: &[RowId]) -> Vec<UnmetConstraint> {
-        let reached = intra_list_diversity(catalog, rows);
+        let reached = self.measure_diversity(catalog, rows);
         let diversity = UnmetConstraint::Diversity { wanted: self.diversity, reached };
         let diversity = (reached < self.diversity).then_some(diversity);
         let quota = RemainingQuotas::new(&self.origin_quotas, rows.len());

@@ -1,9 +1,7 @@
 //! The slate: the finished list of items, chosen so that it reaches the packs' minimums.
 
 use super::objectives::{ActiveObjectives, ObjectiveScorer, PartialSlate};
-use super::{
-    ItemLookup, ObjectiveContext, RowId, SlateConstraints, UnmetConstraint, intra_list_diversity,
-};
+use super::{ItemLookup, ObjectiveContext, RowId, SlateConstraints, UnmetConstraint};
 use crate::ranking::constraints::{RemainingQuotas, usize_to_f32};
 use crate::ranking::similarity::SimilarityCache;
 
@@ -148,7 +146,7 @@ impl SlateBuilder<'_> {
             chosen.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
         }
         let rows: Vec<RowId> = chosen.iter().map(|(row, _)| *row).collect();
-        let reached = intra_list_diversity(self.shelf, &rows);
+        let reached = self.constraints.measure_diversity(self.shelf, &rows);
         (chosen, reached)
     }
 

@@ -23,9 +23,15 @@ impl Write for SparseWriter<'_> {
         self.text.borrow_mut().write(bytes)
     }
 
-    #[inline]
+    /// Most writes are one quote, colon or bracket. Inlined, such a write needs no call of `memcpy`.
+    #[inline(always)]
     fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.text.borrow_mut().write_all(bytes)
+        let mut text = self.text.borrow_mut();
+        match bytes {
+            [byte] => text.push(*byte),
+            _ => text.extend_from_slice(bytes),
+        }
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {

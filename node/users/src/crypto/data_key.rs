@@ -1,5 +1,7 @@
 //! The data key of one user (or of one day's salt), and encryption with it.
 
+use std::sync::{Arc, OnceLock};
+
 use bailiwick_core::ids::GroupId;
 use bailiwick_proto::store::Sealed;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -46,6 +48,15 @@ pub struct DataKey {
     secret: SecretKey,
     /// The key of the hashes, if this data key has replaced another. Hashes name rows and logged decisions, so they stay.
     inherited: Option<SecretKey>,
+    sub_keys: Arc<SubKeys>,
+}
+
+/// The sub-keys that many rows use in turn. Deriving one takes longer than sealing a row.
+#[derive(Debug, Default)]
+struct SubKeys {
+    rows: OnceLock<SecretKey>,
+    nonces: OnceLock<SecretKey>,
+    hashes: OnceLock<SecretKey>,
 }
 
 impl DataKey {
@@ -59,7 +70,7 @@ impl DataKey {
 
     /// Takes a secret as the key.
     pub fn from_secret(secret: SecretKey) -> Self {
-        Self { secret, inherited: None }
+        Self { secret, inherited: None, sub_keys: Arc::default() }
     }
 
     /// Generates a key that seals differently, and makes the same hashes as this one.
@@ -67,7 +78,7 @@ impl DataKey {
         &self,
         entropy: &dyn EntropySource,
     ) -> Result<Self, SealError> {
-        Ok(Self { inherited: Some(self.derive_hash_key()), ..Self::generate(entropy)? })
+        Ok(Self { inherited: Some(self.derive_hash_key().clone()), ..Self::generate(entropy)? })
     }
 
     /// Returns whether both keys make the same hashes.
@@ -80,8 +91,13 @@ impl DataKey {
         Self::from_secret(self.secret.derive_key("baskets"))
     }
 
-    fn derive_hash_key(&self) -> SecretKey {
-        self.inherited.clone().unwrap_or_else(|| self.secret.derive_key("ids"))
+    fn derive_hash_key(&self) -> &SecretKey {
+        let derive_own = || self.sub_keys.hashes.get_or_init(|| self.secret.derive_key("ids"));
+        self.inherited.as_ref().unwrap_or_else(derive_own)
+    }
+
+    fn derive_row_key(&self) -> &SecretKey {
+        self.sub_keys.rows.get_or_init(|| self.secret.derive_key("row"))
     }
 
     /// Returns the bytes that an epoch key wraps.
@@ -94,7 +110,7 @@ impl DataKey {
         let malformed = || SealError::Malformed { what: "a data key" };
         let (secret, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
         let inherited = (!rest.is_empty()).then(|| SecretKey::from_slice(rest)).transpose()?;
-        Ok(Self { secret: SecretKey::new(*secret), inherited })
+        Ok(Self { inherited, ..Self::from_secret(SecretKey::new(*secret)) })
     }
 
     /// Seals a body for the log or the buffer. The proposer draws a random nonce of 96 bits. A user may have 2^32
@@ -130,18 +146,18 @@ impl DataKey {
     ) -> Result<Sealed, SealError> {
         let index = row_nonce.log_index.to_be_bytes();
         let number = row_nonce.write_number.to_be_bytes();
-        let mac =
-            self.secret.derive_key("row nonce").compute_mac(&[&index, &number, &context.0, plain]);
+        let nonce_key = self.sub_keys.nonces.get_or_init(|| self.secret.derive_key("row nonce"));
+        let mac = nonce_key.compute_mac(&[&index, &number, &context.0, plain]);
         let mut nonce = [0; NONCE_LEN];
         for (to, from) in nonce.iter_mut().zip(mac) {
             *to = from;
         }
-        seal_bytes(&self.secret.derive_key("row"), nonce, context, plain)
+        seal_bytes(self.derive_row_key(), nonce, context, plain)
     }
 
     /// Opens a row.
     pub fn open_row(&self, context: &SealContext, sealed: &Sealed) -> Result<Vec<u8>, SealError> {
-        open_bytes(&self.secret.derive_key("row"), context, sealed, "a row")
+        open_bytes(self.derive_row_key(), context, sealed, "a row")
     }
 
     /// Returns a keyed hash that names an object of the user in a row key. Without the data key, it can't be computed
