@@ -93,7 +93,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::StaleRead => (Scenario::Partitions, "histories are linearizable"),
         Mutant::GiveUp => (Scenario::Partitions, "heals"),
         Mutant::ShowExcluded => (Scenario::Calm, "filters hold"),
-        Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
+        Mutant::ForgetFloors | Mutant::NoCountRelease => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
         Mutant::ReviveErased | Mutant::NoWordRecord => (Scenario::Calm, "erased stays erased"),
         Mutant::NewRulesEarly => (Scenario::Upgrade, "replicas agree"),

@@ -34,7 +34,8 @@ pub use lists::together::{NeighborOptions, build_neighbors};
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
     CountedItem, DomainLists, DomainOrders, DomainSales, ItemSales, OrderCounts, OrderPair,
-    Purchase, RoughCounts, count_proven_users, fade_purchase, split_orders,
+    PartnerSums, Purchase, RoughCounts, count_proven_users, fade_purchase, split_orders,
+    weigh_order_size,
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;

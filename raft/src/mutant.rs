@@ -32,6 +32,8 @@ pub enum Mutant {
     ShowExcluded,
     /// A slate ignores the minimums that the packs require.
     ForgetFloors,
+    /// Rankings read counts that rest on one person.
+    NoCountRelease,
     /// A log accepts a member that stands in another domain.
     AdmitAbroad,
     /// An event from before a user's erasure counts as new when it is sent again.
@@ -72,7 +74,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -87,6 +89,7 @@ impl Mutant {
         Self::GiveUp,
         Self::ShowExcluded,
         Self::ForgetFloors,
+        Self::NoCountRelease,
         Self::AdmitAbroad,
         Self::ReviveErased,
         Self::NoWordRecord,
@@ -124,6 +127,7 @@ impl Mutant {
             Self::GiveUp => "give-up",
             Self::ShowExcluded => "show-excluded",
             Self::ForgetFloors => "forget-floors",
+            Self::NoCountRelease => "no-count-release",
             Self::AdmitAbroad => "admit-abroad",
             Self::ReviveErased => "revive-erased",
             Self::NoWordRecord => "no-word-record",

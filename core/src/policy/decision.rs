@@ -11,7 +11,7 @@ use super::set::PackRef;
 use super::signal::{AlgorithmVariant, Signal, SignalSet};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::lattice::{OriginQuotas, PrivacyEpsilon};
-use crate::policy::limits::{LimitKind, SupportFloor};
+use crate::policy::limits::{CountFloors, LimitKind};
 use crate::policy::reason_code::ReasonCodeSet;
 use crate::policy::terms::{
     AgeAssurance, AgeBand, Consent, ListPurpose, LocalHour, PersonalizationToggle, ProfileRead,
@@ -181,9 +181,9 @@ impl Decision {
         self.policy.limits.get(LimitKind::KMin)
     }
 
-    /// Returns the fewest users behind an item or a pair that was learned.
-    pub fn support_floor(&self) -> SupportFloor {
-        self.policy.limits.support_floor()
+    /// Returns the floors of the two places.
+    pub fn count_floors(&self) -> CountFloors {
+        self.policy.limits.count_floors()
     }
 
     /// Returns the minimum diversity of the slate, from 0 to 1.

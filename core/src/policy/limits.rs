@@ -112,6 +112,11 @@ impl LimitValues {
         }
     }
 
+    /// Returns `k_min` with the two supports.
+    pub fn count_floors(&self) -> CountFloors {
+        CountFloors { k_min: self.get(LimitKind::KMin), support: self.support_floor() }
+    }
+
     /// Returns whether a pack names this number itself.
     pub fn has_named(&self, kind: LimitKind) -> bool {
         self.numbers.contains_key(&kind)
@@ -130,6 +135,52 @@ pub struct SupportFloor {
 impl Default for SupportFloor {
     fn default() -> Self {
         LimitValues::default().support_floor()
+    }
+}
+
+/// The fewest people behind the counts that a ranking reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CountFloors {
+    /// The number from which all events and all items count.
+    pub k_min: u32,
+    /// The supports that the packs name.
+    pub support: SupportFloor,
+}
+
+impl CountFloors {
+    /// Returns the floor of ordinary items. It lies below `k_min` only if no pack raises that.
+    pub fn for_ordinary_items(self) -> SupportFloor {
+        if self.k_min > LimitKind::KMin.built_in() {
+            self.for_sensitive_items()
+        } else {
+            self.support
+        }
+    }
+
+    /// Returns the floor of a sensitive item, and of each pair with one.
+    pub fn for_sensitive_items(self) -> SupportFloor {
+        self.support.meet(&SupportFloor { item_min: self.k_min, pair_min: self.k_min })
+    }
+}
+
+impl Default for CountFloors {
+    fn default() -> Self {
+        LimitValues::default().count_floors()
+    }
+}
+
+impl Strictness for SupportFloor {
+    fn meet(&self, other: &Self) -> Self {
+        Self {
+            item_min: self.item_min.max(other.item_min),
+            pair_min: self.pair_min.max(other.pair_min),
+        }
+    }
+}
+
+impl Strictness for CountFloors {
+    fn meet(&self, other: &Self) -> Self {
+        Self { k_min: self.k_min.max(other.k_min), support: self.support.meet(&other.support) }
     }
 }
 

@@ -45,7 +45,7 @@ pub use file::{
     PackTransfer, REVIEW_GRACE_DAYS, STRICT_ID, TranslationNote,
 };
 pub use lattice::{OriginQuotas, PrivacyEpsilon, Ratio, Strictness, StrictnessChange};
-pub use limits::{LimitKind, LimitValues, PackLimits, SupportFloor};
+pub use limits::{CountFloors, LimitKind, LimitValues, PackLimits, SupportFloor};
 pub use reason_code::{ReasonCode, ReasonCodeSet};
 pub use rule::{
     AgeBound, HourRange, LegalSource, PackRule, RuleConditions, RuleTerms, SignalCap, YEARS_MAX,

@@ -8,7 +8,8 @@ use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{
-    CountedItem, DomainLists, DomainOrders, EventTimeline, LearningError, OrderCounts, TimedHistory,
+    CountedItem, DomainLists, DomainOrders, EventTimeline, LearningError, OrderCounts, Purchase,
+    TimedHistory,
 };
 use clap::Args;
 
@@ -65,7 +66,8 @@ impl ListsArgs {
     fn add_orders(&self, lists: DomainLists, histories: &[TimedHistory<'_>]) -> DomainLists {
         let to_item =
             |item| CountedItem { kind: Some(item / KIND_ITEMS), ..CountedItem::default() };
-        let to_order = |own: &TimedHistory<'_>| own.events().map(|(item, at)| (at, item)).collect();
+        let to_order =
+            |own: &TimedHistory<'_>| own.events().map(|(item, at)| Purchase { at, item }).collect();
         let uncounted = OrderCounts { pairs: Vec::new(), item_users: vec![0; self.items as usize] };
         lists.with_orders(&DomainOrders {
             items: &Vec::from_iter((0..self.items).map(to_item)),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::circles::{LearningCircle, LearningCircles};
 use bailiwick_core::ids::{DomainId, Jurisdiction};
-use bailiwick_core::policy::{LimitValues, PackFile, PackSet, Strictness as _};
+use bailiwick_core::policy::{CountFloors, PackFile, PackSet, Strictness as _};
 use jiff::civil::Date;
 
 use super::{PlannedNoise, WIDE_COST_MAX};
@@ -138,11 +138,10 @@ impl LearningLaw<'_> {
             && self.can_reach_all(home, &terms.circle, terms.wide_epsilon)
     }
 
-    /// Returns the strictest limits among the packs of a circle's domains. Their people are those who are learned from.
-    pub fn meet_limits(&self, circle: &LearningCircle) -> LimitValues {
-        let packs = self.list_packs(circle).into_keys();
-        let laws = packs.map(|pack| self.packs.resolve_law(&pack, &pack, self.day));
-        laws.fold(LimitValues::default(), |limits, law| limits.meet(&law.policy.limits))
+    /// Returns the strictest floors among the packs of a circle's domains. Their people are those who are learned from.
+    pub fn meet_floors(&self, circle: &LearningCircle) -> CountFloors {
+        let floors = circle.domains().iter().map(|domain| self.packs.find_floors(domain, self.day));
+        floors.fold(CountFloors::default(), |all, own| all.meet(&own))
     }
 
     fn join_by_name(&self, domains: &BTreeSet<DomainId>) -> Vec<CircleTerms> {

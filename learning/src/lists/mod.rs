@@ -9,6 +9,7 @@ mod baskets;
 pub(crate) mod history;
 pub(crate) mod home_neighbors;
 mod orders;
+mod partner_sums;
 mod purchases;
 mod rough;
 mod sales;
@@ -19,11 +20,14 @@ pub(crate) mod together;
 pub(crate) mod trends;
 
 pub use orders::{OrderCounts, OrderPair, count_proven_users};
-pub use purchases::{Purchase, fade_purchase, split_orders};
+pub use partner_sums::PartnerSums;
+pub use purchases::{Purchase, fade_purchase, split_orders, weigh_order_size};
 pub use rough::{CountedItem, RoughCounts};
 pub use sales::{DomainSales, ItemSales};
 
-use bailiwick_core::policy::{LimitKind, SupportFloor};
+use std::collections::BTreeSet;
+
+use bailiwick_core::policy::SupportFloor;
 
 use self::baskets::PairMatrix;
 use self::history::{TimedHistory, count_users};
@@ -46,9 +50,9 @@ pub struct DomainLists {
     pub orders: ItemNeighbors,
     /// The model of baskets. These lists are made to be added up over a cart.
     pub baskets: ItemNeighbors,
-    /// The sales. A request reads them through [`DomainLists::find_sales`].
+    /// The sales.
     pub sales: DomainSales,
-    /// The counts below `k_min`. A request reads them through [`DomainLists::find_rough`].
+    /// The counts below `k_min`.
     pub rough: RoughCounts,
 }
 
@@ -88,7 +92,9 @@ impl DomainLists {
     pub fn with_orders(self, orders: &DomainOrders<'_>) -> Self {
         let DomainOrders { items, by_item, by_kind, customers } = *orders;
         let floor = self.floor;
-        let to_kind = |&(at, item): &Purchase| Some((at, items.get(item as usize)?.kind?));
+        let to_kind = |line: &Purchase| {
+            Some(Purchase { item: items.get(line.item as usize)?.kind?, ..*line })
+        };
         let kinds =
             Vec::from_iter(customers.iter().map(|own| own.iter().filter_map(to_kind).collect()));
         let rough = RoughCounts::build(items, &by_kind.find_supported(&kinds, floor), floor);
@@ -107,17 +113,28 @@ impl DomainLists {
         }
     }
 
-    /// Returns the rough counts, unless a request's pack raises `k_min` or wants coarser ones.
-    pub fn find_rough(&self, wanted: SupportFloor, k_min: u32) -> Option<&RoughCounts> {
-        let is_allowed = k_min <= LimitKind::KMin.built_in()
-            && wanted.item_min <= self.floor.item_min
-            && wanted.pair_min <= self.floor.pair_min;
-        is_allowed.then_some(&self.rough)
+    /// Returns whether the counts and the sales keep this floor too.
+    pub fn has_floor(&self, wanted: SupportFloor) -> bool {
+        wanted.item_min <= self.floor.item_min && wanted.pair_min <= self.floor.pair_min
     }
 
-    /// Returns the sales, if a request may read counts below `k_min`.
-    pub fn find_sales(&self, wanted: SupportFloor, k_min: u32) -> Option<&DomainSales> {
-        self.find_rough(wanted, k_min).and(Some(&self.sales))
+    /// Raises the floor of those pairs in histories that have one of these items.
+    pub fn raise_pair_floor(&mut self, items: &BTreeSet<u32>, pair_min: u32) {
+        if items.iter().all(|item| self.count_users(*item) == 0) {
+            return;
+        }
+        let Self { taste, next, adjacent, .. } = self;
+        for lists in [&mut taste.together, &mut taste.filter, next, adjacent] {
+            let mut kept = ItemNeighbors::default();
+            for item in 0..lists.item_count() as u32 {
+                let entries = lists.list_entries(item).filter(|other| {
+                    other.users >= pair_min
+                        || !(items.contains(&item) || items.contains(&other.item))
+                });
+                kept.push_list(&Vec::from_iter(entries));
+            }
+            *lists = kept;
+        }
     }
 
     /// Returns the number of users of an item, or 0 below the floor.

@@ -2,12 +2,13 @@
 
 use bailiwick_core::policy::SupportFloor;
 
-use super::purchases::{Purchase, count_buyers, fade_purchase, find_newest_time, split_orders};
+use super::partner_sums::PartnerSums;
+use super::purchases::{
+    Purchase, count_buyers, fade_purchase, find_newest_time, split_orders, weigh_order_size,
+};
 
 /// A longer linked order counts in parts of this length, since its pairs grow with the square.
 const PART_LINES_MAX: usize = 100;
-/// An order of `n` lines weighs `(2 / n)^SIZE_EXPONENT`. Two lines of a large order have little to do with each other.
-const SIZE_EXPONENT: f32 = 0.75;
 const HALF_LIFE_DAYS: f32 = 30.0;
 /// The share of its weight that a linked order keeps at any age. A small shop needs the orders of a whole year.
 const LASTING_SHARE: f32 = 0.1;
@@ -93,7 +94,7 @@ impl OrderCounts {
                 own.push(pair);
             }
         }
-        let mut sums = PartnerSums { sums: vec![None; count], partners: Vec::new() };
+        let mut sums = PartnerSums::<PairSum>::new(count);
         let mut supported = SupportedPairs::default();
         for (item, (linked, counted)) in (0..).zip(linked_by_item.iter().zip(&counted_by_item)) {
             counted.iter().for_each(|pair| sums.set_counted(pair));
@@ -126,16 +127,17 @@ fn list_linked_orders(
     is_supported: impl Fn(u32) -> bool,
 ) -> Vec<LinkedOrder> {
     let mut customers = customers.to_vec();
-    customers.iter_mut().for_each(|own| own.retain(|(_, item)| is_supported(*item)));
+    customers.iter_mut().for_each(|own| own.retain(|line| is_supported(line.item)));
     let now = find_newest_time(&customers);
     let mut orders = Vec::new();
     for (customer, purchases) in customers.iter().enumerate() {
         for order in split_orders(purchases) {
-            let faded = order.last().map_or(0.0, |(at, _)| fade_purchase(*at, now, HALF_LIFE_DAYS));
+            let faded =
+                order.last().map_or(0.0, |last| fade_purchase(last.at, now, HALF_LIFE_DAYS));
             let by_age = LASTING_SHARE + (1.0 - LASTING_SHARE) * faded;
-            let weight = by_age * (2.0 / order.len().max(2) as f32).powf(SIZE_EXPONENT);
+            let weight = by_age * weigh_order_size(order.len());
             for part in order.chunks(PART_LINES_MAX) {
-                let mut items = Vec::from_iter(part.iter().map(|(_, item)| *item));
+                let mut items = Vec::from_iter(part.iter().map(|line| line.item));
                 items.sort_unstable();
                 orders.push(LinkedOrder { customer, items, weight });
             }
@@ -145,22 +147,10 @@ fn list_linked_orders(
 }
 
 /// The sums of one item's pairs with itself and with higher numbers.
-struct PartnerSums {
-    sums: Vec<Option<PairSum>>,
-    partners: Vec<u32>,
-}
-
-impl PartnerSums {
-    fn find_sum(&mut self, partner: u32) -> Option<&mut PairSum> {
-        Some(self.sums.get_mut(partner as usize)?.get_or_insert_with(|| {
-            self.partners.push(partner);
-            PairSum::default()
-        }))
-    }
-
+impl PartnerSums<PairSum> {
     fn set_counted(&mut self, pair: &OrderPair) {
         let [_, partner] = pair.items;
-        if let Some(sum) = self.find_sum(partner) {
+        if let Some(sum) = self.open_sum(partner) {
             sum.pair = *pair;
         }
     }
@@ -170,7 +160,7 @@ impl PartnerSums {
         let own_line = order.items.partition_point(|other| *other < item);
         let later = order.items.get(own_line + 1..).unwrap_or_default();
         for partner in later.chunk_by(u32::eq).filter_map(<[u32]>::first) {
-            let Some(sum) = self.find_sum(*partner) else { continue };
+            let Some(sum) = self.open_sum(*partner) else { continue };
             sum.linked_users += u32::from(sum.last_customer != Some(order.customer));
             sum.last_customer = Some(order.customer);
             sum.pair.orders += 1;
@@ -180,11 +170,9 @@ impl PartnerSums {
 
     /// Returns the pairs of `item`, and starts afresh.
     fn take_pairs(&mut self, item: u32) -> impl Iterator<Item = OrderPair> {
-        let Self { sums, partners } = self;
-        partners.drain(..).filter_map(move |partner| {
-            let PairSum { pair, linked_users, .. } = sums.get_mut(partner as usize)?.take()?;
+        self.take_sums().map(move |(partner, PairSum { pair, linked_users, .. })| {
             let users = count_proven_users(linked_users, pair.users, pair.joint_users);
-            Some(OrderPair { items: [item, partner], users, ..pair })
+            OrderPair { items: [item, partner], users, ..pair }
         })
     }
 }

@@ -131,7 +131,7 @@ impl RoughCounts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{OrderCounts, OrderPair};
+    use crate::{OrderCounts, OrderPair, Purchase};
 
     #[test]
     fn nine_buyers_look_like_five_and_two_busy_ones_like_none() {
@@ -150,9 +150,8 @@ mod tests {
 
     #[test]
     fn linked_and_counted_buyers_add_up_only_as_far_as_an_import_saw_them() {
-        let bought = || {
-            vec![(bailiwick_core::ids::UnixMillis(0), 0), (bailiwick_core::ids::UnixMillis(0), 1)]
-        };
+        let at = bailiwick_core::ids::UnixMillis(0);
+        let bought = || vec![Purchase { at, item: 0 }, Purchase { at, item: 1 }];
         let users = |joint_users, linked| {
             let pair = OrderPair { items: [0, 1], users: 2, orders: 2, joint_users, weight: 2.0 };
             let counts = OrderCounts { pairs: vec![pair], item_users: vec![2, 2] };

@@ -98,7 +98,7 @@ impl DomainSales {
         let mut customers = customers.to_vec();
         for purchases in &mut customers {
             purchases
-                .retain(|(_, item)| items.get(*item as usize).is_some_and(|own| own.buyers > 0));
+                .retain(|line| items.get(line.item as usize).is_some_and(|own| own.buyers > 0));
         }
         add_linked_sales(&mut items, &customers);
         let repeats = count_repeats(items.len(), &customers);
@@ -164,7 +164,7 @@ fn add_linked_sales(items: &mut [ItemSales], customers: &[Vec<Purchase>]) {
     let now = find_newest_time(customers);
     for purchases in customers {
         let mut sums = BTreeMap::<u32, f32>::new();
-        for &(at, item) in purchases {
+        for &Purchase { at, item } in purchases {
             *sums.entry(item).or_default() += fade_purchase(at, now, HALF_LIFE_DAYS);
         }
         for (item, sum) in sums {
@@ -182,7 +182,7 @@ fn count_repeats(item_count: usize, customers: &[Vec<Purchase>]) -> Vec<RepeatCo
         let mut spans = BTreeMap::new();
         let mut last_order = 0;
         for (number, order) in split_orders(purchases).enumerate() {
-            for (_, item) in order {
+            for Purchase { item, .. } in order {
                 spans.entry(*item).or_insert(number..number).end = number;
             }
             last_order = number;

@@ -95,7 +95,10 @@ fn this_hour_s_item_rises_above_yesterday_s_and_last_week_s_not_at_all() {
     let timeline = EventTimeline::new(ITEMS, &histories(&taken), Vec::new(), 5);
     let rising = |moment, daily: &[DailyCount]| {
         Vec::from_iter(
-            timeline.trends_at(moment, moment, daily).list_rising(20).map(|(item, _)| item),
+            timeline
+                .trends_at(moment, moment, daily)
+                .list_rising(|trend| trend.users >= 20)
+                .map(|(item, _)| item),
         )
     };
     assert_eq!(rising(now, &[]), [2, 1]);
@@ -111,7 +114,7 @@ fn above_the_floor_each_linked_user_counts_for_a_trend() {
     let now = UnixMillis(0);
     let trends =
         EventTimeline::new(ITEMS, &histories(&taken), Vec::new(), 5).trends_at(now, now, &[]);
-    assert_eq!(Vec::from_iter(trends.list_rising(1).map(|(item, _)| item)), [1, 0]);
+    assert_eq!(Vec::from_iter(trends.list_rising(|_| true).map(|(item, _)| item)), [1, 0]);
 }
 
 #[test]

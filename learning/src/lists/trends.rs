@@ -87,10 +87,13 @@ impl ItemTrends {
         self.trends.get(*self.places.get(item as usize)? as usize)
     }
 
-    /// Returns the items that at least `users_min` users took lately, best first. The best one scores 1.
-    pub fn list_rising(&self, users_min: u32) -> impl Iterator<Item = (u32, f32)> {
+    /// Returns the items that users took lately, as far as `is_released` accepts them. The best one scores 1.
+    pub fn list_rising(
+        &self,
+        is_released: impl Fn(&ItemTrend) -> bool + Clone,
+    ) -> impl Iterator<Item = (u32, f32)> {
         let taken = self.trends.iter().take_while(|trend| trend.rate > 0.0);
-        let released = taken.filter(move |trend| trend.users >= users_min);
+        let released = taken.filter(move |trend| is_released(trend));
         let best = released.clone().next().map_or(1.0, |trend| trend.rate);
         released.map(move |trend| (trend.item, trend.rate / best))
     }

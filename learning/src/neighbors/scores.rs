@@ -103,7 +103,8 @@ impl NeighborScores {
     }
 
     /// Lets the best item that `shown` accepts score 1.
-    pub(crate) fn scaled_to_best(self, shown: impl Fn(u32) -> bool) -> Self {
+    #[must_use]
+    pub fn scaled_to_best(self, shown: impl Fn(u32) -> bool) -> Self {
         Self { unit: self.find_unit(shown), ..self }
     }
 

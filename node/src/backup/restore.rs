@@ -261,7 +261,7 @@ impl NodeRestore {
         group: &GroupId,
         until: Option<UnixMillis>,
     ) -> Result<OpenedGroup, BackupError> {
-        let rules = match RowCipher::new(group.clone(), Arc::clone(&self.ring)) {
+        let rules = match RowCipher::new(group.clone(), Arc::clone(&self.ring), &self.secret) {
             Ok(cipher) => Arc::new(
                 UsersMachine::new(cipher.into(), Arc::default())
                     .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))

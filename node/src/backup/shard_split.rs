@@ -117,7 +117,7 @@ impl GroupLayout {
         lineage: LineageRow,
     ) -> Result<Vec<GroupId>, BackupError> {
         let open_cipher =
-            |group| RowCipher::new(group, Arc::clone(ring)).map_err(BackupError::other);
+            |group| RowCipher::new(group, Arc::clone(ring), secret).map_err(BackupError::other);
         let cipher = open_cipher(parent.clone())?;
         let mut shard_split = ShardSplit::new(&cipher, secret, lineage);
         while shard_split.is_unfinished() {

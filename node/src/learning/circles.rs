@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bailiwick_core::circles::{LearningCircle, LearningCircles};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_core::policy::LimitValues;
 use bailiwick_learning::{
     CirclePlan, CircleTerms, LearningLaw, PlannedNoise, PrivacyBudget, PrivacyCost, WIDE_COST_MAX,
 };
@@ -80,14 +79,6 @@ impl CircleView {
         let mut verdicts = self.control.verdicts.lock_day(law.day);
         let verdict = verdicts.may_hold.entry((encoded, domain.clone()));
         *verdict.or_insert_with(|| law.may_hold(&terms_from_proto(terms), domain))
-    }
-
-    /// Returns the strictest limits among the packs of a domain.
-    pub(crate) fn domain_limits(&self, domain: &DomainId) -> LimitValues {
-        let law = self.law();
-        let circle = LearningCircle::from_iter([domain.clone()]);
-        let mut verdicts = self.control.verdicts.lock_day(law.day);
-        verdicts.limits.entry(domain.clone()).or_insert_with(|| law.meet_limits(&circle)).to_owned()
     }
 
     pub(crate) fn latest_run(&self, domain: &DomainId) -> Option<&LearningRun> {

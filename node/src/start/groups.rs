@@ -108,7 +108,7 @@ impl StartContext<'_> {
         verifier: TokenVerifier,
     ) -> Result<(NodeComponents, RunningGroups), StartError> {
         let ring: Arc<dyn KeyRing> = self.machine.key_ring.clone();
-        let derived = self.build_views(&ring)?;
+        let derived = self.build_views(&ring, &secret)?;
         let statuses = Arc::new(PeerStatuses::default());
         let (host, opened) = self.open_storage(&derived, &statuses).await?;
         for group in opened {
@@ -163,9 +163,13 @@ impl StartContext<'_> {
         }
     }
 
-    fn build_views(&self, ring: &Arc<dyn KeyRing>) -> Result<DerivedViews, StartError> {
+    fn build_views(
+        &self,
+        ring: &Arc<dyn KeyRing>,
+        secret: &DomainSecret,
+    ) -> Result<DerivedViews, StartError> {
         let users = self.config.list_groups(&self.identity.domain).into_iter().filter_map(|id| {
-            let cipher = RowCipher::new(id, Arc::clone(ring)).ok()?;
+            let cipher = RowCipher::new(id, Arc::clone(ring), secret).ok()?;
             Some((Arc::new(cipher), Arc::new(ItemPopularity::default())))
         });
         let control = Arc::clone(&self.control);

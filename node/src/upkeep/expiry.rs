@@ -29,7 +29,7 @@ const REST_FACTOR: u32 = 49;
 const LINK_REST_MAX: Duration = Duration::from_secs(2);
 /// Data of earlier releases stay this long after their conversion. A pack with longer times needs over a day.
 const CONVERTED_HOLD_MS: i64 = 7 * DAY_MS;
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The occasion of a scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +86,7 @@ impl Upkeep {
                     ),
                 ));
             }
+            self.seal_counters(shard).await?;
             let last = read_last_scan(group.reader())?.map(|last| UnixMillis(last.ended_ms));
             if order != ScanOrder::IfDue || self.is_due(last) {
                 expired += self.scan_group(shard, order).await?;

@@ -6,6 +6,7 @@
 //! ```
 
 mod expiry;
+mod plain_counters;
 mod retention;
 mod rewrite;
 mod status;

@@ -5,8 +5,8 @@
 //! service ─ CommandBuilder ──> sealed command ──> log ──> UsersMachine ──> sealed rows ──> read::read_user
 //!                                                        └──> ItemPopularity (in memory)
 //! ```
-//! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Counters name
-//! items, because they count users and name none.
+//! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Only an import's
+//! number of buyers names its item, and so do counters from before log version 14.
 
 mod answers;
 pub(crate) mod commands;
@@ -19,8 +19,8 @@ mod failures;
 pub mod fuzz;
 mod last_word;
 mod machine;
-mod popular;
 pub mod read;
+mod release;
 pub mod revision;
 mod rows;
 pub mod shard_split;
@@ -39,11 +39,13 @@ pub use commands::orders::BuyerCensus;
 pub use commands::restored_part::AppliedPart;
 pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
 pub use machine::{UserCache, UsersMachine};
-pub use popular::{ItemPopularity, release_popular_items};
-pub use popular::{append_rough_items, release_shared_counts, share_counts};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,
+};
+pub use release::{
+    CountRelease, ItemPopularity, ListedItem, append_rough_items, release_popular_items,
+    release_shared_counts, share_counts,
 };
 pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
 pub use rows::counters::CountingPolicy;

@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::commands::apply::apply_command;
 use super::commands::log_heads::reopen_cut_files;
 use super::commands::restored_part::AppliedPart;
-use super::popular::ItemPopularity;
+use super::release::ItemPopularity;
 use super::rows::command_batch::CommandBatch;
 use super::rows::outcome::{ApplyError, CommandOutcome};
 use super::rows::row_cipher::RowCipher;
@@ -124,8 +124,10 @@ impl StateMachine for UsersMachine {
             (None, _) => {}
         }
         match change {
-            StateChange::Batch(rows) => self.popularity.apply_changes(rows),
-            StateChange::FullReload(reader) => self.popularity.reload(&reader.clone().into()),
+            StateChange::Batch(rows) => self.popularity.apply_changes(rows, &self.cipher),
+            StateChange::FullReload(reader) => {
+                self.popularity.reload(&reader.clone().into(), &self.cipher)
+            }
         }
         Ok(())
     }

@@ -10,7 +10,6 @@ mod log_heads;
 mod merged;
 mod moving_profile;
 mod orders;
-mod pair_sums;
 mod row_reader;
 mod scan;
 mod tallies;
@@ -28,8 +27,9 @@ use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
 use bytes::Bytes;
 
+pub(crate) use self::baskets::{BasketBuyer, CountedBasket};
 pub use self::cases::{StoredCase, read_cases, read_complaints};
-pub use self::counts::{GroupCount, GroupCounts, read_counts};
+pub use self::counts::{GroupCount, GroupCounts, list_plain_counters, read_counts};
 pub use self::domain_order::{read_home_learning, read_statements};
 pub use self::erasures::{
     ErasureCounts, ErasureProgress, are_dedup_hashes_expired, count_departures, list_erasures,
@@ -40,7 +40,6 @@ pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::moving_profile::read_moving_profile;
 pub use self::orders::read_line_states;
-pub use self::pair_sums::{sum_item_pairs, sum_kind_orders};
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};

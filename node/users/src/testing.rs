@@ -24,7 +24,9 @@ pub(crate) const NOW: UnixMillis = UnixMillis(20_000 * 86_400_000);
 pub(crate) fn cipher_with_epochs(group: &str, epochs: &[(u32, u8)]) -> Arc<RowCipher> {
     let keys = epochs.iter().map(|(epoch, byte)| (*epoch, SecretKey::new([*byte; 32]))).collect();
     let ring = KekRing::new(&keys, Box::new(SeededBytes::next_stream())).unwrap();
-    Arc::new(RowCipher::new(group.parse::<GroupId>().unwrap(), Arc::new(ring)).unwrap())
+    Arc::new(
+        RowCipher::new(group.parse::<GroupId>().unwrap(), Arc::new(ring), &test_secret()).unwrap(),
+    )
 }
 
 /// Creates a cipher of `group` with the epoch that all tests share.

@@ -9,9 +9,9 @@ use bailiwick_core::pinned::{LocalDomain, PinnedError};
 use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_learning::{
-    InteractionMatrix, ItemNumbering, LearningError, TimedHistory, TrainingOptions,
+    InteractionMatrix, ItemNumbering, LearningError, Purchase, TimedHistory, TrainingOptions,
 };
-use bailiwick_proto::store::ErasedLearning;
+use bailiwick_proto::store::{ErasedLearning, UserRole};
 
 use crate::crypto::UserKey;
 use crate::read::{ErasureCounts, RowReader, ScannedUser, UserReadError, UserScan};
@@ -46,7 +46,7 @@ impl TrainingDataError {
 
 /// Returns whether a user may be trained on now. The user must be an adult, and this domain must be the user's home.
 /// The packs in force and the user's own choices must allow storing events linked to the user here. Otherwise no
-/// event of the user counts, not even one stored while this was allowed.
+/// event of the user counts, not even one stored while this was allowed. A merged guest is no person of its own.
 ///
 /// A pack can bound what sums reveal about a user. Then `total_epsilon`, which all sums together reveal, must be
 /// within the bound. `None` means that the sums have no noise and reveal more than any bound allows.
@@ -59,6 +59,7 @@ pub fn may_train_on(
     let decision = decide_with(law, &person.facts.to_request_facts(&person.consent));
     law.home.domain.as_ref() == Some(local_domain.domain())
         && person.consent.left_at.is_none()
+        && person.role != UserRole::Guest
         && decision.event_placement == EventPlacement::Linked(local_domain.domain().clone())
         && decision.trace.age >= ADULT_AGE
         && !decision.trace.terms.has_age_rule
@@ -123,7 +124,7 @@ pub struct UserHistory {
     /// The time at which the user last took each of them.
     pub times: Vec<UnixMillis>,
     /// The user's purchases, oldest first.
-    pub purchases: Vec<(UnixMillis, u32)>,
+    pub purchases: Vec<Purchase>,
 }
 
 impl UserHistory {
@@ -240,11 +241,11 @@ fn user_tag(person: &UserKey) -> u64 {
 fn list_purchases(
     profile: &UserProfile,
     find_number: impl Fn(&ItemId) -> Option<u32>,
-) -> Vec<(UnixMillis, u32)> {
+) -> Vec<Purchase> {
     let mut purchases = Vec::new();
     for entry in profile.behavior.iter().filter(|entry| !entry.purchase_times.is_empty()) {
         let Some(item) = find_number(&entry.item) else { continue };
-        purchases.extend(entry.purchase_times.iter().map(|at| (*at, item)));
+        purchases.extend(entry.purchase_times.iter().map(|&at| Purchase { at, item }));
     }
     purchases.sort_unstable();
     purchases.dedup();

@@ -1533,6 +1533,8 @@ pub struct AggregateBody {
     /// From log version 14 on.
     #[prost(message, optional, tag = "5")]
     pub baskets: ::core::option::Option<BasketChange>,
+    #[prost(enumeration = "EventWitness", tag = "6")]
+    pub witness: i32,
 }
 /// The part of a command that only baskets need.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1543,12 +1545,17 @@ pub struct BasketChange {
     /// The keyed hash of the user whose events the command has.
     #[prost(bytes = "vec", tag = "2")]
     pub buyer_mark: ::prost::alloc::vec::Vec<u8>,
-    /// True for an imported order without a customer.
+    /// True for an imported order without a customer, and for a merged guest.
     #[prost(bool, tag = "3")]
     pub lacks_customer: bool,
     /// The buyers of pairs in one call of an import.
     #[prost(message, repeated, tag = "4")]
     pub joint_buyers: ::prost::alloc::vec::Vec<JointBuyers>,
+    /// The keys of plain counters from before log version 14: those to seal, and those to delete.
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub counters_to_seal: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "6")]
+    pub counters_to_delete: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BasketKeyRow {
@@ -1578,6 +1585,19 @@ pub struct BasketRow {
     pub divisions: u32,
     #[prost(message, repeated, tag = "7")]
     pub joint_buyers: ::prost::alloc::vec::Vec<JointBuyers>,
+    /// True if a browser has stated the order. The shop's word for it is another basket.
+    #[prost(bool, tag = "8")]
+    pub is_unconfirmed: bool,
+    #[prost(message, repeated, tag = "9")]
+    pub counters: ::prost::alloc::vec::Vec<FormerCounter>,
+}
+/// A counter of a pair or of kinds from before log version 14.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FormerCounter {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub row: ::core::option::Option<CounterRow>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BasketLine {
@@ -2209,7 +2229,7 @@ pub struct SliceErasure {
     #[prost(bool, tag = "3")]
     pub is_former_home: bool,
 }
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CounterRow {
     #[prost(uint32, tag = "1")]
     pub format: u32,
@@ -2243,6 +2263,10 @@ pub struct CounterRow {
     /// True if an order without a customer has added to the weight. From log version 14 on.
     #[prost(bool, tag = "12")]
     pub has_unowned_weight: bool,
+    /// The same counts without the aggregate events that only a browser has stated. It is absent while the two are equal,
+    /// and has no `joint_people` of its own. From log version 14 on.
+    #[prost(message, optional, boxed, tag = "13")]
+    pub confirmed: ::core::option::Option<::prost::alloc::boxed::Box<CounterRow>>,
 }
 /// The descent of a users group that a restore has divided. From log version 13 on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2772,6 +2796,38 @@ impl UserRole {
             "USER_ROLE_OPEN" => Some(Self::Open),
             "USER_ROLE_ACCOUNT" => Some(Self::Account),
             "USER_ROLE_GUEST" => Some(Self::Guest),
+            _ => None,
+        }
+    }
+}
+/// The party that has stated aggregate events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum EventWitness {
+    /// An import, or a server key for a purchase. Events from before log version 14 count as these.
+    Shop = 0,
+    Browser = 1,
+    /// The shop, for events that a browser's word has already counted.
+    ShopAfterBrowser = 2,
+}
+impl EventWitness {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Shop => "EVENT_WITNESS_SHOP",
+            Self::Browser => "EVENT_WITNESS_BROWSER",
+            Self::ShopAfterBrowser => "EVENT_WITNESS_SHOP_AFTER_BROWSER",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "EVENT_WITNESS_SHOP" => Some(Self::Shop),
+            "EVENT_WITNESS_BROWSER" => Some(Self::Browser),
+            "EVENT_WITNESS_SHOP_AFTER_BROWSER" => Some(Self::ShopAfterBrowser),
             _ => None,
         }
     }

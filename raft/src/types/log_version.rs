@@ -109,6 +109,8 @@ impl LogVersion {
     pub const WORD_RECORD: Self = Self(14);
     /// Sealed baskets in place of counters of pairs, and orders without a customer.
     pub const BASKETS: Self = Self(14);
+    /// Counters have sealed names, tell a browser's word from the shop's, and leave out merged guests.
+    pub const COUNT_RELEASE: Self = Self(14);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(14);

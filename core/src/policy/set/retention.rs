@@ -1,10 +1,10 @@
-//! The times for which a place keeps data. Unlike its rules, they hold on after a pack has lapsed.
+//! The times for which a place keeps data, and its floors. Unlike its rules, they hold on after a pack has lapsed.
 
 use jiff::civil::Date;
 
 use super::PackSet;
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::LimitValues;
+use crate::policy::{CountFloors, LimitValues, PackFile, Strictness as _};
 
 /// The limits of one place, and the domains that store its people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +16,24 @@ pub struct PlaceRetention {
 }
 
 impl PackSet {
+    /// Returns the strictest floors among the packs whose people a domain stores. The people of a lapsed pack are still
+    /// in its counts.
+    pub fn find_floors(&self, domain: &DomainId, day: Date) -> CountFloors {
+        let mut floors = CountFloors::default();
+        for pack in self.packs().map(PackFile::pack) {
+            let law = self.resolve_law(pack, pack, day);
+            if law.home.domain.as_ref() == Some(domain) {
+                floors = floors.meet(&law.policy.limits.count_floors());
+            }
+            if let Some(kept) = self.find_retention(pack, day)
+                && kept.domains.contains(domain)
+            {
+                floors = floors.meet(&kept.limits.count_floors());
+            }
+        }
+        floors
+    }
+
     /// Returns the limits of a place on a day, whether or not its review is overdue. `None` without a pack.
     pub fn find_retention(&self, place: &Jurisdiction, day: Date) -> Option<PlaceRetention> {
         let resolution = self.timelines.first()?.find_pack(place, day);

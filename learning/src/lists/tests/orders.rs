@@ -6,9 +6,9 @@ use super::*;
 
 /// Returns `count` customers who place these orders, one a day from `first_day` on.
 fn customers(count: usize, orders: &[&[u32]], first_day: i64) -> Vec<Vec<Purchase>> {
-    let lines = (first_day..)
-        .zip(orders)
-        .flat_map(|(day, items)| items.iter().map(move |item| (UnixMillis(day * DAY_MS), *item)));
+    let lines = (first_day..).zip(orders).flat_map(|(day, items)| {
+        items.iter().map(move |item| Purchase { at: UnixMillis(day * DAY_MS), item: *item })
+    });
     vec![lines.collect(); count]
 }
 

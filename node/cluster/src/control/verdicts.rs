@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::policy::LimitValues;
+use bailiwick_core::policy::CountFloors;
 use jiff::civil::Date;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -16,8 +16,8 @@ pub struct VerdictCache(Mutex<(Date, LawVerdicts)>);
 pub struct LawVerdicts {
     /// Whether a domain may hold what was learned under some terms, by their encoding.
     pub may_hold: HashMap<(Vec<u8>, DomainId), bool>,
-    /// The strictest limits among a domain's packs.
-    pub limits: HashMap<DomainId, LimitValues>,
+    /// The strictest floors among the packs of this node's domain.
+    pub floors: Option<CountFloors>,
 }
 
 /// Other domains name terms in their calls, so their number needs a bound.

@@ -11,8 +11,12 @@ use std::time::Duration;
 
 use bailiwick_base::clock::{Clock, steady_ticks};
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{ApplicableLaw, JurisdictionRules, LimitKind, PackSet};
+use bailiwick_core::policy::{
+    ApplicableLaw, CountFloors, JurisdictionRules, LimitKind, PackSet, Strictness as _,
+    SupportFloor,
+};
 use bailiwick_ledger::{Ledger, RetentionLaw};
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use jiff::civil::Date;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -136,14 +140,20 @@ impl PolicyResolver {
         self.read_retention().find_longest_days(&self.domain, kind, today)
     }
 
-    /// Returns the largest number among the packs in force whose people live in a domain.
-    pub fn find_longest_limit(&self, domain: &DomainId, kind: LimitKind, now: UnixMillis) -> u32 {
-        let homes = self.list_homes(domain, now);
-        homes
-            .iter()
-            .map(|home| self.resolve(home, home, now).policy.limits.get(kind))
-            .max()
-            .unwrap_or(kind.built_in())
+    /// Returns the strictest floors among the packs of this domain. They hold without a lease too.
+    pub fn find_floors(&self, now: UnixMillis) -> CountFloors {
+        let view = self.control.view();
+        let day = now.utc_date().unwrap_or_default();
+        let mut verdicts = view.verdicts.lock_day(day);
+        *verdicts.floors.get_or_insert_with(|| view.packs.find_floors(&self.domain, day))
+    }
+
+    /// Returns the floors under which this domain releases counts to a reader, whose own packs may ask for more.
+    pub fn find_release_floors(&self, of_reader: CountFloors, now: UnixMillis) -> CountFloors {
+        if is_planted(Mutant::NoCountRelease) {
+            return CountFloors { k_min: 1, support: SupportFloor { item_min: 1, pair_min: 1 } };
+        }
+        self.find_floors(now).meet(&of_reader)
     }
 
     /// Returns whether the cluster has no other domain than this one.

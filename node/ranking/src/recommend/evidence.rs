@@ -1,8 +1,16 @@
 //! The catalog and all that the domain has learned, as far as one request's floors allow it.
+//!
+//! INVARIANT: sources read the lists only through [`Evidence`], and compare no count with a floor. The lists keep the
+//! domain's floors. A visitor's packs, a new law or a newly sensitive item can ask for more.
 
-use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::{FitScales, RowId, ScoreWeights};
-use bailiwick_learning::{DomainSales, ItemTrend, ItemTrends, RoughCounts};
+use std::sync::OnceLock;
+
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::policy::CountFloors;
+use bailiwick_core::ranking::{Blends, FitScales, RowId, ScoreWeights};
+use bailiwick_learning::{
+    DomainLists, DomainSales, ItemNeighbors, ItemTrend, ItemTrends, NeighborScores, RoughCounts,
+};
 
 use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedLists;
@@ -12,35 +20,137 @@ const CURRENT_LIVELINESS: f32 = 0.2;
 /// The least share of returning buyers who must buy an item again, before a row offers it to its own buyer.
 const REPEAT_RATE_MIN: f32 = 0.05;
 
+/// A kind of neighbor lists.
+#[derive(Clone, Copy)]
+pub(super) enum NeighborKind {
+    Next,
+    Adjacent,
+    Orders,
+    Baskets,
+    Taste,
+}
+
+/// The neighbor lists, without the pairs that have too few users for a request.
+#[derive(Clone, Copy)]
+pub(super) struct ReleasedLists<'a> {
+    served: &'a RowBinding<ServedLists>,
+    users_min: u32,
+}
+
+impl<'a> ReleasedLists<'a> {
+    pub(super) fn row_to_number(self, row: RowId) -> Option<u32> {
+        self.served.row_to_number(row)
+    }
+
+    pub(super) fn number_to_row(self, item: u32) -> Option<RowId> {
+        self.served.number_to_row(item)
+    }
+
+    pub(super) fn number_to_id(self, item: u32) -> Option<&'a ItemId> {
+        self.served.numbering.item_ids().get(item as usize)
+    }
+
+    pub(super) fn built_ms(self) -> i64 {
+        self.served.stamp.built_ms
+    }
+
+    pub(super) fn blends(self) -> Blends {
+        self.served.blends
+    }
+
+    fn select_kind(self, kind: NeighborKind) -> &'a ItemNeighbors {
+        let lists = &self.served.lists;
+        match kind {
+            NeighborKind::Next => &lists.next,
+            NeighborKind::Adjacent => &lists.adjacent,
+            NeighborKind::Orders => &lists.orders,
+            NeighborKind::Baskets => &lists.baskets,
+            NeighborKind::Taste => &lists.taste.filter,
+        }
+    }
+
+    /// Returns the neighbors of an item with their weights, heaviest first.
+    pub(super) fn list_neighbors(
+        self,
+        kind: NeighborKind,
+        item: u32,
+    ) -> impl Iterator<Item = (u32, f32)> {
+        self.select_kind(kind).supported_neighbors(item, self.users_min)
+    }
+
+    pub(super) fn has_neighbors(self, kind: NeighborKind, row: RowId) -> bool {
+        self.row_to_number(row).is_some_and(|item| self.list_neighbors(kind, item).next().is_some())
+    }
+
+    /// Adds up the lists of weighted items.
+    pub(super) fn sum_lists(
+        self,
+        kind: NeighborKind,
+        taken: impl Iterator<Item = (u32, f32)>,
+    ) -> NeighborScores {
+        NeighborScores::sum_lists(self.select_kind(kind), taken, self.users_min)
+    }
+
+    /// Scores items by both lists of taste. `kept` holds their sums for the next request.
+    pub(super) fn score_taste(
+        self,
+        weights: ScoreWeights,
+        taken: impl Iterator<Item = (u32, f32)> + Clone,
+        kept: &OnceLock<Vec<(NeighborScores, f32)>>,
+        shown: impl Fn(u32) -> bool,
+    ) -> NeighborScores {
+        let taste = &self.served.lists.taste;
+        let parts = kept.get_or_init(|| taste.sum_lists(weights, taken, self.users_min));
+        taste.mix_sums(weights, parts, shown)
+    }
+}
+
 /// The data that the sources of one ranking read.
 pub(super) struct Evidence<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
-    pub(super) lists: Option<&'a RowBinding<ServedLists>>,
+    pub(super) lists: Option<ReleasedLists<'a>>,
     /// The trends, by the numbers of the lists.
-    pub(super) trends: Option<&'a ItemTrends>,
-    pub(super) floor: SupportFloor,
-    pub(super) k_min: u32,
+    trends: Option<&'a ItemTrends>,
+    floors: CountFloors,
 }
 
 impl<'a> Evidence<'a> {
     /// Creates the evidence of the lists that the catalog serves.
-    pub(super) fn from_served(
-        catalog: &'a CatalogView<'a>,
-        floor: SupportFloor,
-        k_min: u32,
-    ) -> Self {
-        let lists = catalog.served_lists();
-        Self { catalog, lists, trends: lists.map(|lists| &lists.trends), floor, k_min }
+    pub(super) fn from_served(catalog: &'a CatalogView<'a>, floors: CountFloors) -> Self {
+        match catalog.served_lists() {
+            Some(served) => Self::from_lists(catalog, served, Some(&served.trends), floors),
+            None => Self { catalog, lists: None, trends: None, floors },
+        }
     }
 
-    /// Returns the counts below `k_min`, if this request may use them.
+    pub(super) fn from_lists(
+        catalog: &'a CatalogView<'a>,
+        served: &'a RowBinding<ServedLists>,
+        trends: Option<&'a ItemTrends>,
+        floors: CountFloors,
+    ) -> Self {
+        let users_min = served.lists.pair_users_min(floors.for_ordinary_items());
+        Self { catalog, lists: Some(ReleasedLists { served, users_min }), trends, floors }
+    }
+
+    fn find_counts(&self) -> Option<&'a DomainLists> {
+        let lists = &self.lists?.served.lists;
+        lists.has_floor(self.floors.for_ordinary_items()).then_some(lists)
+    }
+
+    /// Returns the rounded counts, if this request may use them.
     pub(super) fn rough_counts(&self) -> Option<&'a RoughCounts> {
-        self.lists?.lists.find_rough(self.floor, self.k_min)
+        Some(&self.find_counts()?.rough)
+    }
+
+    /// Returns the number to whose multiples the counts of two kinds are rounded.
+    pub(super) fn kind_count_step(&self) -> u32 {
+        self.floors.for_ordinary_items().pair_min
     }
 
     /// Returns the sales, if this request may use them.
     pub(super) fn sales(&self) -> Option<&'a DomainSales> {
-        self.lists?.lists.find_sales(self.floor, self.k_min)
+        Some(&self.find_counts()?.sales)
     }
 
     /// Returns the logarithms of the scales that an item has from its sales.
@@ -63,11 +173,11 @@ impl<'a> Evidence<'a> {
     /// Returns the number of the kind under which orders count an item.
     pub(super) fn kind_of(&self, row: RowId) -> Option<u32> {
         let lists = self.lists?;
-        lists.lists.rough.kind_of(lists.row_to_number(row)?)
+        lists.served.lists.rough.kind_of(lists.row_to_number(row)?)
     }
 
     pub(super) fn model_number(&self, row: RowId) -> Option<u32> {
-        self.catalog.model_number(row, self.floor.item_min)
+        self.catalog.model_number(row, self.floors.support.item_min)
     }
 
     /// Returns the weights that were learned with the model.
@@ -85,23 +195,38 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn has_lists(&self, row: RowId) -> bool {
-        let Some(served) = self.lists else { return false };
-        let lists = &served.lists;
-        let users_min = served.lists.pair_users_min(self.floor);
-        let has_entry = |item| {
-            [&lists.next, &lists.orders]
-                .iter()
-                .any(|kind| kind.supported_neighbors(item, users_min).next().is_some())
-        };
-        served.row_to_number(row).is_some_and(has_entry)
+        self.lists.is_some_and(|lists| {
+            lists.has_neighbors(NeighborKind::Next, row)
+                || lists.has_neighbors(NeighborKind::Orders, row)
+        })
     }
 
-    pub(super) fn find_trend(&self, row: RowId) -> Option<&'a ItemTrend> {
+    /// Returns the rows that users took lately, best first. The best one scores 1.
+    pub(super) fn list_rising(&self) -> impl Iterator<Item = (RowId, f32)> {
+        let rising =
+            self.trends.into_iter().flat_map(|all| all.list_rising(|it| self.is_released(it)));
+        rising.filter_map(|(item, score)| Some((self.lists?.number_to_row(item)?, score)))
+    }
+
+    /// Returns the new rows with their novelty, the newest first. `None` without trends.
+    pub(super) fn list_new(&self) -> Option<impl Iterator<Item = (RowId, f32)>> {
+        let new = self.trends?.list_new();
+        Some(new.filter_map(|(item, novelty)| Some((self.lists?.number_to_row(item)?, novelty))))
+    }
+
+    fn is_released(&self, trend: &ItemTrend) -> bool {
+        let find_row = || self.lists?.number_to_row(trend.item);
+        trend.users >= self.floors.for_sensitive_items().item_min
+            || trend.users >= self.floors.for_ordinary_items().item_min
+                && find_row().is_some_and(|row| !self.catalog.is_sensitive(row))
+    }
+
+    fn find_trend(&self, row: RowId) -> Option<&'a ItemTrend> {
         self.trends?.find(self.lists?.row_to_number(row)?)
     }
 
     fn liveliness(&self, trend: &ItemTrend) -> f32 {
-        if trend.users >= self.floor.item_min { trend.liveliness } else { 0.0 }
+        if self.is_released(trend) { trend.liveliness } else { 0.0 }
     }
 
     /// Returns how much today's trends count beside an item, 0 to 1. The reader of an article in the archive gets its

@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{AlgorithmVariant, SignalSet, SupportFloor};
+use bailiwick_core::policy::{AlgorithmVariant, CountFloors, SignalSet};
 use bailiwick_core::ranking::RowSet;
 use parking_lot::Mutex;
 
@@ -52,7 +52,7 @@ struct HistoryBasis {
     faded_to: UnixMillis,
     variant: AlgorithmVariant,
     granted_signals: SignalSet,
-    floor: SupportFloor,
+    floors: CountFloors,
 }
 
 /// The rows of a history. Each part is derived when a request first needs it.
@@ -107,7 +107,7 @@ impl RecommendationInput<'_> {
             faded_to: self.faded_to(),
             variant: self.decision.variant,
             granted_signals: self.decision.granted_signals,
-            floor: self.decision.support_floor(),
+            floors: self.floors,
         };
         self.history.rows.get_or_derive(basis, HistoryRows::default)
     }

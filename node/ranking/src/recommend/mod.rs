@@ -31,7 +31,7 @@ pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{AlgorithmVariant, Decision, Ratio, Signal};
+use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
     CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingRequest,
     RankingResult, RowId, SlateConstraints, SlateObjectives, rank_items,
@@ -56,6 +56,8 @@ const LONG_RANKING_ITEMS_MIN: usize = 50_000;
 pub struct RecommendationInput<'a> {
     /// The decision that grants the signals.
     pub decision: &'a Decision,
+    /// The strictest floors of the decision and of this domain.
+    pub floors: CountFloors,
     /// The checked request.
     pub query: &'a RecommendQuery,
     /// The time of the request. All steps use the same time.
@@ -122,8 +124,7 @@ fn run_ranking<T>(catalog_len: usize, ranking: impl FnOnce() -> T) -> T {
 fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
     // The ranking uses only the signals of the variant, even if more are granted. So the variant's name is true.
     let granted = request.decision.variant.required_signals();
-    let evidence =
-        Evidence::from_served(catalog, request.decision.support_floor(), request.decision.k_min());
+    let evidence = Evidence::from_served(catalog, request.floors);
     let row = RequestedRow::resolve(request, catalog);
     let plan = RankingPlan::from_request(request, &row, &evidence, granted);
     if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
@@ -153,7 +154,7 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         pins: row.list_pins(request, catalog),
     };
     let blends =
-        row.choose_blends(&plan, evidence.lists.map(|lists| lists.blends).unwrap_or_default());
+        row.choose_blends(&plan, evidence.lists.map(|lists| lists.blends()).unwrap_or_default());
     let scorer = plan.build_scorer(&blends).for_request(request, &row);
     let mut sources = plan.build_sources(request, &blends);
     if let Some(language) = &request.query.language

@@ -121,7 +121,7 @@ pub fn list_notices(
         add("no_match", "no item of this list has a word of context.query".into());
     }
     if row.kind == row.definition.kind && lacks_users(request, row.kind, ranking) {
-        let floor = request.decision.support_floor();
+        let floor = request.floors.for_ordinary_items();
         let items = floor.item_min;
         let pairs = floor.pair_min;
         add(

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    AgeBand, AlgorithmVariant, Consent, Decision, DecisionInput, PackFile, PackSet, Ratio,
-    RequestFacts, Service, Signal, SupportFloor, decide,
+    AgeBand, AlgorithmVariant, Consent, CountFloors, Decision, DecisionInput, PackFile, PackSet,
+    Ratio, RequestFacts, Service, Signal, SupportFloor, decide,
 };
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, Blend, Blends, CandidateScorer as _, CandidateSource,
@@ -172,7 +172,7 @@ fn ranked(catalog: &CatalogView<'_>, history: &UserHistory) -> RankingResult {
 }
 
 fn evidence<'a>(catalog: &'a CatalogView<'a>) -> Evidence<'a> {
-    Evidence::from_served(catalog, SupportFloor::default(), 20)
+    Evidence::from_served(catalog, CountFloors::default())
 }
 
 fn in_categories(catalog: &CatalogView<'_>, names: &[&str]) -> PassingRows {
@@ -393,6 +393,7 @@ fn request<'a>(
 ) -> RecommendationInput<'a> {
     RecommendationInput {
         decision,
+        floors: decision.count_floors(),
         query,
         now: UnixMillis(1000),
         location,

@@ -137,7 +137,7 @@ impl RunCoordinator {
             .map(|(counts, _)| counts)
             .flat_map(|group| group.items)
             .any(|(_, count)| count.unlinked_users + count.former_users > 0);
-        let floor = self.learning.domain_limits().support_floor().item_min;
+        let floor = self.learning.domain_floors().support.item_min;
         let remedy = if has_unlinked_events {
             "events without consent teach only counts and pairs of orders; send consent, or import it as a column".into()
         } else {

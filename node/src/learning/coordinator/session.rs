@@ -211,7 +211,7 @@ impl RunCoordinator {
         parties.finish();
         let support = ItemSupport::from_update(&total);
         let view = self.learning.circle_view();
-        let users_min = view.law().meet_limits(&self.terms.circle).support_floor().item_min;
+        let users_min = view.law().meet_floors(&self.terms.circle).support.item_min;
         let items = (0..).zip(self.numbering.item_ids());
         let kept = items.filter(|(number, _)| support.is_supported(*number, users_min));
         self.numbering = Arc::new(ItemNumbering::new(kept.map(|(_, item)| item.clone()).collect()));

@@ -1,26 +1,22 @@
 //! One build of a domain's lists, trends and blends.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::policy::{LimitKind, LimitValues, SupportFloor};
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::CountFloors;
 use bailiwick_core::ranking::{Blends, ItemLookup as _};
-use bailiwick_learning::{
-    CountedItem, DomainLists, DomainOrders, EventTimeline, ItemNumbering, Purchase, TimedHistory,
-    count_test_items,
-};
+use bailiwick_learning::{ItemNumbering, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
 use bailiwick_node_users::read::{GroupCounts, RowReader, read_counts};
-use bailiwick_node_users::training::{TrainingDataError, UserHistory};
-use bailiwick_node_users::{ItemPopularity, release_popular_items, share_counts};
+use bailiwick_node_users::training::UserHistory;
+use bailiwick_node_users::{
+    CountRelease, ItemPopularity, ListedItem, release_popular_items, share_counts,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
-use super::counts::DomainCounts;
 use super::held_back::{OrderSplit, are_histories_orders};
-use super::rough::{count_items, number_kinds};
 use crate::learning::FederatedLearning;
 use crate::shards::UserShard;
 
@@ -29,11 +25,8 @@ pub(super) struct ListsDraft {
     /// The lists, with the blends of those before them.
     pub(super) lists: ServedLists,
     users: Vec<UserHistory>,
-    counts: DomainCounts,
-    counted_items: Vec<CountedItem>,
+    release: CountRelease,
     popularity: Vec<Arc<ItemPopularity>>,
-    dates: Vec<(UnixMillis, u32)>,
-    k_min: u32,
 }
 
 /// All that a build has read.
@@ -44,15 +37,6 @@ struct ListSources {
     users: Vec<UserHistory>,
     counts: Vec<GroupCounts>,
     popularity: Vec<Arc<ItemPopularity>>,
-}
-
-/// An item of the catalog.
-pub(super) struct ListedItem {
-    pub(super) id: ItemId,
-    date: Option<UnixMillis>,
-    /// The hash of its kind.
-    pub(super) kind: Option<u64>,
-    pub(super) is_sensitive: bool,
 }
 
 impl FederatedLearning {
@@ -68,7 +52,10 @@ impl FederatedLearning {
                 let cipher = Arc::clone(cipher);
                 self.run_blocking(move |_| {
                     let counts = read_counts(&rows, &cipher)?;
-                    Ok((counts, kept.unwrap_or_else(|| ItemPopularity::from_rows(&rows).into())))
+                    Ok((
+                        counts,
+                        kept.unwrap_or_else(|| ItemPopularity::from_rows(&rows, &cipher).into()),
+                    ))
                 })
             };
             all.push(group.scan(read).await?);
@@ -80,7 +67,7 @@ impl FederatedLearning {
     pub(super) async fn draft_lists(
         self: &Arc<Self>,
         shards: Vec<UserShard>,
-        limits: LimitValues,
+        floors: CountFloors,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
         let read_catalog = |learning: &Self| {
@@ -92,39 +79,21 @@ impl FederatedLearning {
         let (counts, popularity) = self.collect_counts(&shards).await?.into_iter().unzip();
         let users = self.collect_histories(shards, &numbering, None).await?;
         let sources = ListSources { items, blends, numbering, users, counts, popularity };
-        self.run_blocking(move |_| Self::build_lists(sources, &limits, stamp)).await
+        self.run_blocking(move |_| Self::build_lists(sources, floors, stamp)).await
     }
 
     /// Computes for long.
     fn build_lists(
         sources: ListSources,
-        limits: &LimitValues,
+        floors: CountFloors,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
         let ListSources { items, blends, numbering, mut users, counts, popularity } = sources;
-        let floor = limits.support_floor();
-        let now = UnixMillis(stamp.built_ms);
-        let kinds = number_kinds(&items);
-        let mut counts = DomainCounts::from_groups(&counts, &numbering, &kinds);
-        let sensitive = items.iter().filter(|item| item.is_sensitive);
-        let sensitive =
-            BTreeSet::from_iter(sensitive.filter_map(|item| numbering.number_of(&item.id)));
-        counts.orders.pairs.retain(|pair| !pair.items.iter().any(|item| sensitive.contains(item)));
-        for user in &mut users {
-            user.purchases.retain(|(_, item)| !sensitive.contains(item));
-        }
-        let counted_items = count_items(&items, &numbering, &kinds, &counts);
+        let release = CountRelease::new(&items, &numbering, &counts, &mut users, floors);
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
-        let lists = ListRecipe { counts: &counts, items: &counted_items, floor }
-            .build(&histories, &customers)?;
-        let dates = Vec::from_iter(
-            items.iter().filter_map(|item| item.date.zip(numbering.number_of(&item.id))),
-        );
-        let timeline =
-            EventTimeline::new(numbering.len(), &histories, dates.clone(), floor.item_min);
-        let newest = timeline.newest_time().max(counts.daily.iter().map(|count| count.day).max());
-        let trends = timeline.trends_at(newest.unwrap_or(now), now, &counts.daily);
+        let lists = release.build_lists(&histories, &customers)?;
+        let trends = release.build_trends(&histories, UnixMillis(stamp.built_ms));
         let is_trainable = |user: &&UserHistory| {
             user.items.iter().filter(|item| lists.count_users(**item) > 0).count() > 1
         };
@@ -133,17 +102,9 @@ impl FederatedLearning {
             interactions: users.iter().map(|user| user.items.len() as u64).sum(),
             ..stamp
         };
-        let popular = share_counts(popularity.iter().map(Arc::as_ref));
+        let popular = share_counts(popularity.iter().map(Arc::as_ref), floors.k_min);
         let lists = ServedLists { numbering, lists, trends, blends, stamp, popular };
-        Ok(ListsDraft {
-            lists,
-            users,
-            counts,
-            counted_items,
-            popularity,
-            dates,
-            k_min: limits.get(LimitKind::KMin),
-        })
+        Ok(ListsDraft { lists, users, release, popularity })
     }
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
@@ -171,12 +132,12 @@ impl FederatedLearning {
         };
         let histories = Vec::from_iter(split.earlier.iter().map(UserHistory::timed));
         let customers = Vec::from_iter(split.earlier.iter().map(|user| user.purchases.clone()));
-        let lists = draft.recipe().build(&histories, &customers)?;
+        let lists = draft.release.build_lists(&histories, &customers)?;
         let lesson = OrderLesson {
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             orders: split.held_back,
             teaches_profile: are_histories_orders(&draft.users),
-            k_min: draft.k_min,
+            floors: draft.release.floors(),
         };
         Ok(lesson.improve_blends(blends, &self.catalog))
     }
@@ -184,64 +145,25 @@ impl FederatedLearning {
     /// Builds the lists again without the users' last items, and learns the blends that find these.
     fn learn_next_items(&self, draft: &ListsDraft) -> Result<Blends, Failure> {
         let numbering = Arc::clone(&draft.lists.numbering);
-        let floor = draft.lists.lists.floor;
         let histories: Vec<_> = draft.users.iter().map(UserHistory::timed).collect();
         let tested = || histories.iter().copied().zip(count_test_items(&histories));
         let known: Vec<TimedHistory<'_>> =
             tested().map(|(user, count)| user.without_last(count)).collect();
         let customers = Vec::from_iter(draft.users.iter().zip(&known).map(|(user, known)| {
             let left_out = user.items.get(known.items.len()..).unwrap_or_default();
-            user.purchases.iter().copied().filter(|(_, item)| !left_out.contains(item)).collect()
+            user.purchases.iter().copied().filter(|line| !left_out.contains(&line.item)).collect()
         }));
-        let lists = draft.recipe().build(&known, &customers)?;
+        let lists = draft.release.build_lists(&known, &customers)?;
         let groups = draft.popularity.iter().map(Arc::as_ref);
         let lesson = BlendLesson {
-            timeline: &EventTimeline::new(
-                numbering.len(),
-                &histories,
-                draft.dates.clone(),
-                floor.item_min,
-            ),
+            timeline: &draft.release.build_timeline(&histories),
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             cases: tested()
                 .flat_map(|(user, count)| (0..count).map(move |later| user.without_last(later)))
                 .collect(),
-            popular: release_popular_items(groups, draft.k_min).into(),
-            k_min: draft.k_min,
+            popular: release_popular_items(groups, draft.release.floors().k_min).into(),
+            floors: draft.release.floors(),
         };
         Ok(lesson.learn_blends(&self.catalog))
-    }
-}
-
-/// The parts of a build that stay the same when events are held back.
-struct ListRecipe<'a> {
-    counts: &'a DomainCounts,
-    items: &'a [CountedItem],
-    floor: SupportFloor,
-}
-
-impl ListsDraft {
-    fn recipe(&self) -> ListRecipe<'_> {
-        ListRecipe {
-            counts: &self.counts,
-            items: &self.counted_items,
-            floor: self.lists.lists.floor,
-        }
-    }
-}
-
-impl ListRecipe<'_> {
-    fn build(
-        &self,
-        histories: &[TimedHistory<'_>],
-        customers: &[Vec<Purchase>],
-    ) -> Result<DomainLists, TrainingDataError> {
-        let orders = DomainOrders {
-            items: self.items,
-            by_item: &self.counts.orders,
-            by_kind: &self.counts.kind_orders,
-            customers,
-        };
-        Ok(DomainLists::build(self.items.len(), histories, self.floor)?.with_orders(&orders))
     }
 }

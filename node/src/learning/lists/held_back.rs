@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::rng::CounterRng;
-use bailiwick_learning::{ItemNumbering, split_orders};
+use bailiwick_learning::{ItemNumbering, Purchase, split_orders};
 use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderLesson, PastInteraction};
 use bailiwick_node_users::EventKind;
 use bailiwick_node_users::training::UserHistory;
@@ -26,17 +26,18 @@ impl OrderSplit {
     /// Returns `None` if either part would have too few orders.
     pub(super) fn from_users(users: &[UserHistory], numbering: &ItemNumbering) -> Option<Self> {
         let orders = users.iter().flat_map(|user| split_orders(&user.purchases));
-        let mut times = Vec::from_iter(orders.filter_map(|order| order.first()).map(|(at, _)| *at));
+        let mut times =
+            Vec::from_iter(orders.filter_map(|order| order.first()).map(|first| first.at));
         times.sort_unstable();
         let cut =
             *times.get(times.len() - (times.len() / ORDERS_PER_HELD_BACK).min(HELD_BACK_MAX))?;
         let mut held_back = Vec::new();
         for user in users {
             let dated = split_orders(&user.purchases)
-                .filter_map(|order| order.first().map(|(at, _)| (*at, order)));
+                .filter_map(|order| order.first().map(|first| (first.at, order)));
             let room = CUSTOMER_ORDERS_MAX.min(HELD_BACK_MAX - held_back.len());
             for (at, order) in dated.filter(|(at, _)| *at >= cut).take(room) {
-                let mut items = Vec::from_iter(order.iter().map(|(_, item)| *item));
+                let mut items = Vec::from_iter(order.iter().map(|line| line.item));
                 items.sort_unstable_by_key(|item| {
                     CounterRng::new(user.tag).draw_u64((*item).into())
                 });
@@ -54,7 +55,7 @@ impl OrderSplit {
 
 /// Returns whether most histories of several items end with an order of several lines.
 pub(super) fn are_histories_orders(users: &[UserHistory]) -> bool {
-    let ends_with_order = |user: &&UserHistory| matches!(split_orders(&user.purchases).next_back(), Some([_, .., (at, _)]) if user.times.last() == Some(at));
+    let ends_with_order = |user: &&UserHistory| matches!(split_orders(&user.purchases).next_back(), Some([_, .., last]) if user.times.last() == Some(&last.at));
     let tested = users.iter().filter(|user| user.items.len() > 1);
     2 * tested.clone().filter(ends_with_order).count() > tested.count()
 }
@@ -62,9 +63,9 @@ pub(super) fn are_histories_orders(users: &[UserHistory]) -> bool {
 /// Returns a user's history before a moment. An item that was taken since stays only if it had been bought before.
 fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory {
     let purchases =
-        Vec::from_iter(user.purchases.iter().copied().take_while(|(at, _)| *at < moment));
+        Vec::from_iter(user.purchases.iter().copied().take_while(|line| line.at < moment));
     let mut bought_at = BTreeMap::new();
-    bought_at.extend(purchases.iter().map(|&(at, item)| (item, at)));
+    bought_at.extend(purchases.iter().map(|line| (line.item, line.at)));
     let rewind = |(item, at)| Some((if at < moment { at } else { *bought_at.get(&item)? }, item));
     let mut events = Vec::from_iter(user.timed().events().filter_map(rewind));
     // The present order of one moment's items would tell which were taken again.
@@ -76,7 +77,9 @@ fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory {
 
 fn list_interactions(user: &UserHistory, numbering: &ItemNumbering) -> Vec<PastInteraction> {
     let mut times_by_item = BTreeMap::<u32, Vec<_>>::new();
-    user.purchases.iter().for_each(|&(at, item)| times_by_item.entry(item).or_default().push(at));
+    user.purchases
+        .iter()
+        .for_each(|&Purchase { at, item }| times_by_item.entry(item).or_default().push(at));
     let to_interaction = |(item, at): (u32, UnixMillis)| {
         let id = numbering.item_ids().get(item as usize)?.clone();
         let purchase_times = times_by_item.remove(&item).unwrap_or_default();
@@ -97,7 +100,8 @@ mod tests {
     /// Returns customers who buy the item 0 on three days, and with the item 1 on the fourth.
     fn regulars(count: u64) -> Vec<UserHistory> {
         let day = |number| UnixMillis(number * DAY_MS);
-        let purchases = [(0, 0), (1, 0), (2, 0), (3, 0), (3, 1)].map(|(at, item)| (day(at), item));
+        let purchases = [(0, 0), (1, 0), (2, 0), (3, 0), (3, 1)]
+            .map(|(at, item)| Purchase { at: day(at), item });
         let to_user = |tag| UserHistory {
             tag,
             home: "US".parse().unwrap(),

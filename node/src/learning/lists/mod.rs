@@ -5,9 +5,7 @@
 //! ```
 
 mod build;
-mod counts;
 mod held_back;
-mod rough;
 mod transfer;
 
 use std::collections::BTreeMap;
@@ -16,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
-use bailiwick_core::policy::LimitValues;
+use bailiwick_core::policy::CountFloors;
 use bailiwick_node_cluster::control::is_running;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
@@ -69,7 +67,7 @@ struct BuildTerms {
     /// The latest run that has ended, with its model in service.
     run: Vec<u8>,
     model: Option<Vec<u8>>,
-    limits: LimitValues,
+    floors: CountFloors,
 }
 
 struct LatestBuild {
@@ -124,8 +122,8 @@ impl ListsBuilder {
         let blends_age = Duration::from_millis(built_ms.abs_diff(stamp.blends_ms));
         let are_blends_recent = has_same_terms && blends_age < BLENDS_AGE_MAX;
         let began = Instant::now();
-        let limits = terms.limits.clone();
-        let mut draft = learning.draft_lists(shards, limits, stamp).await?;
+        let floors = terms.floors;
+        let mut draft = learning.draft_lists(shards, floors, stamp).await?;
         let pause = learning.pause_after(began.elapsed());
         let learn = move |learning: &FederatedLearning| {
             let ListsStamp { interactions, blends_interactions, .. } = draft.lists.stamp;
@@ -167,9 +165,9 @@ impl FederatedLearning {
         are_new
     }
 
-    /// Returns the strictest limits among the packs of this domain.
-    pub(crate) fn domain_limits(&self) -> LimitValues {
-        self.circle_view().domain_limits(self.domain())
+    /// Returns the strictest floors among the packs of this domain.
+    pub(crate) fn domain_floors(&self) -> CountFloors {
+        self.policy.find_release_floors(CountFloors::default(), (self.clock)())
     }
 
     fn pause_after(&self, build_time: Duration) -> Duration {
@@ -183,7 +181,7 @@ impl FederatedLearning {
             view.lawful_models(self.domain()).active.map(|active| active.sha256) == model;
         let ended = view.latest_run(self.domain()).filter(|run| !is_running(run) && is_in_service);
         let run = ended.map_or(&served.run, |run| &run.run).clone();
-        BuildTerms { run, model, limits: self.domain_limits() }
+        BuildTerms { run, model, floors: self.domain_floors() }
     }
 }
 

@@ -122,7 +122,7 @@ impl FederatedLearning {
                 if may_count && user.items.len() >= last + EXAMPLE_ITEMS_MIN { last } else { 0 };
             (user.tag, probes.split_history(user.tag, user.timed().without_last(last).items).known)
         });
-        let floor = self.domain_limits().support_floor();
+        let floor = self.domain_floors().support;
         let mut matrix = build_matrix(numbering, without_tests)?.with_support_floor(floor);
         if may_count && options.balance.exponent() > 0.0 {
             let items = self.read_item_groups(numbering);

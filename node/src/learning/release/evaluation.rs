@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::LimitKind;
 use bailiwick_learning::{
     CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, HomeNeighbors, ItemNumbering,
     ProbeSampler, RankingQuality, UserComparison, UserItems, compare_by_group,
@@ -94,7 +93,7 @@ impl FederatedLearning {
         let numbering = new.numbering();
         let splits = split_histories(users, numbering, test);
         let tested = users.iter().zip(&splits).filter(|(_, split)| !split.hidden.is_empty());
-        let users_min = GROUP_USERS_MIN.max(self.domain_limits().get(LimitKind::KMin) as usize);
+        let users_min = GROUP_USERS_MIN.max(self.domain_floors().k_min as usize);
         if tested.clone().count() < users_min {
             return Ok(Vec::new());
         }
@@ -124,7 +123,7 @@ impl FederatedLearning {
             |split: &HistorySplit| split.known.iter().filter_map(renumber).collect::<Vec<_>>();
         let users = build_matrix(model.numbering(), (0..).zip(splits.iter().map(list_known)))?;
         let neighbors =
-            HomeNeighbors::build(&users.with_support_floor(self.domain_limits().support_floor()));
+            HomeNeighbors::build(&users.with_support_floor(self.domain_floors().support));
         let texts = self.index_texts(model.numbering());
         let scorer = CatalogScorer::new(model.embeddings(), model.embeddings().score_weights());
         let measure = |batch: &[&HistorySplit]| -> Vec<RankingQuality> {

@@ -173,6 +173,7 @@ impl RecommendService {
             history: &build_history(Some(record), &[], case.decision.granted_signals).into(),
             disclosure: HistoryDisclosure::Hidden,
             shown: &ShownItems::default(),
+            floors: self.find_floors(&case.decision),
             popular: &self.popular_items(&case.decision),
             objectives: self.ranking.objectives,
             exploration_share_max: Ratio::ZERO,

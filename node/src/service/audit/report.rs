@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::ids::Jurisdiction;
-use bailiwick_core::policy::LimitKind;
 use bailiwick_core::report::{day_to_month, release_cells};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::{RowReader, StoredCase, read_census};
@@ -178,8 +177,7 @@ impl AuditService {
         shard.group.read_barrier(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
         context.require_policy_lease()?;
-        let k_min =
-            context.policy.find_longest_limit(context.domain(), LimitKind::KMin, context.now());
+        let k_min = context.policy.find_floors(context.now()).k_min;
         let last = self.count_days(CLOSING_MS).saturating_sub(1);
         let days = *scope.days.start()..=last.min(*scope.days.end());
         let release = move |reader: RowReader, days: std::ops::RangeInclusive<u32>| {

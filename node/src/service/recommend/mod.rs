@@ -11,8 +11,8 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, ListPurpose, ProfileRead, Ratio, RequestFacts, Signal, SignalSet,
-    decide_with,
+    ApplicableLaw, CountFloors, Decision, ListPurpose, ProfileRead, Ratio, RequestFacts, Signal,
+    SignalSet, decide_with,
 };
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
@@ -262,6 +262,7 @@ impl RecommendService {
         };
         let request = RecommendationInput {
             decision,
+            floors: self.find_floors(decision),
             query,
             now,
             location: &caller.location,
@@ -331,18 +332,19 @@ impl RecommendService {
         })
     }
 
+    pub(super) fn find_floors(&self, decision: &Decision) -> CountFloors {
+        self.context.policy.find_release_floors(decision.count_floors(), self.context.now())
+    }
+
     pub(super) fn popular_items(&self, decision: &Decision) -> Arc<PopularItems> {
         if !decision.granted_signals.contains(Signal::Aggregate) {
             return Arc::default();
         }
-        let k_min = decision.k_min();
+        let floors = self.find_floors(decision);
+        let k_min = floors.k_min;
         let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
-        let rough = lists.as_ref().and_then(|lists| {
-            Some((
-                lists.lists.find_rough(decision.support_floor(), k_min)?,
-                lists.numbering.item_ids(),
-            ))
-        });
+        let rough = lists.as_ref().filter(|it| it.lists.has_floor(floors.for_ordinary_items()));
+        let rough = rough.map(|it| (&it.lists.rough, it.numbering.item_ids()));
         let release = || {
             let mut released = match self.users.shards.list_popularity() {
                 Some(groups) => release_popular_items(groups.iter().map(Arc::as_ref), k_min),

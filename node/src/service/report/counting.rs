@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::limits;
-use bailiwick_core::policy::{ClosedEnum as _, LimitKind, PersonalizationToggle};
+use bailiwick_core::policy::{ClosedEnum as _, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, TallyKind, day_to_month};
 use bailiwick_node_users::{ConsentState, census_to_row};
 use bailiwick_proto::store::{ListLabel, TallyChange};
@@ -126,11 +126,7 @@ impl EventService {
         let mut k_min = None;
         let find_floor = || {
             context.require_policy_lease().ok()?;
-            Some(context.policy.find_longest_limit(
-                context.domain(),
-                LimitKind::KMin,
-                context.now(),
-            ))
+            Some(context.policy.find_floors(context.now()).k_min)
         };
         let census = Vec::from_iter(census.into_iter().map(|((day, name), cell)| {
             let k_min = *k_min.get_or_insert_with(find_floor);

@@ -7,7 +7,6 @@ mod experiments;
 mod made_up;
 mod revenue;
 
-use bailiwick_core::policy::LimitKind;
 use bailiwick_core::report::{Tally, TallyKind};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::{read_revenue, read_tallies};
@@ -75,7 +74,7 @@ impl EventService {
         let shards = self.users.shards.list_confirmed(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
         context.require_policy_lease()?;
-        let k_min = context.policy.find_longest_limit(context.domain(), LimitKind::KMin, now);
+        let k_min = context.policy.find_floors(now).k_min;
         let today = u32::try_from(now.0 / DAY_MS).unwrap_or_default();
         let first = (today + 1).saturating_sub(request.days.unwrap_or(DAYS_DEFAULT)).max(1);
         let only_row = request.row.as_deref().filter(|row| !row.is_empty()).map(shorten_row_name);

@@ -4,8 +4,8 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, OrderLine, OrderRow,
-    RevenueChange, SaltRow, TallyChange, UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, EventWitness,
+    OrderLine, OrderRow, RevenueChange, SaltRow, TallyChange, UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
@@ -14,7 +14,9 @@ use super::baskets::BasketWriter;
 use super::tallies::{add_revenue, add_tally, add_to_census};
 use crate::crypto::{DataKey, UserKey};
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{CountedUser, CountingPolicy, count_user, counter_key, day_of};
+use crate::rows::counters::{
+    CountedUser, CounterChange, CountingPolicy, count_user, day_of, locate_counter,
+};
 use crate::rows::event::{EventKind, UserEvent, check_event_count};
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::schema::{FORMAT, UsersRowKind, dedup_hash_key, kind_key, pair_key};
@@ -24,6 +26,8 @@ const DEDUP_HASH_BYTES: usize = 16;
 /// The most expired deduplication hashes that one command deletes. Their salt is deleted at once, so the deduplication
 /// hashes mean nothing any more.
 const EXPIRED_HASHES_MAX: usize = 4096;
+/// The value of a deduplication hash that the shop has not brought yet.
+const UNCONFIRMED_HASH: &[u8] = &[1];
 /// The most items of an order that make pairs, up to log version 13.
 const PLAIN_PAIR_LINES_MAX: usize = 20;
 
@@ -40,33 +44,45 @@ pub(crate) fn apply(
         );
     }
     let salt = salt_for_day(batch, change)?;
-    let OpenBody { events, tallies, revenue, census, baskets } = open_body(batch, change, &salt)?;
+    let OpenBody { events, tallies, revenue, census, baskets, witness } =
+        open_body(batch, change, &salt)?;
     delete_expired_hashes(batch, day);
     let mut outcome = CommandOutcome::default();
     let mut purchases = Vec::new();
     for (event, item) in &events {
-        if !insert_dedup_hash(batch, day, &event.event_mark)? {
+        let news = witness_hash(batch, dedup_hash_key(day, &event.event_mark), witness)?;
+        if news == Some(witness) {
+            outcome.accepted += 1;
+        } else {
             outcome.duplicates += 1;
-            continue;
         }
-        outcome.accepted += 1;
+        let Some(witness) = news else { continue };
         let has_orders = batch.log_version() >= LogVersion::ORDER_PAIRS;
-        if event.weight > 0.0 && insert_dedup_hash(batch, day, &event.person_mark)? {
-            let counted = if baskets.as_ref().is_some_and(|change| change.lacks_customer) {
+        if event.weight > 0.0
+            && let Some(witness) =
+                witness_hash(batch, dedup_hash_key(day, &event.person_mark), witness)?
+        {
+            let user = if baskets.as_ref().is_some_and(|change| change.lacks_customer) {
                 CountedUser::Unknown
             } else {
                 CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) }
             };
-            count_user(batch, counter_key(item.as_str()), &counted, event.weight, now)?;
+            let key = locate_counter(batch, item.as_str())?;
+            count_user(
+                batch,
+                key,
+                &CounterChange { user, witness, weight: event.weight, at: now },
+            )?;
         }
         if event.weight > 0.0 && has_orders && event.order_mark.len() == DEDUP_HASH_BYTES {
             purchases.push(event);
         }
     }
     if let Some(change) = &baskets {
-        let writer = BasketWriter { day, salt: &salt, change };
+        let writer = BasketWriter { day, salt: &salt, change, witness };
         writer.add_purchases(batch, &purchases)?;
         writer.add_joint_buyers(batch)?;
+        writer.seal_counters(batch)?;
     } else {
         purchases.iter().try_for_each(|event| count_pairs(batch, day, now, &salt, event))?;
     }
@@ -126,7 +142,8 @@ fn count_pairs(
     let kind_mark = kind.map(|_| event.kind_mark.clone()).unwrap_or_default();
     let mut count_once = |dedup_hash: &[u8], key| {
         if insert_dedup_hash(batch, day, dedup_hash)? {
-            count_user(batch, key, &CountedUser::Anonymous { day, event_day: None }, 1.0, now)?;
+            let user = CountedUser::Anonymous { day, event_day: None };
+            count_user(batch, key, &CounterChange::confirmed(user, now))?;
         }
         Ok::<_, ApplyError>(())
     };
@@ -207,6 +224,7 @@ struct OpenBody {
     revenue: Vec<RevenueChange>,
     census: Vec<CensusRow>,
     baskets: Option<BasketChange>,
+    witness: EventWitness,
 }
 
 fn open_body(
@@ -220,6 +238,8 @@ fn open_body(
     let body = AggregateBody::decode(plain.as_slice())
         .map_err(|_| CommandRefusal::malformed("the events could not be read"))?;
     check_event_count(body.events.len())?;
+    let has_witness = batch.log_version() >= LogVersion::COUNT_RELEASE;
+    let witness = if has_witness { body.witness() } else { EventWitness::Shop };
     // A replica of an earlier release would skip the field.
     let tallies = if batch.log_version() >= LogVersion::REPORT { body.tallies } else { Vec::new() };
     let revenue = if batch.log_version() >= LogVersion::SALES { body.revenue } else { Vec::new() };
@@ -235,6 +255,7 @@ fn open_body(
         revenue,
         census,
         baskets,
+        witness,
     })
 }
 
@@ -259,6 +280,22 @@ fn insert_dedup_hash(
         return Ok(false);
     }
     batch.put(key, Vec::new()).map(|()| true)
+}
+
+/// Sets a deduplication hash for a witness. Returns the way in which its word counts, or `None` if it says nothing new.
+fn witness_hash(
+    batch: &mut CommandBatch<'_, '_>,
+    key: Vec<u8>,
+    witness: EventWitness,
+) -> Result<Option<EventWitness>, ApplyError> {
+    let is_browser = witness == EventWitness::Browser;
+    let news = match batch.get(&key) {
+        None => witness,
+        Some(value) if value == UNCONFIRMED_HASH && !is_browser => EventWitness::ShopAfterBrowser,
+        Some(_) => return Ok(None),
+    };
+    batch.put(key, if is_browser { UNCONFIRMED_HASH.into() } else { Vec::new() })?;
+    Ok(Some(news))
 }
 
 /// Deletes some deduplication hashes of the days before `day`. Returns whether more may be left.

@@ -5,21 +5,23 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::ORDER_LINES_MAX;
 use bailiwick_core::rng::hash_text;
 use bailiwick_proto::store::{
     AggregateEvent, BasketChange, BasketKeyRow, BasketLine, BasketRow, BuyerOrder, BuyerRow,
-    JointBuyers, LineageRow,
+    CounterRow, EventWitness, FormerCounter, JointBuyers, LineageRow,
 };
 use prost::Message as _;
 
 use crate::crypto::DataKey;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::ApplyError;
+use crate::rows::counters::{day_of, locate_counter};
+use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::schema::{FORMAT, ROW_BYTES_MAX, UsersRowKind, dedup_hash_key};
 
 /// This many pairs of the longest ids fit a row.
-const JOINT_BUYERS_PER_ROW: usize = 200;
+const PAIRS_PER_ROW: usize = 160;
 const _: () =
     assert!(ORDER_LINES_MAX == 50, "another number needs a log version, and a bit for each line");
 
@@ -28,6 +30,7 @@ pub(super) struct BasketWriter<'a> {
     pub(super) day: u32,
     pub(super) salt: &'a DataKey,
     pub(super) change: &'a BasketChange,
+    pub(super) witness: EventWitness,
 }
 
 impl BasketWriter<'_> {
@@ -41,14 +44,14 @@ impl BasketWriter<'_> {
             return Ok(());
         }
         let basket_key = self.store_key(batch)?;
-        let lineage: Option<LineageRow> = batch.get_plain(&UsersRowKind::Lineage.prefix())?;
         let empty = BasketRow {
             format: FORMAT,
             lacks_customer: self.change.lacks_customer,
-            divisions: lineage.map_or(0, |row| row.former_groups.len() as u32),
+            divisions: count_divisions(batch)?,
+            is_unconfirmed: self.witness == EventWitness::Browser,
             ..BasketRow::default()
         };
-        let buyer_at = dedup_hash_key(self.day, &self.change.buyer_mark);
+        let buyer_at = dedup_hash_key(self.day, &self.name_row(&self.change.buyer_mark));
         let mut buyer: BuyerRow = batch.get_sealed(self.salt, &buyer_at)?.unwrap_or_default();
         let mut orders = BTreeMap::<_, Vec<_>>::new();
         for purchase in purchases {
@@ -59,7 +62,7 @@ impl BasketWriter<'_> {
             if buyer.encoded_len() >= ROW_BYTES_MAX {
                 break;
             }
-            let at = UsersRowKind::Basket.day_key(self.day, mark);
+            let at = UsersRowKind::Basket.day_key(self.day, &self.name_row(mark));
             let mut basket = batch.get_sealed(&basket_key, &at)?.unwrap_or_else(|| empty.clone());
             for purchase in lines {
                 basket.order_day = basket.order_day.max(purchase.day.min(self.day));
@@ -70,13 +73,61 @@ impl BasketWriter<'_> {
         batch.put_sealed(self.salt, buyer_at, &BuyerRow { format: FORMAT, ..buyer })
     }
 
+    /// A browser has rows of its own. So it can neither add to the shop's basket, nor make a line of it a repeat.
+    fn name_row(&self, mark: &[u8]) -> Vec<u8> {
+        if self.witness == EventWitness::Browser {
+            self.salt.keyed_hash("unconfirmed", &[mark]).into()
+        } else {
+            mark.into()
+        }
+    }
+
+    /// Replaces plain counters by sealed ones. Each still expires by the day of its last count. A damaged pair goes.
+    pub(super) fn seal_counters(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
+        let is_of_orders = |key: &[u8]| {
+            matches!(
+                UsersRowKind::from_key(key),
+                Some(UsersRowKind::Pair | UsersRowKind::KindCounter)
+            )
+        };
+        for key in self.change.counters_to_delete.iter().filter(|key| is_of_orders(key)) {
+            batch.delete(key.clone());
+        }
+        let mut by_day = BTreeMap::<_, Vec<_>>::new();
+        for key in &self.change.counters_to_seal {
+            if let Some(item) = UsersRowKind::Counter.read_name(key) {
+                locate_counter(batch, item)?;
+            } else if is_of_orders(key) {
+                if let Some(row) = skip_damaged(batch.get_plain::<CounterRow>(key))?.flatten() {
+                    let day = day_of(UnixMillis(row.at_ms)).unwrap_or_default().min(self.day);
+                    by_day
+                        .entry(day)
+                        .or_default()
+                        .push(FormerCounter { key: key.clone(), row: Some(row) });
+                }
+                batch.delete(key.clone());
+            }
+        }
+        for (day, counters) in by_day {
+            let basket_key = self.store_key(batch)?;
+            let divisions = count_divisions(batch)?;
+            for counters in counters.chunks(PAIRS_PER_ROW).map(<[FormerCounter]>::to_vec) {
+                let row = BasketRow { format: FORMAT, counters, divisions, ..BasketRow::default() };
+                let hash = self.salt.keyed_hash("counters", &[&row.encode_to_vec()]);
+                let name = [&hash[..], &self.day.to_be_bytes()].concat();
+                batch.put_sealed(&basket_key, UsersRowKind::Basket.day_key(day, &name), &row)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Stores the buyers that an import has seen for pairs.
     pub(super) fn add_joint_buyers(
         &self,
         batch: &mut CommandBatch<'_, '_>,
     ) -> Result<(), ApplyError> {
         for joint_buyers in
-            self.change.joint_buyers.chunks(JOINT_BUYERS_PER_ROW).map(<[JointBuyers]>::to_vec)
+            self.change.joint_buyers.chunks(PAIRS_PER_ROW).map(<[JointBuyers]>::to_vec)
         {
             let basket_key = self.store_key(batch)?;
             let row = BasketRow { format: FORMAT, joint_buyers, ..BasketRow::default() };
@@ -94,6 +145,11 @@ impl BasketWriter<'_> {
         }
         Ok(self.salt.derive_basket_key())
     }
+}
+
+fn count_divisions(batch: &CommandBatch<'_, '_>) -> Result<u32, ApplyError> {
+    let lineage: Option<LineageRow> = batch.get_plain(&UsersRowKind::Lineage.prefix())?;
+    Ok(lineage.map_or(0, |row| row.former_groups.len() as u32))
 }
 
 /// Adds a purchase to both rows. If two short hashes collide, a pair passes for a repeat, which is the safe side.

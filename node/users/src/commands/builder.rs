@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::ids::{DomainId, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
@@ -25,14 +25,16 @@ use prost::Message as _;
 use super::anonymous_events::anonymize_event;
 use super::checks::check_room_for_events;
 use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
-use crate::read::{RowReader, UserReadError, read_erasure_record, read_salt, read_wrapped_key};
+use crate::read::{
+    RowReader, UserReadError, read_erasure_record, read_merged_users, read_salt, read_wrapped_key,
+};
 use crate::rows::consent::{ConsentPatch, DeclaredInterests};
 use crate::rows::counters::{CountingPolicy, day_of};
 use crate::rows::event::{EventKind, UserEvent, check_events};
 use crate::rows::facts::StoredRequestFacts;
 use crate::rows::outcome::CommandRefusal;
 use crate::rows::row_cipher::RowCipher;
-use crate::rows::schema::FORMAT;
+use crate::rows::schema::{FORMAT, pair_key_to_items};
 use crate::rows::tombstone::EventArrival;
 
 /// The error for a command that could not be built. Nothing was proposed.
@@ -344,18 +346,21 @@ impl CommandBuilder {
         let arrival =
             EventArrival { origin: self.origin, asked_at, log_version: LogVersion::NEWEST };
         let is_erased = |event: &UserEvent| erasure.covers_event(event, arrival, has);
+        // A merged guest is no further person. Its account may be in another group, under another salt.
+        let lacks_customer = !counting.has_customer()
+            || read_merged_users(reader, &self.cipher, user)?.account.is_some();
+        let has_purchases = events.iter().any(|event| event.kind == EventKind::Purchase);
         self.build_aggregate(reader, now, |salt| {
             let remaining = events.iter().filter(|event| !is_erased(event));
-            let baskets = events.iter().any(|event| event.kind == EventKind::Purchase).then(|| {
-                BasketChange {
-                    buyer_mark: salt.keyed_hash("buyer", &[user.as_bytes()]).into(),
-                    lacks_customer: counting == CountingPolicy::WeightOnly,
-                    ..BasketChange::default()
-                }
+            let baskets = (has_purchases || lacks_customer).then(|| BasketChange {
+                buyer_mark: salt.keyed_hash("buyer", &[user.as_bytes()]).into(),
+                lacks_customer,
+                ..BasketChange::default()
             });
             let events =
                 remaining.map(|event| anonymize_event(salt, user, event, counting)).collect();
-            AggregateBody { events, baskets, ..AggregateBody::default() }
+            let witness = counting.to_witness().into();
+            AggregateBody { events, baskets, witness, ..AggregateBody::default() }
         })
     }
 
@@ -401,6 +406,22 @@ impl CommandBuilder {
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         let baskets = Some(BasketChange { joint_buyers: buyers.into(), ..BasketChange::default() });
+        self.build_aggregate(reader, now, |_| AggregateBody { baskets, ..AggregateBody::default() })
+    }
+
+    /// Seals these plain counters, and deletes those of pairs with a sensitive item. It needs log version 14.
+    pub fn seal_counters(
+        &self,
+        reader: &RowReader,
+        keys: Vec<Vec<u8>>,
+        is_sensitive: impl Fn(&ItemId) -> bool,
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let (counters_to_delete, counters_to_seal) = keys
+            .into_iter()
+            .partition(|key| pair_key_to_items(key).iter().flatten().any(&is_sensitive));
+        let baskets =
+            Some(BasketChange { counters_to_seal, counters_to_delete, ..BasketChange::default() });
         self.build_aggregate(reader, now, |_| AggregateBody { baskets, ..AggregateBody::default() })
     }
 

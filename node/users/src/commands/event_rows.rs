@@ -8,7 +8,7 @@ use bailiwick_raft::store::machine::KeyValue;
 
 use super::user_writer::UserWriter;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
+use crate::rows::counters::{count_linked_user, day_of, uncount_user};
 use crate::rows::event::{UserEvent, event_row_key};
 use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::schema::UsersRowKind;
@@ -30,7 +30,7 @@ pub(super) fn put_event(
 ) -> Result<(), ApplyError> {
     if let Some(now) = counted_at {
         batch.put(item_user_key(writer, event), Vec::new())?;
-        count_user(batch, counter_key(event.item.as_str()), &CountedUser::Linked, 1.0, now)?;
+        count_linked_user(batch, event.item.as_str(), now)?;
     }
     let row = EventRow { counted_day: counted_at.and_then(day_of), ..event.to_row() };
     batch.put_sealed(&writer.key, event_row_key(&writer.user, &writer.key, &event.id), &row)

@@ -10,7 +10,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{CounterRow, JointBuyers, OrderMarkRow, OrderSpanRow, OrdersChange};
 
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{counter_key, day_of};
+use crate::rows::counters::{counter_key, day_of, locate_counter};
 use crate::rows::event::UserEvent;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::schema::{FORMAT, UsersRowKind, kind_key, pair_key};
@@ -34,9 +34,13 @@ pub(super) fn apply(
         }
         let at_ms = i64::from(marked_day) * DAY_MS;
         let new = CounterRow { format: FORMAT, at_ms, ..CounterRow::default() };
-        let row = batch.get_plain(key)?.unwrap_or(new);
+        let key = match UsersRowKind::Counter.read_name(key) {
+            Some(item) => locate_counter(batch, item)?,
+            None => key.clone(),
+        };
+        let row = batch.get_plain(&key)?.unwrap_or(new);
         let joint_people = row.joint_people.max(*people);
-        batch.put_plain(key.clone(), &CounterRow { joint_people, ..row })?;
+        batch.put_plain(key, &CounterRow { joint_people, ..row })?;
     }
     Ok(CommandOutcome::default())
 }

@@ -21,7 +21,7 @@ use crate::crypto::{DataKey, UserKey};
 use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
-use crate::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
+use crate::rows::counters::{count_linked_user, day_of, uncount_user};
 use crate::rows::departures::note_departure;
 use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
 use crate::rows::outcome::ApplyError;
@@ -431,6 +431,10 @@ impl UserWriter {
             }
         }
         record.drop_unlisted_counts();
+        // A person counts under the account alone, however many guests it has.
+        if record.role == UserRole::Guest && batch.log_version() >= LogVersion::COUNT_RELEASE {
+            record.counted_days.clear();
+        }
         if batch.log_version() >= LogVersion::PERSONS {
             let events = self.buckets.values().flat_map(|bucket| &bucket.events);
             let events = events.map(|event| (event.item.as_str(), event.at.0));
@@ -472,13 +476,7 @@ impl UserWriter {
         for (item, day) in
             after.iter().filter(|(item, day)| before.and_then(|it| it.get(*item)) != Some(day))
         {
-            count_user(
-                batch,
-                counter_key(item),
-                &CountedUser::Linked,
-                1.0,
-                UnixMillis(i64::from(*day) * DAY_MS),
-            )?;
+            count_linked_user(batch, item, UnixMillis(i64::from(*day) * DAY_MS))?;
         }
         Ok(())
     }

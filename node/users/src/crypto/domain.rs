@@ -76,6 +76,7 @@ pub struct DomainSecret {
     erasure_key: SecretKey,
     backup_key: DataKey,
     name_key: DataKey,
+    pub(crate) counter_key: DataKey,
     order_key: SecretKey,
 }
 
@@ -89,6 +90,7 @@ impl DomainSecret {
             erasure_key: secret.derive_key("erasure receipts"),
             backup_key: DataKey::from_secret(secret.derive_key("backups")),
             name_key: DataKey::from_secret(secret.derive_key("names")),
+            counter_key: DataKey::from_secret(secret.derive_key("counters")),
             order_key: secret.derive_key("orders"),
         }
     }

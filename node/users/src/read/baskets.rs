@@ -5,23 +5,29 @@ use std::collections::BTreeMap;
 use bailiwick_proto::store::{BasketKeyRow, BasketLine, BasketRow, JointBuyers};
 
 use super::{GroupCount, GroupCounts, RowReader, UserReadError, read_lineage, scan_all};
+use crate::rows::counters::set_users_aside;
 use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::{UsersRowKind, kind_key_to_kinds, pair_key_to_items};
+use crate::rows::schema::UsersRowKind;
+
+/// The bytes of the hash in a basket's key.
+const HASH_BYTES: usize = 16;
 
 /// One aggregate order.
 #[derive(PartialEq)]
-pub(super) struct CountedBasket {
-    pub(super) lines: Box<[BasketLine]>,
-    pub(super) line_count: u32,
-    pub(super) order_day: u32,
+pub(crate) struct CountedBasket {
+    pub(crate) lines: Box<[BasketLine]>,
+    pub(crate) line_count: u32,
+    pub(crate) order_day: u32,
     /// The day of the salt that told its buyer from others.
-    pub(super) counted_day: u32,
-    pub(super) buyer: BasketBuyer,
+    pub(crate) counted_day: u32,
+    pub(crate) buyer: BasketBuyer,
+    /// True if a browser has stated it.
+    pub(crate) is_unconfirmed: bool,
 }
 
 /// The way in which the buyer of a basket counts towards a floor.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum BasketBuyer {
+pub(crate) enum BasketBuyer {
     /// The buyer is of this group, and so of no other.
     Current,
     /// The buyer came before the group's first division, and may be of another group now.
@@ -50,13 +56,22 @@ pub(super) fn read_baskets(
         }
     }
     for (at, value) in rows {
-        let Some((counted_day, _)) = UsersRowKind::Basket.read_day_part(&at) else { continue };
-        let Some(key) = keys.get(&counted_day) else { continue };
+        let Some((counted_day, name)) = UsersRowKind::Basket.read_day_part(&at) else { continue };
+        let key_day = name.get(HASH_BYTES..).and_then(|rest| rest.try_into().ok());
+        let Some(key) = keys.get(&key_day.map_or(counted_day, u32::from_be_bytes)) else {
+            continue;
+        };
         let Ok(row) = cipher.open_row::<BasketRow>(key, &at, &value) else { continue };
         for JointBuyers { key, people } in &row.joint_buyers {
             let count = GroupCount { joint_users: *people, ..GroupCount::default() };
-            counts.pairs.extend(pair_key_to_items(key).map(|items| (items, count)));
-            counts.kinds.extend(kind_key_to_kinds(key).map(|kinds| (kinds, count)));
+            counts.add_order_counter(key, count);
+        }
+        for former in row.counters {
+            let mut counter = former.row.unwrap_or_default();
+            if row.divisions != divisions {
+                set_users_aside(&mut counter, row.divisions == 0);
+            }
+            counts.add_order_counter(&former.key, GroupCount::from_row(&counter));
         }
         let buyer = match row.divisions {
             _ if row.lacks_customer => BasketBuyer::Unproven,
@@ -64,13 +79,14 @@ pub(super) fn read_baskets(
             0 => BasketBuyer::Former,
             _ => BasketBuyer::Unproven,
         };
-        let BasketRow { lines, line_count, order_day, .. } = row;
+        let BasketRow { lines, line_count, order_day, is_unconfirmed, .. } = row;
         counts.baskets.push(CountedBasket {
             lines: lines.into(),
             line_count,
             order_day,
             counted_day,
             buyer,
+            is_unconfirmed,
         });
     }
     Ok(())

@@ -1,15 +1,14 @@
 //! The counts that a group hands to the builder of its domain's lists. They name items, and no users.
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::limits::EVENTS_MAX;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
 
 use super::baskets::{CountedBasket, read_baskets};
 use super::{RowReader, UserReadError, scan_all};
 use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::{
-    UsersRowKind, counter_key_to_item, kind_key_to_kinds, pair_key_to_items,
-};
+use crate::rows::schema::{SEALED_NAME_MARK, UsersRowKind, kind_key_to_kinds, pair_key_to_items};
 
 /// The counter of an item or a pair in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -33,39 +32,23 @@ pub struct GroupCount {
 }
 
 /// All counters and baskets of one group.
-#[derive(PartialEq)]
+#[derive(PartialEq, Default)]
 pub struct GroupCounts {
     /// The counters of items.
     pub items: Vec<(ItemId, GroupCount)>,
+    /// The same without the events that only a browser has stated.
+    pub confirmed_items: Vec<(ItemId, GroupCount)>,
     /// The counters of pairs from before log version 14, and the joint buyers of each later import.
-    pub pairs: Vec<([ItemId; 2], GroupCount)>,
+    pub(crate) pairs: Vec<([ItemId; 2], GroupCount)>,
     /// The same for kinds and pairs of kinds.
-    pub kinds: Vec<(Vec<u64>, GroupCount)>,
+    pub(crate) kinds: Vec<(Vec<u64>, GroupCount)>,
     /// The aggregate orders, by the day of their counting. Only their sums leave this crate.
-    pub(super) baskets: Vec<CountedBasket>,
+    pub(crate) baskets: Vec<CountedBasket>,
 }
 
-/// Reads all counters of a group. Blocks on the disk.
-pub fn read_counts(reader: &RowReader, cipher: &RowCipher) -> Result<GroupCounts, UserReadError> {
-    let mut counts = GroupCounts {
-        items: read_counters(reader, UsersRowKind::Counter, counter_key_to_item)?,
-        pairs: read_counters(reader, UsersRowKind::Pair, pair_key_to_items)?,
-        kinds: read_counters(reader, UsersRowKind::KindCounter, kind_key_to_kinds)?,
-        baskets: Vec::new(),
-    };
-    read_baskets(reader, cipher, &mut counts)?;
-    Ok(counts)
-}
-
-fn read_counters<K>(
-    reader: &RowReader,
-    kind: UsersRowKind,
-    parse_key: fn(&[u8]) -> Option<K>,
-) -> Result<Vec<(K, GroupCount)>, UserReadError> {
-    let mut counters = Vec::new();
-    for (key, value) in scan_all(reader, &kind.prefix())? {
-        let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
-        let count = GroupCount {
+impl GroupCount {
+    pub(super) fn from_row(row: &CounterRow) -> Self {
+        Self {
             users: row.people.max(row.day_best),
             linked_users: row.people,
             joint_users: row.joint_people,
@@ -74,8 +57,61 @@ fn read_counters<K>(
             weight: row.weight as f32,
             recent: row.recent as f32,
             recent_day: UnixMillis(i64::from(row.recent_day) * DAY_MS),
-        };
-        counters.extend(parse_key(&key).map(|key| (key, count)));
+        }
     }
-    Ok(counters)
+}
+
+impl GroupCounts {
+    /// Adds the counter of a pair or of kinds.
+    pub(super) fn add_order_counter(&mut self, key: &[u8], count: GroupCount) {
+        self.pairs.extend(pair_key_to_items(key).map(|items| (items, count)));
+        self.kinds.extend(kind_key_to_kinds(key).map(|kinds| (kinds, count)));
+    }
+}
+
+/// Reads all counters of a group. Blocks on the disk.
+pub fn read_counts(reader: &RowReader, cipher: &RowCipher) -> Result<GroupCounts, UserReadError> {
+    let mut counts = GroupCounts::default();
+    // Sealed rows come first, so that a counter which is sealed meanwhile does not count twice.
+    read_baskets(reader, cipher, &mut counts)?;
+    for kind in [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter] {
+        for (key, value) in scan_all(reader, &kind.prefix())? {
+            let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
+            let count = GroupCount::from_row(&row);
+            if let Some(item) = cipher.open_counter_key(&key) {
+                let confirmed = row.confirmed.as_deref().map_or(count, GroupCount::from_row);
+                counts.confirmed_items.push((
+                    item.clone(),
+                    GroupCount { joint_users: count.joint_users, ..confirmed },
+                ));
+                counts.items.push((item, count));
+            } else {
+                counts.add_order_counter(&key, count);
+            }
+        }
+    }
+    Ok(counts)
+}
+
+/// Lists the next keys of counters that name their items or kinds in plain text. The list is empty at the end.
+pub fn list_plain_counters(
+    reader: &RowReader,
+    after: &[u8],
+) -> Result<Vec<Vec<u8>>, UserReadError> {
+    // These stand in the order of their keys.
+    for kind in [UsersRowKind::KindCounter, UsersRowKind::Counter, UsersRowKind::Pair] {
+        let prefix = kind.prefix();
+        if after > prefix.as_slice() && !after.starts_with(&prefix) {
+            continue;
+        }
+        let start = match kind {
+            UsersRowKind::Counter => kind.named_key([SEALED_NAME_MARK + 1]),
+            _ => kind.prefix(),
+        };
+        let rows = reader.scan_prefix(&prefix, Some(after.max(&start)), EVENTS_MAX)?;
+        if !rows.is_empty() {
+            return Ok(rows.into_iter().map(|row| row.key.into()).collect());
+        }
+    }
+    Ok(Vec::new())
 }

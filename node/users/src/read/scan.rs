@@ -6,6 +6,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::{Expire, KeyRenewal, ScanRow, UserRole};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::KeyValue;
+use bailiwick_raft::types::LogVersion;
 
 use super::{
     EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
@@ -87,7 +88,20 @@ impl ScannedUser<'_> {
 
     /// Returns whether an expiry has something to delete or to convert.
     pub fn is_due(&self, limits: RetentionLimits) -> bool {
-        self.rows.record.is_due(limits)
+        self.rows.record.is_due(limits) || self.is_counted_guest()
+    }
+
+    /// Returns whether an earlier release has left a merged guest in the counters. Any command takes it out.
+    fn is_counted_guest(&self) -> bool {
+        let UserRows { reader, cipher, person, record, .. } = &self.rows;
+        let read_with_counts = || {
+            let row = reader.get(&UsersRowKind::Key.user_row_key(person)).ok()??;
+            let (_, _, record) = cipher.open_key_row(person, &row, true).ok()?;
+            record
+        };
+        record.role == UserRole::Guest
+            && reader.log_version() >= LogVersion::COUNT_RELEASE
+            && read_with_counts().is_some_and(|record| !record.counted_days.is_empty())
     }
 
     /// Draws a new data key for the user, if the present one is of an earlier epoch.

@@ -7,7 +7,8 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::Decision;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::CounterRow;
+use bailiwick_proto::store::{CounterRow, EventWitness};
+use bailiwick_raft::types::LogVersion;
 
 use super::command_batch::CommandBatch;
 use super::event::UserEvent;
@@ -26,15 +27,33 @@ pub(crate) fn day_of(at: UnixMillis) -> Option<u32> {
 /// The choice whether a user is counted for items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CountingPolicy {
-    /// The user is counted.
+    /// The user is counted. For aggregate events, this is the shop's word.
     Counted,
     /// The user is not counted. The pack limits what sums may reveal, and counters have no noise.
     Uncounted,
     /// The purchases add weight, and no user: their order has no customer. It needs log version 14.
     WeightOnly,
+    /// Only a browser has stated the aggregate events. They count where `k_min` people stand behind a count.
+    Unconfirmed,
+    /// The shop states purchases that were counted as `Unconfirmed`. They now count below `k_min`, and nowhere twice.
+    Confirming,
+    /// The same for an order without a customer.
+    ConfirmingWeight,
 }
 
 impl CountingPolicy {
+    pub(crate) fn to_witness(self) -> EventWitness {
+        match self {
+            Self::Counted | Self::Uncounted | Self::WeightOnly => EventWitness::Shop,
+            Self::Unconfirmed => EventWitness::Browser,
+            Self::Confirming | Self::ConfirmingWeight => EventWitness::ShopAfterBrowser,
+        }
+    }
+
+    pub(crate) fn has_customer(self) -> bool {
+        !matches!(self, Self::WeightOnly | Self::ConfirmingWeight)
+    }
+
     /// Returns the choice that a decision on events allows.
     pub fn from_decision(decision: &Decision) -> Self {
         match decision.epsilon_max() {
@@ -70,29 +89,89 @@ pub(crate) enum CountedUser {
     Linked,
     /// A user with anonymous events, who is counted once a day. From log version 7 on, the event's own day is known.
     Anonymous { day: u32, event_day: Option<u32> },
-    /// The buyer of an order without a customer, who may be any of the others.
+    /// A merged guest, or the buyer of an order without a customer, who may be any of the others.
     Unknown,
 }
 
-/// Returns the key of an item's counter.
+/// Returns the plain key of an item's counter.
 pub(crate) fn counter_key(item: &str) -> Vec<u8> {
     UsersRowKind::Counter.named_key(item)
 }
 
-/// Adds one user with `weight` to the counter of an item or a pair.
-///
-/// INVARIANT: users with linked events and users of different days may be the same people. So their numbers add
-/// up only as far as `joint_people` proves it.
+/// Returns the key under which an item's counter stands. From log version 14 on, a plain one moves to its sealed key.
+pub(crate) fn locate_counter(
+    batch: &mut CommandBatch<'_, '_>,
+    item: &str,
+) -> Result<Vec<u8>, ApplyError> {
+    let sealed = batch.cipher.seal_counter_key(item)?;
+    if batch.contains_key(&sealed) {
+        return Ok(sealed);
+    }
+    let plain = counter_key(item);
+    if batch.log_version() < LogVersion::COUNT_RELEASE {
+        return Ok(plain);
+    }
+    if let Some(row) = batch.get(&plain) {
+        batch.put(sealed.clone(), row.into())?;
+        batch.delete(plain);
+    }
+    Ok(sealed)
+}
+
+/// One user's part of a counter.
+pub(crate) struct CounterChange {
+    pub(crate) user: CountedUser,
+    pub(crate) witness: EventWitness,
+    pub(crate) weight: f64,
+    pub(crate) at: UnixMillis,
+}
+
+impl CounterChange {
+    /// Returns the change by a user who counts below `k_min` too.
+    pub(crate) fn confirmed(user: CountedUser, at: UnixMillis) -> Self {
+        Self { user, witness: EventWitness::Shop, weight: 1.0, at }
+    }
+}
+
+/// Adds a user with linked events to an item's counter.
+pub(crate) fn count_linked_user(
+    batch: &mut CommandBatch<'_, '_>,
+    item: &str,
+    at: UnixMillis,
+) -> Result<(), ApplyError> {
+    let key = locate_counter(batch, item)?;
+    count_user(batch, key, &CounterChange::confirmed(CountedUser::Linked, at))
+}
+
+/// Adds one user to the counter of an item or a pair. An event adds once to the whole, and once to its confirmed part.
 pub(crate) fn count_user(
     batch: &mut CommandBatch<'_, '_>,
     key: Vec<u8>,
-    counted: &CountedUser,
-    weight: f64,
-    at: UnixMillis,
+    change: &CounterChange,
 ) -> Result<(), ApplyError> {
     let mut row: CounterRow = batch.get_plain(&key)?.unwrap_or_default();
     row.format = FORMAT;
-    match counted {
+    if change.witness != EventWitness::Shop && row.confirmed.is_none() {
+        row.confirmed = Some(Box::new(CounterRow { joint_people: 0, ..row.clone() }));
+    }
+    if let Some(confirmed) = &mut row.confirmed
+        && change.witness != EventWitness::Browser
+    {
+        add_user(confirmed, change);
+    }
+    if change.witness == EventWitness::ShopAfterBrowser {
+        // The row expires by the day of the whole.
+        add_weight(&mut row, 0.0, change.at);
+    } else {
+        add_user(&mut row, change);
+    }
+    batch.put_plain(key, &row)
+}
+
+/// INVARIANT: users with linked events and users of different days may be the same people. So their numbers add
+/// up only as far as `joint_people` proves it.
+fn add_user(row: &mut CounterRow, change: &CounterChange) {
+    match &change.user {
         CountedUser::Linked => row.people = row.people.saturating_add(1),
         CountedUser::Unknown => row.has_unowned_weight = true,
         CountedUser::Anonymous { day, event_day } => {
@@ -102,11 +181,23 @@ pub(crate) fn count_user(
             }
             row.day_people = row.day_people.saturating_add(1);
             row.day_best = row.day_best.max(row.day_people);
-            event_day.iter().for_each(|event_day| add_recent(&mut row, *event_day));
+            event_day.iter().for_each(|event_day| add_recent(row, *event_day));
         }
     }
-    add_weight(&mut row, weight, at);
-    batch.put_plain(key, &row)
+    add_weight(row, change.weight, change.at);
+}
+
+/// Closes the counts of aggregate events when a group is divided. Their users will count again in the new groups. The
+/// counts of a second division are of the same people as those of the first, so they are dropped.
+pub(crate) fn set_users_aside(row: &mut CounterRow, is_first_division: bool) {
+    if is_first_division {
+        row.former_best = row.day_best;
+    }
+    row.day_best = 0;
+    row.day_people = 0;
+    if let Some(confirmed) = &mut row.confirmed {
+        set_users_aside(confirmed, is_first_division);
+    }
 }
 
 /// Removes from an item's counter what a user with linked events added on `day`. A counter without users is
@@ -116,16 +207,26 @@ pub(crate) fn uncount_user(
     item: &str,
     day: u32,
 ) -> Result<(), ApplyError> {
-    let key = counter_key(item);
+    let key = locate_counter(batch, item)?;
     let Some(mut row) = batch.get_plain::<CounterRow>(&key)? else { return Ok(()) };
-    row.people = row.people.saturating_sub(1);
-    let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
-    row.weight = (row.weight - decayed(days)).max(0.0);
-    if row.people == 0 && row.day_best == 0 && row.former_best == 0 && !row.has_unowned_weight {
+    remove_user(&mut row, day);
+    if let Some(confirmed) = &mut row.confirmed {
+        remove_user(confirmed, day);
+    } else if row.people == 0
+        && row.day_best == 0
+        && row.former_best == 0
+        && !row.has_unowned_weight
+    {
         batch.delete(key);
         return Ok(());
     }
     batch.put_plain(key, &row)
+}
+
+fn remove_user(row: &mut CounterRow, day: u32) {
+    row.people = row.people.saturating_sub(1);
+    let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
+    row.weight = (row.weight - decayed(days)).max(0.0);
 }
 
 /// Adds an event to the count that halves each day. Halving is exact on every machine.

@@ -4,12 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, GroupId};
-use bailiwick_proto::store::{HeadRow, KeyRow, SealedRow, WrappedKey};
+use bailiwick_core::ids::{DomainId, GroupId, ItemId};
+use bailiwick_proto::store::{HeadRow, KeyRow, Sealed, SealedRow, WrappedKey};
+use prost::Message as _;
 
 use super::record::StoredUserRecord;
-use super::schema::{FORMAT, UsersRowKind, VersionedRow};
-use crate::crypto::{DataKey, KeyRing, SealContext, SealError, UserKey};
+use super::schema::{FORMAT, SEALED_NAME_MARK, UsersRowKind, VersionedRow, counter_key_to_item};
+use crate::crypto::{DataKey, DomainSecret, KeyRing, RowNonce, SealContext, SealError, UserKey};
+
+/// A sealed id is padded to a multiple of this length, so that its length names no item.
+const NAME_BLOCK_BYTES: usize = 32;
 
 /// The error for a group without users where a users group is needed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,6 +35,7 @@ pub struct RowCipher {
     group: GroupId,
     home: DomainId,
     key_ring: Arc<dyn KeyRing>,
+    counter_key: DataKey,
 }
 
 impl fmt::Debug for RowCipher {
@@ -44,9 +49,15 @@ impl RowCipher {
     ///
     /// # Errors
     /// [`NotUsersGroupError`] for a group that is not pinned to a domain.
-    pub fn new(group: GroupId, key_ring: Arc<dyn KeyRing>) -> Result<Self, NotUsersGroupError> {
+    pub fn new(
+        group: GroupId,
+        key_ring: Arc<dyn KeyRing>,
+        secret: &DomainSecret,
+    ) -> Result<Self, NotUsersGroupError> {
         match group.pinned_to().cloned() {
-            Some(home) => Ok(Self { group, home, key_ring }),
+            Some(home) => {
+                Ok(Self { group, home, key_ring, counter_key: secret.counter_key.clone() })
+            }
             None => Err(NotUsersGroupError { group }),
         }
     }
@@ -158,6 +169,33 @@ impl RowCipher {
 
     fn basket_key_context(&self, day: u32) -> SealContext {
         SealContext::new(&self.group, "baskets", &day.to_be_bytes())
+    }
+
+    /// Returns the key of an item's counter, with the id sealed. The same item always gives the same key.
+    ///
+    /// The store's files keep rows in the order of their writing. Plain ids would show there what one buyer took.
+    pub(crate) fn seal_counter_key(&self, item: &str) -> Result<Vec<u8>, SealError> {
+        let mut name = item.as_bytes().to_vec();
+        name.resize(name.len().next_multiple_of(NAME_BLOCK_BYTES), 0);
+        let timeless = RowNonce { log_index: 0, write_number: 0 };
+        let sealed = self.counter_key.seal_row(timeless, &self.counter_context(), &name)?;
+        Ok([UsersRowKind::Counter.named_key([SEALED_NAME_MARK]), sealed.encode_to_vec()].concat())
+    }
+
+    /// Returns the item of a counter's key, sealed or plain.
+    pub(crate) fn open_counter_key(&self, key: &[u8]) -> Option<ItemId> {
+        let Some([SEALED_NAME_MARK, sealed @ ..]) = UsersRowKind::Counter.strip_prefix(key) else {
+            return counter_key_to_item(key);
+        };
+        let name = self
+            .counter_key
+            .open_row(&self.counter_context(), &Sealed::decode(sealed).ok()?)
+            .ok()?;
+        ItemId::new(std::str::from_utf8(&name).ok()?.trim_end_matches('\0')).ok()
+    }
+
+    fn counter_context(&self) -> SealContext {
+        SealContext::new(&self.group, "counter", &[])
     }
 
     /// Wraps a key of this group for `child_shard`. `context_of` returns the key's context in either group.

@@ -19,6 +19,8 @@ pub const ROW_BYTES_MAX: usize = 60 << 10;
 /// The number of parts that a user's blocked items are divided into, so that each part fits a row. A keyed hash
 /// of the item chooses the part.
 pub const BLOCK_PARTS: u8 = 32;
+/// The first byte of a sealed id in a counter's key. No plain id has it, so sealed counters sort first.
+pub(crate) const SEALED_NAME_MARK: u8 = 0;
 /// The deduplication hash of an old order stays this long, so that an import that broke off can go on.
 const ORDER_HASH_DAYS_MIN: i64 = 7;
 
@@ -52,7 +54,7 @@ pub enum UsersRowKind {
     Bucket = b'u',
     /// user, id of an item -> empty: the user is counted for the item.
     ItemUser = b'f',
-    /// item -> `CounterRow`, in plain text: it counts users and names none.
+    /// item -> `CounterRow`, in plain text: it counts users and names none. From log version 14 on, the item is sealed.
     Counter = b'n',
     /// item, 0, item -> `CounterRow`, in plain text: it counts the users who bought both in one aggregate order.
     /// From log version 14 on, baskets take its place, and that of `KindCounter`.
@@ -60,12 +62,14 @@ pub enum UsersRowKind {
     /// day -> `BasketKeyRow`: the wrapped key of the baskets that were counted that day.
     BasketKey = b'D',
     /// day, hash keyed with the day's salt -> `BasketRow`, sealed under that day's basket key. It names no user.
+    /// A row of former counters stands under the day of their last count. The day of its key follows the hash.
     Basket = b'B',
     /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
     Salt = b's',
     /// day, deduplication hash -> empty. A deduplication hash keyed with the day's salt was seen that day. A
     /// deduplication hash keyed with a tombstone's key is the id of an event that was erased the day before. The
     /// deduplication hash of an order has an `OrderRow`, and that of a buyer a `BuyerRow`, both sealed under the salt.
+    /// A hash that only a browser has brought has the value 1.
     DedupHash = b'm',
     /// user -> `TombstoneRow`, in plain text: the user's erasure, reset, departure and refusals.
     Tombstone = b't',
@@ -203,7 +207,7 @@ impl UsersRowKind {
     }
 
     /// Returns the parts of a key of this kind. `None` for a key of another kind.
-    fn strip_prefix(self, key: &[u8]) -> Option<&[u8]> {
+    pub(super) fn strip_prefix(self, key: &[u8]) -> Option<&[u8]> {
         key.strip_prefix(&[self as u8])?.strip_prefix(&DEFAULT_TENANT.to_be_bytes())
     }
 
@@ -250,7 +254,7 @@ impl UsersRowKind {
     }
 }
 
-/// Returns the item of a counter's key.
+/// Returns the item of a counter's plain key.
 pub(crate) fn counter_key_to_item(key: &[u8]) -> Option<ItemId> {
     ItemId::new(UsersRowKind::Counter.read_name(key)?).ok()
 }

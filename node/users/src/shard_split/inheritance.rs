@@ -8,7 +8,7 @@ use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
 use super::write_batch;
 use crate::crypto::UserKey;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{CountedUser, count_user, counter_key};
+use crate::rows::counters::count_linked_user;
 use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::resealing::RowResealer;
 use crate::rows::row_cipher::{RowCipher, decode_row};
@@ -82,7 +82,7 @@ impl MovedUser {
     fn restore_counts(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
         self.counted_days.iter().try_for_each(|(item, day)| {
             let at = UnixMillis(i64::from(*day) * DAY_MS);
-            count_user(batch, counter_key(item), &CountedUser::Linked, 1.0, at)
+            count_linked_user(batch, item, at)
         })
     }
 }

@@ -23,7 +23,7 @@ use self::inheritance::MovedUser;
 use crate::commands::user_writer::{delete_user, withdraw_counts};
 use crate::crypto::{DomainSecret, UserKey};
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::counter_key;
+use crate::rows::counters::{counter_key, set_users_aside};
 use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::row_cipher::{RowCipher, decode_row};
 use crate::rows::schema::UsersRowKind;
@@ -229,18 +229,14 @@ impl<'a> ShardSplit<'a> {
         Ok(())
     }
 
-    /// The users of aggregate events have no names, and will count again in their new groups. The counts of a second
-    /// split are of the same people as those of the first, so they are dropped.
     fn set_counter_aside(
         &self,
         batch: &mut CommandBatch<'_, '_>,
         row: &KeyValue,
     ) -> Result<(), ApplyError> {
         let mut counter: CounterRow = decode_row(&row.value)?;
-        if self.lineage.former_groups.len() == 1 {
-            counter.former_best = counter.day_best;
-        }
-        batch.put_plain(row.key.to_vec(), &CounterRow { day_best: 0, day_people: 0, ..counter })
+        set_users_aside(&mut counter, self.lineage.former_groups.len() == 1);
+        batch.put_plain(row.key.to_vec(), &counter)
     }
 }
 
@@ -260,7 +256,10 @@ fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUse
     let kinds = UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable());
     let rows = kinds.flat_map(|kind| batch.stored_rows(&kind.user_row_key(&user))).collect();
     let counted_days = skip_damaged(withdraw_counts(batch, &user))?.unwrap_or_default();
-    counted_days.iter().try_for_each(|(item, _)| keep_joint_buyers(batch, counter_key(item)))?;
+    for (item, _) in &counted_days {
+        keep_joint_buyers(batch, counter_key(item))?;
+        keep_joint_buyers(batch, batch.cipher.seal_counter_key(item)?)?;
+    }
     delete_user(batch, &user);
     Ok(MovedUser { user, rows, counted_days })
 }

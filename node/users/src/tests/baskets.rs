@@ -9,8 +9,9 @@ use bailiwick_testseed::properties::*;
 
 use super::anonymous_events::{aggregate, order};
 use super::*;
+use crate::release::pair_sums::WitnessedOrders;
 
-fn read_group(replica: &UsersReplica) -> read::GroupCounts {
+pub(super) fn read_group(replica: &UsersReplica) -> read::GroupCounts {
     read::read_counts(&replica.reader(), &replica.cipher).unwrap()
 }
 
@@ -20,12 +21,12 @@ pub(super) fn sum_pairs(replicas: &[UsersReplica]) -> BTreeMap<String, OrderPair
     let items = BTreeSet::from_iter(groups.iter().flat_map(|it| &it.items).map(|it| it.0.clone()));
     let numbering = ItemNumbering::new(items.iter().cloned().collect());
     let names = BTreeMap::from_iter(items.iter().map(|it| (numbering.number_of(it).unwrap(), it)));
-    let pairs = read::sum_item_pairs(&groups, &numbering).into_iter();
+    let pairs = WitnessedOrders::from_shop(&groups).sum_item_pairs(&numbering).into_iter();
     let pairs = pairs.filter(|pair| pair.items[0] != pair.items[1]);
     pairs.map(|pair| (pair.items.map(|item| names[&item].as_str()).join("+"), pair)).collect()
 }
 
-fn build_command(
+pub(super) fn build_command(
     replica: &UsersReplica,
     subject: &str,
     events: &[UserEvent],
@@ -41,7 +42,7 @@ fn build_command(
 }
 
 #[test]
-fn replicas_agree_and_no_command_or_row_shows_a_pair() {
+fn replicas_agree_and_no_command_or_row_shows_an_item() {
     let mut replica = UsersReplica::new();
     let mut lines = order("1", &["stove", "tent", "pills"]);
     lines[2].is_sensitive = true;
@@ -61,9 +62,62 @@ fn replicas_agree_and_no_command_or_row_shows_a_pair() {
     });
     assert_eq!(rows, copies);
     let all = [rows.concat(), bought.into(), joint.into()].concat();
-    assert_eq!(all.windows(5).filter(|text| text == b"stove").count(), 1, "only its own counter");
+    assert!(!all.windows(5).any(|text| text == b"stove"));
     let pairs = sum_pairs(&[replica]);
     assert_eq!((pairs.len(), pairs["stove+tent"].joint_users), (1, 4));
+}
+
+/// Finalizes the upgrade, and seals the counters. Pills are sensitive.
+pub(super) fn upgrade_counters(replica: &mut UsersReplica, now: UnixMillis) {
+    replica.group.log_version = LogVersion::NEWEST;
+    let mut after = Vec::new();
+    loop {
+        let keys = read::list_plain_counters(&replica.reader(), &after).unwrap();
+        let Some(last) = keys.last() else { return };
+        after = last.clone();
+        let command = replica.builder.seal_counters(
+            &replica.reader(),
+            keys,
+            |it| it.as_str() == "pills",
+            now,
+        );
+        let command = unpin_bytes(command.unwrap());
+        // A new leader may send it again.
+        for _ in 0..2 {
+            CommandOutcome::decode(&replica.apply_raw(&command)).unwrap();
+        }
+    }
+}
+
+#[test]
+fn an_upgrade_seals_all_counters_and_they_keep_their_counts_and_their_end() {
+    let mut replica = UsersReplica::new();
+    replica.group.log_version = LogVersion::SALES;
+    let mut lines = order("1", &["stove", "tent", "pills"]);
+    lines.iter_mut().for_each(|line| line.item_kind = Some(7));
+    for name in ["ann", "bob"] {
+        aggregate(&mut replica, name, &lines, NOW).unwrap();
+    }
+    let read_all = |replica: &UsersReplica| {
+        let pair = sum_pairs(std::slice::from_ref(replica))["stove+tent"];
+        (pair, read_group(replica).kinds, replica.popularity.top_items(2, 9))
+    };
+    let before = read_all(&replica);
+    upgrade_counters(&mut replica, NOW.plus_ms(100 * DAY_MS));
+    assert_eq!(read_all(&replica), before);
+    assert_eq!(read_group(&replica).pairs.len(), 1, "those with pills are gone");
+    for row in replica.all_rows() {
+        assert!(
+            ![row.key, row.value].concat().windows(5).any(|it| it == b"stove" || it == b"pills")
+        );
+    }
+    assert!(!kinds(&replica).contains(&UsersRowKind::KindCounter));
+    let limits = Expire { counters_before_ms: NOW.0 + 1, ..Expire::default() };
+    let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
+    replica
+        .apply(replica.builder.expire(Expire { rows, ..limits }, NOW.plus_ms(181 * DAY_MS)))
+        .unwrap();
+    assert!(read_group(&replica) == read::GroupCounts::default());
 }
 
 #[test]
@@ -74,7 +128,7 @@ fn an_order_weighs_by_its_size_and_its_own_day() {
     let lines = [old, order("2", &["gas", "tent", "map", "hat"]), order("3", &["gas"])].concat();
     aggregate(&mut replica, "ann", &lines, NOW).unwrap();
     let numbering = ItemNumbering::new(vec!["gas".parse().unwrap(), "tent".parse().unwrap()]);
-    let pairs = read::sum_item_pairs(&[read_group(&replica)], &numbering);
+    let pairs = WitnessedOrders::from_shop(&[read_group(&replica)]).sum_item_pairs(&numbering);
     let found = pairs.iter().map(|it| format!("{:?} {} {:.2}", it.items, it.users, it.weight));
     assert_eq!(Vec::from_iter(found), ["[0, 0] 1 2.09", "[0, 1] 1 1.09", "[1, 1] 1 1.09"]);
 }
@@ -162,7 +216,7 @@ proptest! {
                 aggregate(replica, &user.to_string(), &line, now).unwrap();
             }
             let numbers = [(0, 0), (1, 1), (2, 2)].into();
-            let kinds = read::sum_kind_orders(&groups.each_ref().map(read_group), &numbers);
+            let kinds = WitnessedOrders::from_shop(&groups.each_ref().map(read_group)).sum_kind_orders(&numbers);
             let pairs = sum_pairs(&groups).into_values().chain(kinds.pairs);
             (Vec::from_iter(pairs.map(|it| (it.items, it.users, it.orders))), kinds.item_users)
         });

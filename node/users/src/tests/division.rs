@@ -55,7 +55,8 @@ fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> V
 }
 
 fn list_popular(groups: &[UsersReplica], k_min: u32) -> Vec<(String, f64)> {
-    let counters = Vec::from_iter(groups.iter().map(|it| ItemPopularity::from_rows(&it.reader())));
+    let counters =
+        Vec::from_iter(groups.iter().map(|it| ItemPopularity::from_rows(&it.reader(), &it.cipher)));
     let released = release_popular_items(counters.iter(), k_min).into_iter();
     released.map(|(item, weight)| (item.to_string(), weight)).collect()
 }
@@ -209,17 +210,25 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
 }
 
 #[test]
-fn the_buyers_of_baskets_count_once_across_a_division() {
+fn the_buyers_of_baskets_and_of_sealed_pairs_count_once_across_a_division() {
+    [LogVersion::SALES, LogVersion::NEWEST].into_iter().for_each(divide_buyers);
+}
+
+fn divide_buyers(first_version: LogVersion) {
     use super::anonymous_events::order;
     use super::baskets::sum_pairs;
 
     let mut parent = UsersReplica::new();
     let names = Vec::from_iter((0..9).map(|n| format!("p{n}")));
+    parent.group.log_version = first_version;
     for name in &names[..8] {
         aggregate(&mut parent, name, &order("1", &["gas", "tent"]), NOW).unwrap();
     }
+    super::baskets::upgrade_counters(&mut parent, NOW);
     let mut groups = divide(parent);
-    for (now, users) in [(NOW, 8), (NOW.plus_ms(86_400_000), 9)] {
+    // Only a basket's buyer is known again on the same day.
+    let of_first_day = if first_version == LogVersion::NEWEST { 8 } else { 9 };
+    for (now, users) in [(NOW, of_first_day), (NOW.plus_ms(86_400_000), 9)] {
         for name in &names {
             aggregate(&mut groups[group_of(name)], name, &order("2", &["gas", "tent"]), now)
                 .unwrap();

@@ -13,7 +13,8 @@ fn open_after_theft() -> UsersReplica {
     let ring =
         Arc::new(KekRing::new(&epochs.into(), Box::new(SeededBytes::next_stream())).unwrap());
     ring.use_epoch(1);
-    let cipher = RowCipher::new("users-eu-0".parse().unwrap(), ring.clone()).unwrap();
+    let cipher =
+        RowCipher::new("users-eu-0".parse().unwrap(), ring.clone(), &test_secret()).unwrap();
     let mut replica = UsersReplica::with_cipher(cipher.into());
     replica.record_events("anna", &list_events());
     let reader = replica.reader();

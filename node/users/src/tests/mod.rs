@@ -13,7 +13,8 @@ use prost::Message as _;
 
 use super::rows::schema::UsersRowKind;
 use super::testing::{
-    NOW, UsersReplica, cipher_with_epochs, test_builder, test_event, test_user_key, unpin_bytes,
+    NOW, UsersReplica, cipher_with_epochs, test_builder, test_event, test_secret, test_user_key,
+    unpin_bytes,
 };
 use super::*;
 use crate::crypto::SealError;
@@ -27,6 +28,7 @@ mod log_versions;
 mod orders;
 mod person;
 mod properties;
+mod release;
 mod retention;
 mod training;
 mod undo;
@@ -241,7 +243,7 @@ fn a_counter_names_an_item_and_no_person() {
     assert!(replica.popularity.top_items(3, 9).is_empty());
     assert_eq!(kinds(&replica).iter().filter(|kind| **kind == UsersRowKind::Counter).count(), 1);
     let reloaded = ItemPopularity::default();
-    reloaded.reload(&replica.reader());
+    reloaded.reload(&replica.reader(), &replica.cipher);
     assert_eq!(reloaded.top_items(1, 9), replica.popularity.top_items(1, 9));
 }
 
@@ -390,7 +392,7 @@ fn whose_law_bounds_what_sums_tell_is_not_counted() {
     assert_eq!(linked(&mut replica, "1", CountingPolicy::Uncounted).accepted, 1);
     assert!(replica.popularity.top_items(2, 9).is_empty(), "bob counts");
     let reloaded = ItemPopularity::default();
-    reloaded.reload(&replica.reader());
+    reloaded.reload(&replica.reader(), &replica.cipher);
     assert_eq!(reloaded.top_items(1, 9), replica.popularity.top_items(1, 9));
     assert_eq!(replica.read_user("bob").unwrap().profile.explicit.len(), 1);
     assert_eq!(linked(&mut replica, "1", CountingPolicy::Counted).duplicates, 1);
@@ -489,5 +491,5 @@ fn a_vault_is_for_people() {
         )
         .unwrap(),
     );
-    assert!(RowCipher::new("catalog-0".parse().unwrap(), ring).is_err());
+    assert!(RowCipher::new("catalog-0".parse().unwrap(), ring, &test_secret()).is_err());
 }

@@ -42,7 +42,7 @@ impl UsersReplica {
         self.apply(command.unwrap()).unwrap();
     }
 
-    fn link(&mut self, guest: &str, account: &str) {
+    pub(super) fn link(&mut self, guest: &str, account: &str) {
         let row = MergedRow {
             account: Some(test_user_key(account).as_bytes().into()),
             ..Default::default()

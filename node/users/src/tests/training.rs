@@ -396,3 +396,29 @@ fn facts_are_kept_sealed_and_once() {
     let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
     assert_eq!(found.into_local(&local_domain).unwrap().facts, Some(adult));
 }
+
+#[test]
+fn a_merged_guest_teaches_nothing() {
+    let mut replica = adults();
+    replica.link("adult-1", "adult-0");
+    assert_eq!(read(&replica).user_count(), 29);
+}
+
+#[test]
+fn one_pack_raises_the_floors_of_its_whole_domain_even_after_it_has_lapsed() {
+    let france = "schema = 2\npack = 'EU-FR'\nversion = 1\ntitle = 'France'\ninherits = 'EU'\n\
+        effective_from = 2026-01-01\nreview_by = 2026-12-01\n\
+        [[limits]]\nk_min = 100\ncite = 'a test'\nstatus = 'firm'";
+    let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
+    let packs = PackSet::compile_lenient([PACKS[0], PACKS[2], france].map(read)).0;
+    for (day, has_lapsed) in [("2026-12-01", false), ("2027-04-01", true)] {
+        let day = day.parse().unwrap();
+        assert_eq!(
+            packs.resolve_place(&"EU-FR".parse().unwrap(), day).resolution.is_strict(),
+            has_lapsed
+        );
+        let floors =
+            ["eu", "us"].map(|domain| packs.find_floors(&domain.parse().unwrap(), day).k_min);
+        assert_eq!(floors, [100, 20]);
+    }
+}

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::Signal;
+use bailiwick_core::policy::{CountFloors, Signal};
 use bailiwick_core::ranking::{
     Blend, BlendTrial, Blends, CandidateFilter, ExcludedRowsFilter, ExpiryFilter, ItemMetadata,
     Occasion, PartScores, RowId,
@@ -16,9 +16,9 @@ use bailiwick_proto::validate::EventKind;
 
 use super::short_lives::has_short_lives;
 use super::{CASES_MIN, TrialQuestion};
-use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
+use crate::catalog::{CatalogView, ItemCatalog};
 use crate::models::ServedLists;
-use crate::recommend::evidence::Evidence;
+use crate::recommend::evidence::{Evidence, ReleasedLists};
 use crate::recommend::history::PastInteraction;
 use crate::recommend::plan::RankingPlan;
 use crate::recommend::popular::{PopularItems, PopularRows};
@@ -43,12 +43,12 @@ pub struct BlendLesson<'a> {
     /// The domain's popular items, best first.
     pub popular: PopularItems,
     /// The fewest users of a released count.
-    pub k_min: u32,
+    pub floors: CountFloors,
 }
 
 /// Drops the items that nobody had taken yet at a case's moment. They may not have existed.
 struct LaterItemsFilter<'a> {
-    lists: &'a RowBinding<ServedLists>,
+    lists: ReleasedLists<'a>,
     timeline: &'a EventTimeline,
     moment: UnixMillis,
 }
@@ -124,15 +124,7 @@ impl BlendLesson<'_> {
             }
             // Writers wait for a view, so each case has its own.
             let catalog = catalog.view();
-            let floor = self.lists.lists.floor;
-            let k_min = self.k_min;
-            let evidence = Evidence {
-                catalog: &catalog,
-                lists: Some(&lists),
-                trends: Some(&trends),
-                floor,
-                k_min,
-            };
+            let evidence = Evidence::from_lists(&catalog, &lists, Some(&trends), self.floors);
             past.advance_to(moment);
             let share_of = |row| lists.row_to_number(row).map_or(1.0, |item| past.share_of(item));
             let popular = Arc::new(self.popular.find_rows(&catalog).scale_rows(share_of));
@@ -202,7 +194,7 @@ fn build_seeds(
     occasion: Occasion,
     before: TimedHistory<'_>,
     moment: UnixMillis,
-    lists: &RowBinding<ServedLists>,
+    lists: ReleasedLists<'_>,
     catalog: &CatalogView<'_>,
 ) -> SeedItems {
     let last_rows = |count: usize| {
@@ -217,7 +209,7 @@ fn build_seeds(
         Occasion::Session => SeedItems::from_session(&last_rows(SESSION_ITEMS)),
         Occasion::Profile | Occasion::Again | Occasion::NextOrder => {
             let to_interaction = |(item, at): (u32, UnixMillis)| {
-                let item = lists.numbering.item_ids().get(item as usize)?.clone();
+                let item = lists.number_to_id(item)?.clone();
                 Some(PastInteraction::new(item, EventKind::View, 1.0, at))
             };
             let history: Vec<_> = before.events().filter_map(to_interaction).collect();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::Signal;
+use bailiwick_core::policy::{CountFloors, Signal};
 use bailiwick_core::ranking::{
     Blend, BlendPart, BlendTrial, Blends, CandidateFilter, ExcludedRowsFilter, Occasion,
     PartScores, RowId,
@@ -44,7 +44,7 @@ pub struct OrderLesson {
     /// Whether most histories end with an order of several lines. Their last item then says nothing about a profile.
     pub teaches_profile: bool,
     /// The fewest users of a released count.
-    pub k_min: u32,
+    pub floors: CountFloors,
 }
 
 impl OrderLesson {
@@ -72,13 +72,7 @@ impl OrderLesson {
         for order in &self.orders {
             // Writers wait for a view, so each order has its own.
             let catalog = catalog.view();
-            let evidence = Evidence {
-                catalog: &catalog,
-                lists: Some(&lists),
-                trends: None,
-                floor: self.lists.lists.floor,
-                k_min: self.k_min,
-            };
+            let evidence = Evidence::from_lists(&catalog, &lists, None, self.floors);
             let rows =
                 Vec::from_iter(order.items.iter().filter_map(|item| lists.number_to_row(*item)));
             match occasion {

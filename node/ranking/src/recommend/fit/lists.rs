@@ -7,9 +7,7 @@ use bailiwick_core::ranking::{BlendPart, RowFilter, RowId, ScoreWeights};
 use bailiwick_learning::NeighborScores;
 
 use super::RowScores;
-use crate::catalog::RowBinding;
-use crate::models::ServedLists;
-use crate::recommend::evidence::Evidence;
+use crate::recommend::evidence::{Evidence, NeighborKind, ReleasedLists};
 use crate::recommend::seeds::SeedItems;
 
 /// The sums of the seeds' lists, before any is scaled.
@@ -34,7 +32,7 @@ impl ListSums {
 
 /// The sum of the seeds' lists of one kind.
 pub(super) struct ListScores<'a> {
-    lists: &'a RowBinding<ServedLists>,
+    lists: ReleasedLists<'a>,
     sums: Cow<'a, NeighborScores>,
     /// The sum that scores 1.
     unit: f32,
@@ -48,33 +46,30 @@ impl<'a> ListScores<'a> {
         filter: &RowFilter<'_>,
     ) -> Option<Self> {
         let served = evidence.lists?;
-        let lists = &served.lists;
-        let users_min = served.lists.pair_users_min(evidence.floor);
         let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
         let number = |(row, weight)| Some((served.row_to_number(row)?, weight));
         let sum_latest = |kept: &'a OnceLock<NeighborScores>, kind, most, fade| {
             let latest = seeds.latest_rows(most, fade).filter_map(number);
-            let sums = kept.get_or_init(|| NeighborScores::sum_lists(kind, latest, users_min));
+            let sums = kept.get_or_init(|| served.sum_lists(kind, latest));
             (Cow::Borrowed(sums), sums.find_unit(shown))
         };
         let ListSums { next, adjacent, orders, baskets, taste } = &seeds.sums.lists;
         let (sums, unit) = match part {
-            BlendPart::Next => sum_latest(next, &lists.next, 30, |place| {
+            BlendPart::Next => sum_latest(next, NeighborKind::Next, 30, |place| {
                 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()
             }),
             BlendPart::Adjacent => {
-                sum_latest(adjacent, &lists.adjacent, 10, |place| (-2.0 * place).exp())
+                sum_latest(adjacent, NeighborKind::Adjacent, 10, |place| (-2.0 * place).exp())
             }
             BlendPart::Orders => {
-                sum_latest(orders, &lists.orders, 10, |place| (-place / 2.0).exp())
+                sum_latest(orders, NeighborKind::Orders, 10, |place| (-place / 2.0).exp())
             }
-            BlendPart::Baskets => sum_latest(baskets, &lists.baskets, usize::MAX, |_| 1.0),
+            BlendPart::Baskets => sum_latest(baskets, NeighborKind::Baskets, usize::MAX, |_| 1.0),
             _ => {
                 let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
                 let weights = learned.unwrap_or(ScoreWeights::DEFAULT);
                 let taken = seeds.weighted_rows().filter_map(number);
-                let parts = taste.get_or_init(|| lists.taste.sum_lists(weights, taken, users_min));
-                (Cow::Owned(lists.taste.mix_sums(weights, parts, shown)), 1.0)
+                (Cow::Owned(served.score_taste(weights, taken, taste, shown)), 1.0)
             }
         };
         Some(Self { lists: served, sums, unit })

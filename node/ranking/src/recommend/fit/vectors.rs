@@ -13,7 +13,7 @@ use super::RowScores;
 use super::search::{IndexSearch, KeptHits, SearchBounds};
 use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedModel;
-use crate::recommend::evidence::Evidence;
+use crate::recommend::evidence::{Evidence, NeighborKind};
 use crate::recommend::seeds::SeedItems;
 
 /// The most seeds that may explain a candidate: by the items' own vectors, and by the model's longer ones.
@@ -75,9 +75,7 @@ impl<'a> ModelScores<'a> {
     /// Returns the seeds that enough users took together with a row. No reason may name another one.
     fn list_joined_seeds(&self, row: RowId) -> Option<Vec<(u32, f32)>> {
         let served = self.evidence.lists?;
-        let users_min = served.lists.pair_users_min(self.evidence.floor);
-        let joined =
-            served.lists.taste.filter.supported_neighbors(served.row_to_number(row)?, users_min);
+        let joined = served.list_neighbors(NeighborKind::Taste, served.row_to_number(row)?);
         let to_seed = |(item, _)| {
             let place = self
                 .query

@@ -87,5 +87,5 @@ impl<'a> CountedComplements<'a> {
 pub(in crate::recommend) fn share_with_itself(evidence: &Evidence<'_>, kind: u32) -> f32 {
     let complements = evidence.rough_counts().map_or(&[][..], |rough| rough.complements_of(kind));
     let own = complements.iter().find(|(other, _)| *other == kind).map_or(0.0, |(_, count)| *count);
-    complements.first().map_or(1.0, |(_, most)| (own + evidence.floor.pair_min as f32) / most)
+    complements.first().map_or(1.0, |(_, most)| (own + evidence.kind_count_step() as f32) / most)
 }

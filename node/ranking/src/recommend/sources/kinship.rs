@@ -13,7 +13,7 @@ use bailiwick_proto::validate::RowKind;
 use super::complements::CountedComplements;
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::catalog::PassingRows;
-use crate::recommend::evidence::Evidence;
+use crate::recommend::evidence::{Evidence, NeighborKind};
 use crate::recommend::seeds::SeedItems;
 use crate::recommend::source_table;
 
@@ -65,13 +65,7 @@ impl<'a> RowKinship<'a> {
             return kinship;
         }
         let Some(served) = evidence.lists else { return kinship };
-        let users_min = served.lists.pair_users_min(evidence.floor);
-        let has_orders = |row| {
-            let number = served.row_to_number(row);
-            number.is_some_and(|item| {
-                served.lists.orders.supported_neighbors(item, users_min).next().is_some()
-            })
-        };
+        let has_orders = |row| served.has_neighbors(NeighborKind::Orders, row);
         let kin = if row_kind == RowKind::Similar {
             Vec::new()
         } else {
@@ -85,8 +79,7 @@ impl<'a> RowKinship<'a> {
             .weighted_rows()
             .chain(kin)
             .filter_map(|(row, weight)| Some((served.row_to_number(row)?, weight)));
-        let scores =
-            NeighborScores::from_history(&served.lists.orders, buyers, users_min, |_| true);
+        let scores = served.sum_lists(NeighborKind::Orders, buyers).scaled_to_best(|_| true);
         if row_kind != RowKind::Similar {
             let best = scores.top_items(COMPLEMENTS_MAX, |_| true).into_iter();
             kinship.complements = texts.find_kinds(

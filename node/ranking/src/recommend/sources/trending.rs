@@ -5,10 +5,7 @@ use bailiwick_core::ranking::{
     CandidateSource, ItemLookup as _, RowFilter, RowId, SourceError, SourceScore,
 };
 use bailiwick_core::time::DAY_MS;
-use bailiwick_learning::ItemTrends;
 
-use crate::catalog::RowBinding;
-use crate::models::ServedLists;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::source_table;
 
@@ -35,18 +32,14 @@ impl<'a> TrendSource<'a> {
     }
 
     /// Returns the new rows, best first. An article is read most in its first minutes, so it waits for no build.
-    fn list_new_rows(
-        &self,
-        lists: &RowBinding<ServedLists>,
-        trends: &ItemTrends,
-        filter: &RowFilter<'_>,
-    ) -> impl Iterator<Item = (RowId, f32)> {
+    fn list_new_rows(&self, filter: &RowFilter<'_>) -> Option<impl Iterator<Item = (RowId, f32)>> {
+        let lists = self.evidence.lists?;
+        let mut listed = self.evidence.list_new()?.peekable();
         let catalog = self.evidence.catalog;
         let date_of = |row: RowId| catalog.metadata(row)?.published.map(|at| at.0);
-        let to_row = move |(item, novelty): (u32, f32)| Some((lists.number_to_row(item)?, novelty));
         // An upload of the archive brings no news.
-        let newest = trends.list_new().find_map(to_row).and_then(|(row, _)| date_of(row));
-        let since = newest.unwrap_or(lists.stamp.built_ms - DAY_MS);
+        let newest = listed.peek().and_then(|(row, _)| date_of(*row));
+        let since = newest.unwrap_or(lists.built_ms() - DAY_MS);
         let latest = catalog
             .newest_rows()
             .take(LATEST_ROWS_MAX)
@@ -54,8 +47,12 @@ impl<'a> TrendSource<'a> {
         let unlisted =
             latest.filter(|row| lists.row_to_number(*row).is_none() && filter.allows(*row));
         let unlisted = Vec::from_iter(unlisted.map(|row| (row, 1.0_f32)));
-        let all = unlisted.into_iter().chain(trends.list_new().filter_map(to_row)).enumerate();
-        all.map(|(place, (row, novelty))| (row, novelty / (1.0 + place as f32 / HALVING_PLACE)))
+        let all = unlisted.into_iter().chain(listed).enumerate();
+        Some(
+            all.map(|(place, (row, novelty))| {
+                (row, novelty / (1.0 + place as f32 / HALVING_PLACE))
+            }),
+        )
     }
 }
 
@@ -74,26 +71,9 @@ impl CandidateSource for TrendSource<'_> {
         wanted: usize,
         filter: &RowFilter<'_>,
     ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
-        let Evidence { lists: Some(lists), trends: Some(trends), k_min, .. } = *self.evidence
-        else {
-            return Ok(Vec::new());
-        };
-        let has_rough = self.evidence.rough_counts().is_some();
-        let users_min = if has_rough { self.evidence.floor.item_min.min(k_min) } else { k_min };
-        // A sensitive item has no rough count.
-        let is_released = |(item, _): &(u32, f32)| {
-            trends.find(*item).is_some_and(|trend| trend.users >= k_min)
-                || lists
-                    .number_to_row(*item)
-                    .is_some_and(|row| !self.evidence.catalog.is_sensitive(row))
-        };
-        let to_row = |(item, score): (u32, f32)| Some((lists.number_to_row(item)?, score));
         let (ranked, signal): (Box<dyn Iterator<Item = (RowId, f32)>>, _) = match self.name {
-            source_table::RISING => {
-                let rising = trends.list_rising(users_min).filter(is_released);
-                (Box::new(rising.filter_map(to_row)), Signal::Aggregate)
-            }
-            _ => (Box::new(self.list_new_rows(lists, trends, filter)), Signal::Catalog),
+            source_table::RISING => (Box::new(self.evidence.list_rising()), Signal::Aggregate),
+            _ => (Box::new(self.list_new_rows(filter).into_iter().flatten()), Signal::Catalog),
         };
         let to_candidate = |(row, score): (RowId, f32)| {
             let source = self.name;

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ranking::BlendPart;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_learning::{CountedItem, DomainOrders};
+use bailiwick_learning::{CountedItem, DomainOrders, Purchase};
 use serde_json::{Value, json};
 
 use super::*;
@@ -16,7 +16,9 @@ const FILTERS: u32 = 20;
 fn lists_of_orders(customers: &[Vec<Vec<u32>>]) -> Arc<ServedLists> {
     let list_purchases = |orders: &Vec<Vec<u32>>| {
         let days = (0..).map(|day| UnixMillis(day * DAY_MS));
-        days.zip(orders).flat_map(|(at, items)| items.iter().map(move |item| (at, *item))).collect()
+        days.zip(orders)
+            .flat_map(|(at, items)| items.iter().map(move |&item| Purchase { at, item }))
+            .collect()
     };
     let to_item = |item| CountedItem { kind: Some(item / 10), ..CountedItem::default() };
     let uncounted = OrderCounts { pairs: Vec::new(), item_users: vec![0; ITEMS as usize] };
@@ -140,7 +142,7 @@ fn held_back_orders_overrule_the_prior() {
         lists,
         orders: (0..100).map(to_order).collect(),
         teaches_profile: false,
-        k_min: 20,
+        floors: CountFloors::default(),
     };
     let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
     assert!(blend.weight(BlendPart::RecentTexts) > blend.weight(BlendPart::Orders), "{blend:?}");
@@ -155,4 +157,15 @@ fn an_item_without_events_finds_its_twin_although_texts_have_learned_no_weight()
     let ranking =
         answer(&shop.view(), &liked(&[]), from_json(json!({"context": {"item": "0300"}})));
     assert_eq!(list_ids(&shop.view(), &ranking)[0], "0301");
+}
+
+#[test]
+fn a_request_under_a_higher_k_min_reads_only_pairs_of_as_many_people() {
+    let shop = roastery();
+    let catalog = shop.view();
+    for (k_min, expected) in [(20, [true, true]), (100, [true, false]), (101, [false, false])] {
+        let evidence =
+            Evidence::from_served(&catalog, CountFloors { k_min, ..CountFloors::default() });
+        assert_eq!([evidence.has_lists(BEANS), evidence.sales().is_some()], expected);
+    }
 }

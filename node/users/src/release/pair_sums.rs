@@ -6,61 +6,85 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_learning::{ItemNumbering, OrderCounts, OrderPair};
+use bailiwick_learning::{ItemNumbering, OrderCounts, OrderPair, PartnerSums, weigh_order_size};
 use bailiwick_proto::store::BasketLine;
 
-use super::baskets::{BasketBuyer, CountedBasket};
-use super::{GroupCount, GroupCounts};
+use crate::read::{BasketBuyer, CountedBasket, GroupCount, GroupCounts};
 use crate::rows::counters::decayed;
 
-/// A pair in an order of `n` lines weighs `(2 / n)^SIZE_EXPONENT`.
-const SIZE_EXPONENT: f32 = 0.75;
 /// Beyond this many pairs, about 100 MB, those below the least floor are left out.
 const RARE_PAIRS_MAX: usize = 4_000_000;
 
-/// Returns the pairs of items in aggregate orders, sorted. The pair `[item, item]` has the item's own orders.
-pub fn sum_item_pairs(groups: &[GroupCounts], numbering: &ItemNumbering) -> Vec<OrderPair> {
-    let mut index = PairIndex::new(numbering.len(), groups);
-    for (group, counts) in (0..).zip(groups) {
-        for (items, count) in &counts.pairs {
-            index.add_counter(group, count, items.iter().map(|item| numbering.number_of(item)));
-        }
-        index.add_baskets(group, counts, |line| NumberedLine {
-            number: line.item.parse().ok().and_then(|item| numbering.number_of(&item)),
-            repeats: line.item_repeats,
-        });
-    }
-    let PairSums { mut pairs, mut singles } = index.sum_pairs();
-    // A counter has no weight of its items. Each was in at least as many orders as its heaviest pair.
-    for pair in &pairs {
-        for item in pair.items {
-            if let Some(single) = singles.get_mut(item as usize) {
-                single.weight = single.weight.max(pair.weight);
-            }
-        }
-    }
-    pairs.extend(singles.into_iter().filter(|single| single.weight > 0.0));
-    pairs.sort_unstable_by_key(|pair| pair.items);
-    pairs
+/// The aggregate orders of one witness.
+#[derive(Clone, Copy)]
+pub(crate) struct WitnessedOrders<'a> {
+    pub(crate) groups: &'a [GroupCounts],
+    /// True for those of browsers. Counters are the shop's word.
+    pub(crate) is_unconfirmed: bool,
+    /// Tells the items that count neither for themselves nor for their kind.
+    pub(crate) is_sensitive: &'a dyn Fn(&str) -> bool,
 }
 
-/// Returns the aggregate orders by kind. `kinds` has the number of each kind, by its hash. The pair `[kind, kind]` has
-/// the orders with two items of that kind.
-pub fn sum_kind_orders(groups: &[GroupCounts], kinds: &BTreeMap<u64, u32>) -> OrderCounts {
-    let mut index = PairIndex::new(kinds.len(), groups);
-    let number_of = |hash: &u64| kinds.get(hash).copied();
-    for (group, counts) in (0..).zip(groups) {
-        for (hashes, count) in &counts.kinds {
-            index.add_counter(group, count, hashes.iter().map(number_of));
+impl WitnessedOrders<'_> {
+    /// Returns the pairs of items, sorted. The pair `[item, item]` has the item's own orders.
+    pub(crate) fn sum_item_pairs(self, numbering: &ItemNumbering) -> Vec<OrderPair> {
+        let mut index = PairIndex::new(numbering.len(), self);
+        let number_of = |item: &ItemId| {
+            if (self.is_sensitive)(item.as_str()) { None } else { numbering.number_of(item) }
+        };
+        for (group, counts) in (0..).zip(self.groups) {
+            for (items, count) in &counts.pairs {
+                index.add_counter(group, count, items.iter().map(number_of));
+            }
+            index.add_baskets(group, counts, |line| NumberedLine {
+                number: line.item.parse().ok().and_then(|item| number_of(&item)),
+                repeats: line.item_repeats,
+            });
         }
-        index.add_baskets(group, counts, |line| NumberedLine {
-            number: line.kind.as_ref().and_then(number_of),
-            repeats: line.kind_repeats,
-        });
+        let PairSums { mut pairs, mut singles } = index.sum_pairs();
+        // A counter has no weight of its items. Each was in at least as many orders as its heaviest pair.
+        for pair in &pairs {
+            for item in pair.items {
+                if let Some(single) = singles.get_mut(item as usize) {
+                    single.weight = single.weight.max(pair.weight);
+                }
+            }
+        }
+        pairs.extend(singles.into_iter().filter(|single| single.weight > 0.0));
+        pairs.sort_unstable_by_key(|pair| pair.items);
+        pairs
     }
-    let PairSums { pairs, singles } = index.sum_pairs();
-    OrderCounts { pairs, item_users: singles.iter().map(|single| single.users).collect() }
+
+    /// Returns the orders by kind, sorted. `kinds` has the number of each kind, by its hash. The pair `[kind, kind]` has
+    /// the orders with two items of that kind.
+    pub(crate) fn sum_kind_orders(self, kinds: &BTreeMap<u64, u32>) -> OrderCounts {
+        let mut index = PairIndex::new(kinds.len(), self);
+        let number_of = |hash: &u64| kinds.get(hash).copied();
+        for (group, counts) in (0..).zip(self.groups) {
+            for (hashes, count) in &counts.kinds {
+                index.add_counter(group, count, hashes.iter().map(number_of));
+            }
+            index.add_baskets(group, counts, |line| NumberedLine {
+                number: if (self.is_sensitive)(&line.item) {
+                    None
+                } else {
+                    line.kind.as_ref().and_then(number_of)
+                },
+                repeats: line.kind_repeats,
+            });
+        }
+        let PairSums { pairs, singles } = index.sum_pairs();
+        OrderCounts { pairs, item_users: singles.iter().map(|single| single.users).collect() }
+    }
+}
+
+#[cfg(test)]
+impl<'a> WitnessedOrders<'a> {
+    pub(crate) fn from_shop(groups: &'a [GroupCounts]) -> Self {
+        Self { groups, is_unconfirmed: false, is_sensitive: &|_| false }
+    }
 }
 
 /// An item or a kind in a basket. It has no number if the catalog lacks it.
@@ -94,6 +118,7 @@ struct PairIndex<'a> {
     sources: Vec<PairSource<'a>>,
     postings: Vec<Vec<LinePosting>>,
     newest_day: u32,
+    is_unconfirmed: bool,
 }
 
 #[derive(Default)]
@@ -103,9 +128,12 @@ struct PairSums {
 }
 
 impl<'a> PairIndex<'a> {
-    fn new(count: usize, groups: &[GroupCounts]) -> Self {
-        let days = groups.iter().flat_map(|group| &group.baskets).map(|basket| basket.order_day);
+    fn new(count: usize, orders: WitnessedOrders<'_>) -> Self {
+        let WitnessedOrders { groups, is_unconfirmed, .. } = orders;
+        let baskets = groups.iter().flat_map(|group| &group.baskets);
+        let days = baskets.filter(|it| it.is_unconfirmed == is_unconfirmed).map(|it| it.order_day);
         Self {
+            is_unconfirmed,
             sources: Vec::new(),
             postings: vec![Vec::new(); count],
             newest_day: days.max().unwrap_or_default(),
@@ -118,6 +146,9 @@ impl<'a> PairIndex<'a> {
         count: &'a GroupCount,
         numbers: impl Iterator<Item = Option<u32>>,
     ) {
+        if self.is_unconfirmed {
+            return;
+        }
         let lines = numbers.map(|number| NumberedLine { number, repeats: 0 }).collect();
         self.add_source(PairSource {
             group,
@@ -134,7 +165,10 @@ impl<'a> PairIndex<'a> {
         number_line: impl Fn(&BasketLine) -> NumberedLine,
     ) {
         for basket in &counts.baskets {
-            let by_size = (2.0 / basket.line_count.max(2) as f32).powf(SIZE_EXPONENT);
+            if basket.is_unconfirmed != self.is_unconfirmed {
+                continue;
+            }
+            let by_size = weigh_order_size(basket.line_count as usize);
             let weight = by_size * decayed((self.newest_day - basket.order_day).into()) as f32;
             let lines = basket.lines.iter().map(&number_line).collect();
             self.add_source(PairSource { group, row: SourceRow::Basket(basket), weight, lines });
@@ -155,16 +189,15 @@ impl<'a> PairIndex<'a> {
         let is_common = |pair: &OrderPair| pair.users.max(pair.joint_users) >= pair_min;
         let mut keeps_rare = true;
         let mut sums = PairSums::default();
-        let mut partners =
-            PartnerSums { sums: vec![None; self.postings.len()], numbers: Vec::new() };
+        let mut partners = PartnerSums::new(self.postings.len());
         for (one, postings) in (0..).zip(&self.postings) {
             let mut single = PairSum::default();
             for posting in postings {
                 self.add_line(posting, &mut single, &mut partners);
             }
             sums.singles.push(single.into_pair([one, one]));
-            sums.pairs
-                .extend(partners.take_pairs(one).filter(|pair| keeps_rare || is_common(pair)));
+            let pairs = partners.take_sums().map(|(other, sum)| sum.into_pair([one, other]));
+            sums.pairs.extend(pairs.filter(|pair| keeps_rare || is_common(pair)));
             if keeps_rare && sums.pairs.len() > RARE_PAIRS_MAX {
                 keeps_rare = false;
                 sums.pairs.retain(is_common);
@@ -174,7 +207,12 @@ impl<'a> PairIndex<'a> {
     }
 
     /// Adds a line to its own sum, and to those of its pairs with higher numbers.
-    fn add_line(&self, posting: &LinePosting, single: &mut PairSum, partners: &mut PartnerSums) {
+    fn add_line(
+        &self,
+        posting: &LinePosting,
+        single: &mut PairSum,
+        partners: &mut PartnerSums<PairSum>,
+    ) {
         let Some(source) = self.sources.get(posting.source as usize) else { return };
         let Some(own) = source.lines.get(posting.position as usize) else { return };
         let is_repeat = |line: &NumberedLine, position: u32| line.repeats >> position & 1 == 1;
@@ -190,31 +228,6 @@ impl<'a> PairIndex<'a> {
                 sum.add_source(source, is_repeat(later, position.min(posting.position)));
             }
         }
-    }
-}
-
-/// The sums of one number's pairs, by the other number.
-struct PartnerSums {
-    sums: Vec<Option<PairSum>>,
-    /// The numbers that have a sum.
-    numbers: Vec<u32>,
-}
-
-impl PartnerSums {
-    fn open_sum(&mut self, number: u32) -> Option<&mut PairSum> {
-        let sum = self.sums.get_mut(number as usize)?;
-        if sum.is_none() {
-            self.numbers.push(number);
-        }
-        Some(sum.get_or_insert_default())
-    }
-
-    fn take_pairs(&mut self, one: u32) -> impl Iterator<Item = OrderPair> {
-        let Self { sums, numbers } = self;
-        numbers.sort_unstable();
-        numbers.drain(..).filter_map(move |other| {
-            Some(sums.get_mut(other as usize)?.take()?.into_pair([one, other]))
-        })
     }
 }
 
@@ -318,12 +331,12 @@ mod tests {
                 order_day: 1,
                 counted_day: 1,
                 buyer: BasketBuyer::Current,
+                is_unconfirmed: false,
             }
         };
         let baskets = (0..20_000).map(build_basket).collect();
-        let group =
-            GroupCounts { items: Vec::new(), pairs: Vec::new(), kinds: Vec::new(), baskets };
-        let mut pairs = sum_item_pairs(&[group], &numbering);
+        let group = GroupCounts { baskets, ..GroupCounts::default() };
+        let mut pairs = WitnessedOrders::from_shop(&[group]).sum_item_pairs(&numbering);
         pairs.retain(|pair| pair.items[0] != pair.items[1]);
         let users = || pairs.iter().map(|pair| pair.users);
         assert_eq!((users().min(), users().max()), (Some(3), Some(20_000)));

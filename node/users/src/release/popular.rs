@@ -11,16 +11,16 @@ use bailiwick_proto::store::CounterRow;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::read::RowReader;
-use super::rows::counters::decayed;
-use super::rows::row_cipher::decode_row;
-use super::rows::schema::{UsersRowKind, counter_key_to_item};
+use crate::read::RowReader;
+use crate::rows::counters::decayed;
+use crate::rows::row_cipher::{RowCipher, decode_row};
+use crate::rows::schema::UsersRowKind;
 
 /// The number of rows read at once during a reload.
 const ROWS_PER_PAGE: usize = 4096;
 /// The most popular items that are released.
 const RELEASED_ITEMS_MAX: usize = 1000;
-/// The most popular items whose sums are shared. Each decision then applies its own `k_min`.
+/// The most popular items whose sums are shared. A visitor's packs may ask for a higher `k_min`.
 const SHARED_ITEMS_MAX: usize = 10_000;
 
 /// Returns the items that at least `k_min` users of these groups took, heaviest first. Each user is in one group only,
@@ -34,8 +34,11 @@ pub fn release_popular_items<'a>(
 }
 
 /// Returns the sums that a domain's builder of lists gives to the nodes that lack some of the groups.
-pub fn share_counts<'a>(groups: impl Iterator<Item = &'a ItemPopularity>) -> Vec<PopularCount> {
-    let sums = add_counters(groups, 1, SHARED_ITEMS_MAX).into_iter();
+pub fn share_counts<'a>(
+    groups: impl Iterator<Item = &'a ItemPopularity>,
+    k_min: u32,
+) -> Vec<PopularCount> {
+    let sums = add_counters(groups, k_min, SHARED_ITEMS_MAX).into_iter();
     sums.map(|(item, users, weight)| PopularCount { item: item.to_string(), users, weight })
         .collect()
 }
@@ -79,7 +82,9 @@ fn add_counters<'a>(
         let sum = |count: fn(&ItemCounter) -> u32| {
             counters.clone().map(count).fold(0, u32::saturating_add)
         };
-        let counted = sum(|it| it.counted).max(sum(|it| it.former));
+        // An import can prove that the browsers of many days were different people.
+        let confirmed = sum(|it| it.confirmed).max(sum(|it| it.former_confirmed));
+        let counted = sum(|it| it.counted).max(sum(|it| it.former)).max(confirmed);
         let together = count_proven_users(sum(|it| it.linked), counted, sum(|it| it.joint));
         let users = u64::from(together.max(sum(|it| it.linked.max(it.counted))));
         let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
@@ -119,11 +124,13 @@ struct PopularityRanking {
 
 #[derive(Clone, Copy, PartialEq)]
 struct ItemCounter {
-    /// The largest of the next four numbers.
+    /// The largest of the next six numbers.
     user_count: u32,
     linked: u32,
     counted: u32,
     former: u32,
+    confirmed: u32,
+    former_confirmed: u32,
     joint: u32,
     weight: f64,
     day: i64,
@@ -140,8 +147,21 @@ impl ItemCounter {
         let joint = row.joint_people;
         let former = row.former_best;
         let day = row.at_ms.div_euclid(DAY_MS);
-        let user_count = linked.max(counted).max(former).max(joint);
-        Self { user_count, linked, counted, former, joint, weight: row.weight, day }
+        let confirmed = row.confirmed.as_ref().map_or(counted, |part| part.day_best);
+        let former_confirmed = row.confirmed.as_ref().map_or(former, |part| part.former_best);
+        let user_count =
+            linked.max(counted).max(former).max(confirmed).max(former_confirmed).max(joint);
+        Self {
+            user_count,
+            linked,
+            counted,
+            former,
+            confirmed,
+            former_confirmed,
+            joint,
+            weight: row.weight,
+            day,
+        }
     }
 
     /// Returns `-(log2 w + day / 30)` in millionths. A weight of a later day ranks higher, because it has
@@ -191,27 +211,27 @@ impl PopularityRanking {
 impl ItemPopularity {
     /// Returns the `most` popular items of a domain that has this group alone.
     #[cfg(test)]
-    pub(super) fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
+    pub(crate) fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
         release_popular_items([self].into_iter(), k_min).into_iter().take(most).collect()
     }
 
     /// Updates the counters from the rows that a batch wrote.
-    pub(super) fn apply_changes(&self, rows: &[(Bytes, Option<Bytes>)]) {
-        let counters = rows
-            .iter()
-            .filter(|(key, _)| UsersRowKind::from_key(key) == Some(UsersRowKind::Counter));
+    pub(crate) fn apply_changes(&self, rows: &[(Bytes, Option<Bytes>)], cipher: &RowCipher) {
+        let mut counters = Vec::from_iter(rows.iter().filter_map(|(key, value)| {
+            Some((cipher.open_counter_key(key)?, value.as_deref().and_then(decode_counter)))
+        }));
+        // A counter that moves to its sealed key is deleted under the plain one.
+        counters.sort_by_key(|(_, counter)| counter.is_some());
         let mut ranking = self.ranking.write();
-        for (key, value) in counters {
-            if let Some(item) = counter_key_to_item(key) {
-                ranking.set_counter(item, value.as_deref().and_then(decode_counter));
-            }
+        for (item, counter) in counters {
+            ranking.set_counter(item, counter);
         }
     }
 
     /// Reads the counters from a group's rows.
-    pub fn from_rows(reader: &RowReader) -> Self {
+    pub fn from_rows(reader: &RowReader, cipher: &RowCipher) -> Self {
         let counters = Self::default();
-        counters.reload(reader);
+        counters.reload(reader, cipher);
         counters
     }
 
@@ -221,7 +241,7 @@ impl ItemPopularity {
     }
 
     /// Rebuilds the counters from the stored rows.
-    pub(super) fn reload(&self, reader: &RowReader) {
+    pub(crate) fn reload(&self, reader: &RowReader, cipher: &RowCipher) {
         let mut ranking = PopularityRanking::default();
         let prefix = UsersRowKind::Counter.prefix();
         let mut after: Option<Bytes> = None;
@@ -238,7 +258,7 @@ impl ItemPopularity {
             let Some(last) = rows.last() else { break };
             after = Some(last.key.clone());
             for row in &rows {
-                if let Some(item) = counter_key_to_item(&row.key) {
+                if let Some(item) = cipher.open_counter_key(&row.key) {
                     ranking.set_counter(item, decode_counter(&row.value));
                 }
             }
@@ -257,6 +277,12 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
+
+    impl ItemPopularity {
+        fn put_rows(&self, rows: &[(Bytes, Option<Bytes>)]) {
+            self.apply_changes(rows, &crate::testing::test_cipher("users-eu-0"));
+        }
+    }
 
     fn batch(item: &str, row: &CounterRow) -> (Bytes, Option<Bytes>) {
         let key = UsersRowKind::Counter.named_key(item);
@@ -281,8 +307,7 @@ mod tests {
     #[test]
     fn the_larger_of_two_counts_is_what_is_proved() {
         let popularity = ItemPopularity::default();
-        popularity
-            .apply_changes(&[batch("a", &row(12, 12, 24.0, 0)), batch("b", &row(3, 20, 1.0, 0))]);
+        popularity.put_rows(&[batch("a", &row(12, 12, 24.0, 0)), batch("b", &row(3, 20, 1.0, 0))]);
         assert_eq!(names(&popularity.top_items(20, 10)), ["b"], "12 and 12 may be the same people");
         assert_eq!(names(&popularity.top_items(12, 10)), ["a", "b"]);
         assert_eq!(names(&popularity.top_items(12, 1)), ["a"]);
@@ -292,10 +317,8 @@ mod tests {
     #[test]
     fn groups_add_up() {
         let groups = [ItemPopularity::default(), ItemPopularity::default()];
-        groups[0]
-            .apply_changes(&[batch("a", &row(18, 0, 18.0, 0)), batch("b", &row(10, 0, 10.0, 0))]);
-        groups[1]
-            .apply_changes(&[batch("a", &row(0, 2, 2.0, 30)), batch("b", &row(9, 0, 9.0, 30))]);
+        groups[0].put_rows(&[batch("a", &row(18, 0, 18.0, 0)), batch("b", &row(10, 0, 10.0, 0))]);
+        groups[1].put_rows(&[batch("a", &row(0, 2, 2.0, 30)), batch("b", &row(9, 0, 9.0, 30))]);
         let released = release_popular_items(groups.iter(), 20);
         assert_eq!(
             released,
@@ -307,8 +330,7 @@ mod tests {
     #[test]
     fn older_weight_counts_less() {
         let popularity = ItemPopularity::default();
-        popularity
-            .apply_changes(&[batch("old", &row(9, 0, 9.0, 0)), batch("new", &row(9, 0, 5.0, 30))]);
+        popularity.put_rows(&[batch("old", &row(9, 0, 9.0, 0)), batch("new", &row(9, 0, 5.0, 30))]);
         assert_eq!(
             popularity.top_items(5, 9).iter().map(|(_, w)| *w).collect::<Vec<_>>(),
             [5.0, 4.5]
@@ -327,7 +349,7 @@ mod tests {
             let mut last = BTreeMap::new();
             for (item, people, day_best, weight, day) in updates {
                 let row = row(people, day_best, weight, day);
-                popularity.apply_changes(&[batch(&item.to_string(), &row)]);
+                popularity.put_rows(&[batch(&item.to_string(), &row)]);
                 last.insert(item.to_string(), people.max(day_best));
             }
             let released = popularity.top_items(k_min, usize::MAX);

@@ -1,0 +1,210 @@
+//! The one step from a domain's counters, baskets and histories to the counts that rankings may read.
+//!
+//! ```text
+//! counters, baskets, histories ── CountRelease ──> DomainLists, ItemTrends    at each build
+//! counters ── release_popular_items ──> the items of k_min people             each second
+//! ```
+//! INVARIANT: a count of fewer than `k_min` people has no sensitive item, and no aggregate event that only a browser has
+//! stated. If a pack of the domain raises `k_min`, there is no such count.
+
+mod item_sums;
+pub(crate) mod pair_sums;
+mod popular;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::policy::CountFloors;
+use bailiwick_learning::{
+    CountedItem, DailyCount, DomainLists, DomainOrders, EventTimeline, ItemNumbering, ItemTrends,
+    OrderCounts, OrderPair, Purchase, TimedHistory,
+};
+
+use self::item_sums::sum_items;
+use self::pair_sums::WitnessedOrders;
+pub use self::popular::{
+    ItemPopularity, append_rough_items, release_popular_items, release_shared_counts, share_counts,
+};
+use crate::read::GroupCounts;
+use crate::training::{TrainingDataError, UserHistory};
+
+/// An item of the catalog.
+pub struct ListedItem {
+    pub id: ItemId,
+    /// The time of its appearance.
+    pub date: Option<UnixMillis>,
+    /// The hash of its kind.
+    pub kind: Option<u64>,
+    pub is_sensitive: bool,
+}
+
+/// The counts of a domain. They leave it only as lists and trends that keep the floors.
+#[derive(Default)]
+pub struct CountRelease {
+    floors: CountFloors,
+    sensitive: BTreeSet<u32>,
+    dates: Vec<(UnixMillis, u32)>,
+    items: Vec<CountedItem>,
+    daily: Vec<DailyCount>,
+    /// The day of the newest aggregate event.
+    newest_day: Option<UnixMillis>,
+    by_item: OrderCounts,
+    by_kind: OrderCounts,
+}
+
+impl CountRelease {
+    /// Adds up the groups' counts, and takes out of the histories what no list may learn. Computes for long.
+    pub fn new(
+        catalog: &[ListedItem],
+        numbering: &ItemNumbering,
+        groups: &[GroupCounts],
+        users: &mut [UserHistory],
+        floors: CountFloors,
+    ) -> Self {
+        let items = vec![CountedItem::default(); numbering.len()];
+        let mut release = Self { floors, items, ..Self::default() };
+        let kinds = BTreeSet::from_iter(catalog.iter().filter_map(|item| item.kind));
+        let kinds = BTreeMap::from_iter(kinds.into_iter().zip(0..));
+        let mut sensitive_ids = BTreeSet::new();
+        for item in catalog {
+            let Some(number) = numbering.number_of(&item.id) else { continue };
+            release.dates.extend(item.date.map(|date| (date, number)));
+            if item.is_sensitive {
+                release.sensitive.insert(number);
+                sensitive_ids.insert(item.id.as_str());
+            } else if let Some(own) = release.items.get_mut(number as usize) {
+                own.kind = item.kind.and_then(|hash| kinds.get(&hash).copied());
+            }
+        }
+        let histories_by_item = count_histories(numbering.len(), users);
+        release.withhold_sensitive_items(users, &histories_by_item);
+        release.add_counters(groups, numbering, &histories_by_item);
+        let is_sensitive = &|item: &str| sensitive_ids.contains(item);
+        release.add_orders(
+            WitnessedOrders { groups, is_unconfirmed: false, is_sensitive },
+            numbering,
+            &kinds,
+        );
+        release
+    }
+
+    /// A sensitive item is in no order, and in histories only if enough of them have it.
+    fn withhold_sensitive_items(&self, users: &mut [UserHistory], histories_by_item: &[u32]) {
+        let item_min = self.floors.for_sensitive_items().item_min;
+        let is_withheld = |item: &u32| {
+            self.sensitive.contains(item) && histories_by_item.get(*item as usize) < Some(&item_min)
+        };
+        for user in users {
+            user.purchases.retain(|line| !self.sensitive.contains(&line.item));
+            if user.items.iter().any(is_withheld) {
+                (user.items, user.times) =
+                    user.timed().events().filter(|(item, _)| !is_withheld(item)).unzip();
+            }
+        }
+    }
+
+    fn add_counters(
+        &mut self,
+        groups: &[GroupCounts],
+        numbering: &ItemNumbering,
+        histories_by_item: &[u32],
+    ) {
+        let k_min = self.floors.k_min;
+        let all = sum_items(groups.iter().flat_map(|group| &group.items), numbering);
+        let confirmed =
+            sum_items(groups.iter().flat_map(|group| &group.confirmed_items), numbering);
+        self.newest_day = all.iter().filter_map(|sum| Some(sum.find_daily()?.day)).max();
+        for (item, (all, confirmed)) in (0..).zip(all.iter().zip(&confirmed)) {
+            let full_daily = all.find_daily().filter(|daily| daily.users >= k_min);
+            if self.sensitive.contains(&item) {
+                self.daily.extend(full_daily);
+                continue;
+            }
+            self.daily.extend(full_daily.or(confirmed.find_daily()));
+            let histories = histories_by_item.get(item as usize).copied().unwrap_or_default();
+            let sum = if all.count_people(histories) >= k_min { all } else { confirmed };
+            if let Some(own) = self.items.get_mut(item as usize) {
+                own.users = sum.count_people(histories);
+                own.weight = sum.weight();
+            }
+        }
+        self.by_item.item_users = self.items.iter().map(|item| item.users).collect();
+    }
+
+    fn add_orders(
+        &mut self,
+        of_shop: WitnessedOrders<'_>,
+        numbering: &ItemNumbering,
+        kinds: &BTreeMap<u64, u32>,
+    ) {
+        let k_min = self.floors.k_min;
+        let of_browsers = WitnessedOrders { is_unconfirmed: true, ..of_shop };
+        self.by_item.pairs = of_shop.sum_item_pairs(numbering);
+        admit_pairs(&mut self.by_item.pairs, of_browsers.sum_item_pairs(numbering), k_min);
+        self.by_kind = of_shop.sum_kind_orders(kinds);
+        admit_pairs(&mut self.by_kind.pairs, of_browsers.sum_kind_orders(kinds).pairs, k_min);
+    }
+
+    /// Returns the floors that it keeps.
+    pub fn floors(&self) -> CountFloors {
+        self.floors
+    }
+
+    /// Builds the lists from all or a part of what [`Self::new`] has left of the histories. Computes for long.
+    ///
+    /// # Errors
+    /// [`TrainingDataError`] if a history names an item outside the catalog.
+    pub fn build_lists(
+        &self,
+        histories: &[TimedHistory<'_>],
+        customers: &[Vec<Purchase>],
+    ) -> Result<DomainLists, TrainingDataError> {
+        let Self { floors, items, by_item, by_kind, .. } = self;
+        let mut lists = DomainLists::build(items.len(), histories, floors.for_ordinary_items())?;
+        lists.raise_pair_floor(&self.sensitive, floors.for_sensitive_items().pair_min);
+        Ok(lists.with_orders(&DomainOrders { items, by_item, by_kind, customers }))
+    }
+
+    /// Sorts the events of these histories, for the trends of past moments.
+    pub fn build_timeline(&self, histories: &[TimedHistory<'_>]) -> EventTimeline {
+        let item_min = self.floors.for_ordinary_items().item_min;
+        EventTimeline::new(self.items.len(), histories, self.dates.clone(), item_min)
+    }
+
+    /// Returns the trends at the domain's newest event.
+    pub fn build_trends(&self, histories: &[TimedHistory<'_>], now: UnixMillis) -> ItemTrends {
+        let timeline = self.build_timeline(histories);
+        let newest = timeline.newest_time().max(self.newest_day);
+        timeline.trends_at(newest.unwrap_or(now), now, &self.daily)
+    }
+}
+
+/// Returns the number of histories with each item.
+fn count_histories(item_count: usize, users: &[UserHistory]) -> Vec<u32> {
+    let mut counts = vec![0; item_count];
+    for item in users.iter().flat_map(|user| &user.items) {
+        if let Some(count) = counts.get_mut(*item as usize) {
+            *count += 1;
+        }
+    }
+    counts
+}
+
+/// Adds the browsers' pairs to the shop's sorted ones, where `k_min` people stand behind a pair. Both may have stated
+/// the same orders, so the larger number holds, and not the sum.
+fn admit_pairs(pairs: &mut Vec<OrderPair>, of_browsers: Vec<OrderPair>, k_min: u32) {
+    let mut further = Vec::new();
+    for pair in of_browsers {
+        let place = pairs.binary_search_by_key(&pair.items, |own| own.items).ok();
+        match place.and_then(|place| pairs.get_mut(place)) {
+            Some(own) if own.users.max(pair.users) >= k_min => {
+                own.users = own.users.max(pair.users);
+                own.orders = own.orders.max(pair.orders);
+                own.weight = own.weight.max(pair.weight);
+            }
+            None if pair.users >= k_min => further.push(pair),
+            _ => {}
+        }
+    }
+    pairs.extend(further);
+}

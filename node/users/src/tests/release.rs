@@ -1,0 +1,198 @@
+//! The people and the events that a released count rests on.
+
+use std::ops::Range;
+
+use bailiwick_core::policy::CountFloors;
+use bailiwick_learning::{DomainLists, ItemNumbering, ItemTrends, Purchase};
+
+use super::anonymous_events::order;
+use super::baskets::{build_command, read_group};
+use super::retention::{KEEP_ALL, expire};
+use super::*;
+use crate::CountingPolicy::{Confirming, Counted, Unconfirmed};
+use crate::training::UserHistory;
+
+const ITEMS: [&str; 2] = ["gas", "tent"];
+const GAS: u32 = 0;
+const TENT: u32 = 1;
+
+/// A shop whose buyers take gas and a tent. Each is of its own kind.
+struct TentShop {
+    replica: UsersReplica,
+    floors: CountFloors,
+    is_gas_sensitive: bool,
+    histories: Vec<Vec<u32>>,
+}
+
+impl TentShop {
+    fn new() -> Self {
+        Self {
+            replica: UsersReplica::new(),
+            floors: CountFloors::default(),
+            is_gas_sensitive: false,
+            histories: Vec::new(),
+        }
+    }
+
+    fn sell(&mut self, buyers: Range<u32>, counting: CountingPolicy) {
+        let mut lines = order("1", &ITEMS);
+        lines.iter_mut().zip(0..).for_each(|(line, kind)| line.item_kind = Some(kind));
+        for buyer in buyers {
+            let command = build_command(&self.replica, &buyer.to_string(), &lines, counting);
+            CommandOutcome::decode(&self.replica.apply_raw(&command)).unwrap();
+        }
+    }
+
+    fn release(&self) -> (DomainLists, ItemTrends) {
+        let catalog = [GAS, TENT].map(|item| ListedItem {
+            id: ITEMS[item as usize].parse().unwrap(),
+            date: None,
+            kind: Some(item.into()),
+            is_sensitive: item == GAS && self.is_gas_sensitive,
+        });
+        let numbering = ItemNumbering::new(catalog.iter().map(|item| item.id.clone()).collect());
+        let mut users = Vec::from_iter(self.histories.iter().map(|items| UserHistory {
+            tag: 0,
+            home: "DE".parse().unwrap(),
+            items: items.clone(),
+            times: vec![NOW; items.len()],
+            purchases: items.iter().map(|&item| Purchase { at: NOW, item }).collect(),
+        }));
+        let release = CountRelease::new(
+            &catalog,
+            &numbering,
+            &[read_group(&self.replica)],
+            &mut users,
+            self.floors,
+        );
+        let histories = Vec::from_iter(users.iter().map(UserHistory::timed));
+        let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
+        (
+            release.build_lists(&histories, &customers).unwrap(),
+            release.build_trends(&histories, NOW),
+        )
+    }
+
+    /// Names the counts that tell of the gas.
+    fn list_traces(&self) -> String {
+        let (lists, trends) = self.release();
+        let traces = [
+            ("count", lists.rough.count_users(GAS) > 0),
+            ("trend", trends.find(GAS).is_some()),
+            ("sales", lists.sales.best_sellers().contains(&GAS)),
+            ("pair", lists.orders.count_pairs() + lists.baskets.count_pairs() > 0),
+            ("kind", !lists.rough.complements_of(TENT).is_empty()),
+            ("neighbor", lists.adjacent.count_pairs() + lists.taste.filter.count_pairs() > 0),
+        ];
+        Vec::from_iter(traces.into_iter().filter_map(|(name, is_there)| is_there.then_some(name)))
+            .join(" ")
+    }
+
+    fn assert_same_release(&self, other: &Self) {
+        let (lists, trends) = self.release();
+        let (other_lists, other_trends) = other.release();
+        assert_eq!(trends, other_trends);
+        assert_eq!(lists.rough.to_parts(), other_lists.rough.to_parts());
+        assert_eq!(lists.sales.items(), other_lists.sales.items());
+        assert_eq!(
+            self.replica.popularity.top_items(20, 9),
+            other.replica.popularity.top_items(20, 9)
+        );
+    }
+}
+
+#[test]
+fn guests_bring_no_buyer_to_light_below_k_min() {
+    let mut shop = TentShop::new();
+    shop.sell(0..18, Unconfirmed);
+    shop.sell(18..19, Counted);
+    assert_eq!(shop.list_traces(), "");
+    shop.sell(19..21, Unconfirmed);
+    assert_eq!(shop.list_traces(), "count trend sales pair kind");
+}
+
+#[test]
+fn browsers_move_no_count_below_k_min() {
+    let mut shops = [TentShop::new(), TentShop::new()];
+    shops[0].sell(5..19, Unconfirmed);
+    shops.iter_mut().for_each(|shop| shop.sell(0..5, Counted));
+    shops[0].assert_same_release(&shops[1]);
+}
+
+#[test]
+fn an_order_from_a_page_and_then_from_the_shop_counts_as_if_only_the_shop_had_sent_it() {
+    for buyers in [5, 20] {
+        let mut plain = TentShop::new();
+        plain.sell(0..buyers, Counted);
+        // The shop knows its buyers under other ids, or repeats their very events.
+        for (first_id, counting) in [(100, Confirming), (0, Confirming), (0, Counted)] {
+            let mut shop = TentShop::new();
+            shop.sell(0..buyers, Unconfirmed);
+            shop.sell(first_id..first_id + buyers, counting);
+            shop.sell(first_id..first_id + 1, counting);
+            assert_eq!(shop.list_traces(), "count trend sales pair kind");
+            shop.assert_same_release(&plain);
+        }
+    }
+}
+
+#[test]
+fn an_erased_user_leaves_the_confirmed_count_too() {
+    let mut shop = TentShop::new();
+    shop.sell(0..1, Unconfirmed);
+    for name in ["a", "b", "c", "d", "e"] {
+        shop.replica.record_events(name, &[test_event("1", "gas", "view")]);
+    }
+    assert_eq!(shop.list_traces(), "count");
+    let erasure =
+        shop.replica.builder.erase_user(&test_user_key("a"), &UserErasure::default(), NOW);
+    shop.replica.apply(erasure.unwrap()).unwrap();
+    assert_eq!(shop.list_traces(), "");
+}
+
+#[test]
+fn an_item_that_turns_sensitive_needs_k_min_people_and_so_do_its_pairs() {
+    let mut shop = TentShop::new();
+    shop.sell(0..19, Counted);
+    shop.histories = vec![vec![GAS, TENT]; 19];
+    assert_eq!(shop.list_traces(), "count trend sales pair kind neighbor");
+    shop.is_gas_sensitive = true;
+    assert_eq!(shop.list_traces(), "");
+    shop.histories.push(vec![GAS]);
+    assert_eq!(shop.list_traces(), "trend");
+    shop.histories.push(vec![GAS, TENT]);
+    assert_eq!(shop.list_traces(), "trend neighbor");
+}
+
+#[test]
+fn under_a_raised_k_min_no_count_has_fewer_people() {
+    let mut shop = TentShop::new();
+    shop.floors.k_min = 22;
+    shop.sell(0..21, Counted);
+    shop.histories = vec![vec![GAS, TENT]; 21];
+    assert_eq!(shop.list_traces(), "");
+    shop.sell(21..22, Counted);
+    assert_eq!(shop.list_traces(), "count trend sales pair kind");
+}
+
+#[test]
+fn five_guests_of_one_account_pass_no_floor_even_if_an_earlier_release_merged_them() {
+    for version in [LogVersion::PERSONS, LogVersion::NEWEST] {
+        let mut shop = TentShop::new();
+        shop.replica.group.log_version = version;
+        let guests = ["0", "1", "2", "3", "4"];
+        for guest in guests {
+            shop.replica.record_events(guest, &order("before", &ITEMS));
+            shop.replica.link(guest, "anna");
+            shop.replica.record_events(guest, &order("after", &ITEMS));
+        }
+        if version == LogVersion::PERSONS {
+            assert_eq!(shop.list_traces(), "count");
+            shop.replica.group.log_version = LogVersion::NEWEST;
+            expire(&mut shop.replica, &guests, KEEP_ALL);
+        }
+        shop.sell(0..5, Counted);
+        assert_eq!(shop.list_traces(), "");
+        assert_eq!(shop.replica.popularity.top_items(1, 9), []);
+    }
+}
