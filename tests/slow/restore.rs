@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::BINARY;
 use crate::audit::run_audit;
+use crate::import::import;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -70,6 +71,32 @@ async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
     eventually("eu has erased the slice", WAIT_TIMEOUT, look).await;
 }
 
+/// Five Germans buy a tent with gas, without consent.
+fn import_baskets(cluster: &Cluster) {
+    import(cluster, "id,title\ntent,Tent\ngas,Gas\n", &["items"]).unwrap();
+    let at = jiff::Timestamp::now().as_second() - 60;
+    let orders = Vec::from_iter((0..5).map(|n| format!("{n},c{n},tent,{at}\n{n},c{n},gas,{at}\n")));
+    let file = format!("order,customer,item,date\n{}", orders.concat());
+    import(cluster, &file, &["events", "--home", "DE", "--age", "18+"]).unwrap();
+}
+
+async fn wait_for_counts(cluster: &Cluster) {
+    let together = json!({"row": "together", "context": {"item": "tent"}, "fill": false});
+    let popular = json!({"row": "popular", "fill": false});
+    for (request, reason) in [(together, "bought_with"), (popular, "popular")] {
+        eventually("baskets and counters open", WAIT_TIMEOUT, || async {
+            let answer = cluster.anonymous_client("eu").post("/v1/recommendations", &request).await;
+            let answer: v1::RecommendResponse = answer.map_err(|it| it.to_string())?;
+            let mut reasons = answer.items.iter().flat_map(|item| &item.why);
+            reasons
+                .any(|why| why.key.starts_with(reason))
+                .then_some(())
+                .ok_or(format!("{answer:?}"))
+        })
+        .await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     let [backup, early, logs] = [(); 3].map(|()| tempfile::tempdir().unwrap());
@@ -85,6 +112,7 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
         (count_events_in_eu(&joe).await == 1).then_some(()).ok_or("not yet".to_owned())
     };
     eventually("the slice has the like", WAIT_TIMEOUT, send_like).await;
+    import_baskets(&cluster);
     let key = operate(&cluster, "key create shop --domain eu").unwrap();
     for domain in ["eu", "us", "in"] {
         back_up(&cluster, domain).await;
@@ -117,4 +145,5 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     let replay = run_audit(&cluster, &["replay"]);
     let europe = &replay["domains"][0];
     assert!(replay["ok"] == true && europe["lost_bytes"].as_u64() > Some(0), "{replay}");
+    wait_for_counts(&cluster).await;
 }

@@ -348,6 +348,7 @@ impl SlateRequest {
             disclosure: bailiwick_node_ranking::recommend::HistoryDisclosure::Named,
             shown: bailiwick_node_ranking::recommend::ShownItems::NONE,
             decision: &self.decision,
+            floors: self.decision.count_floors(),
             query: &self.query,
             now: UnixMillis(1),
             location: &self.location,
