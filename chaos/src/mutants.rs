@@ -95,7 +95,9 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::ShowExcluded => (Scenario::Calm, "filters hold"),
         Mutant::ForgetFloors | Mutant::NoCountRelease => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
-        Mutant::ReviveErased | Mutant::NoWordRecord => (Scenario::Calm, "erased stays erased"),
+        Mutant::ReviveErased | Mutant::NoOutbox | Mutant::NoWordRecord => {
+            (Scenario::Calm, "erased stays erased")
+        }
         Mutant::NewRulesEarly => (Scenario::Upgrade, "replicas agree"),
         Mutant::BelieveSender | Mutant::BelieveLeader | Mutant::BelieveSnapshot => {
             (Scenario::Authority, OWN_DOMAIN_ONLY)

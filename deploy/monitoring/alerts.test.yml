@@ -238,6 +238,18 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickErasureLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickOutboxLate
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_outbox_age_seconds{instance="bad"}', values: 4000x90}
+      - {series: 'bailiwick_outbox_age_seconds{instance="good"}', values: 600x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickOutboxLate", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickOutboxLate, eval_time: 4m, exp_alerts: []}
   - name: BailiwickRequestLate
     interval: 1m
     input_series:

@@ -141,6 +141,13 @@ groups:
         annotations:
           summary: "{{ $value }} erasures near or pass their legal deadline"
           runbook: docs/runbook.md#bailiwickerasurelate
+      - alert: BailiwickOutboxLate
+        expr: bailiwick_outbox_age_seconds > 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "An erasure or a choice has waited for over an hour in the outbox of {{ $labels.instance }}"
+          runbook: docs/runbook.md#bailiwickoutboxlate
       - alert: BailiwickRequestLate
         expr: bailiwick_late_requests > 0
         for: 15m

@@ -232,6 +232,9 @@ rpc_methods! {
     /// Has a holder of a user's group answer the user's call.
     ForwardedCall = 286, "forwarded_call",
         OwnDomain(peer::ForwardedCall) -> peer::ForwardedAnswer;
+    /// Brings a user's refusal, reset or new home to another domain.
+    HomeNotice = 287, "home_notice",
+        AnyDomain(peer::HomeNotice) -> peer::HomeNoticeAnswer;
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

@@ -239,6 +239,11 @@ impl NodeMetrics {
                 u64_to_i64(unreadable),
             ),
             (
+                "outbox_age_seconds",
+                "The time for which the oldest message of the outbox has waited",
+                u64_to_i64(status.outbox_age_s.load(Ordering::Relaxed)),
+            ),
+            (
                 "late_erasures",
                 "Open erasures near or past their deadline",
                 u64_to_i64(status.late_erasures.load(Ordering::Relaxed)),

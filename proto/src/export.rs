@@ -127,6 +127,8 @@ exports! {
     peer::FormerErasureAnswer,
     peer::FormerHomeRequest,
     peer::FormerHomeAnswer,
+    peer::HomeNotice,
+    peer::HomeNoticeAnswer,
     peer::InstructionNotice,
     peer::InstructionAnswer,
     peer::StatusRequest,

@@ -38,6 +38,8 @@ pub enum Mutant {
     AdmitAbroad,
     /// An event from before a user's erasure counts as new when it is sent again.
     ReviveErased,
+    /// No leader sends the outbox, so a message gets only the attempt of its request.
+    NoOutbox,
     /// A tombstone keeps neither refusals nor the time of a reset.
     NoWordRecord,
     /// Some replicas apply commands by the newest rules, before the log has that version.
@@ -74,7 +76,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -92,6 +94,7 @@ impl Mutant {
         Self::NoCountRelease,
         Self::AdmitAbroad,
         Self::ReviveErased,
+        Self::NoOutbox,
         Self::NoWordRecord,
         Self::NewRulesEarly,
         Self::BelieveSender,
@@ -130,6 +133,7 @@ impl Mutant {
             Self::NoCountRelease => "no-count-release",
             Self::AdmitAbroad => "admit-abroad",
             Self::ReviveErased => "revive-erased",
+            Self::NoOutbox => "no-outbox",
             Self::NoWordRecord => "no-word-record",
             Self::NewRulesEarly => "new-rules-early",
             Self::BelieveSender => "believe-sender",

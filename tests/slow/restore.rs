@@ -139,9 +139,12 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     let refusal = backend.send(Method::POST, "/v1/recommendations", "{}".into()).await.unwrap();
     assert_eq!(refusal.status.as_u16(), 401);
     let joe = TestUser::new(&cluster, "joe", "US-CA");
-    assert_eq!(count_events_in_eu(&joe).await, 1);
+    let is_erased = || async {
+        (count_events_in_eu(&joe).await == 0).then_some(()).ok_or("the like is back".to_owned())
+    };
+    eventually("the slice is erased, though nobody reads the report", WAIT_TIMEOUT, is_erased)
+        .await;
     wait_for_slice(&joe, &receipt.id).await;
-    assert_eq!(count_events_in_eu(&joe).await, 0);
     let replay = run_audit(&cluster, &["replay"]);
     let europe = &replay["domains"][0];
     assert!(replay["ok"] == true && europe["lost_bytes"].as_u64() > Some(0), "{replay}");

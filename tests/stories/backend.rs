@@ -163,13 +163,20 @@ async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
 async fn a_key_does_not_reach_a_foreign_user_by_naming_another_home() {
     let american = TestUser::new(cluster().await, "hank", "US-TX");
     settle(&american, json!({"consent": "granted"})).await;
-    let hank = name_adult(&connect("eu", &create_known_key("nosy").await).await, "hank", "DE");
-    let token = expect(&hank, "POST /v1/tokens", json!({})).await;
-    let abroad = connect("us", token["token"].as_str().unwrap()).await;
-    expect_refusal(&abroad, "GET /v1/me/export/local", Value::Null, 401, "may not speak").await;
+    let backend = connect("eu", &create_known_key("nosy").await).await;
     let before = american.export().await.unwrap().events;
-    assert_eq!(call(&hank, "POST /v1/me/move", json!({"from": "US"})).await.0, 503);
-    expect(&hank, "DELETE /v1/me", Value::Null).await;
+    let probe = async |id| {
+        let user = name_adult(&backend, id, "DE");
+        let token = expect(&user, "POST /v1/tokens", json!({})).await;
+        let abroad = connect("us", token["token"].as_str().unwrap()).await;
+        let mut export = expect(&abroad, "GET /v1/me/export/local", Value::Null).await;
+        let mut moved = expect(&user, "POST /v1/me/move", json!({"from": "US"})).await;
+        for answer in [&mut export, &mut moved] {
+            answer["consent"] = answer["consent"]["consent"].take();
+        }
+        [export, moved, expect(&user, "DELETE /v1/me", Value::Null).await["found"].take()]
+    };
+    assert_eq!(probe("hank").await, probe("no-hank").await);
     assert!(!before.is_empty() && american.export().await.unwrap().events == before);
 }
 

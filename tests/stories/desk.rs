@@ -132,6 +132,9 @@ async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
     let european = connect_officer("eu", "EU-DE").await;
     let as_german = json!({"user": "indra", "home": "DE"});
     expect_refusal(&european, FIND, as_german, 403, "lives in domain in").await;
+    let slice = expect(&european, "POST /v1/users/export", about.clone()).await;
+    assert_eq!([&slice["events"][0]["item"], &slice["consent"]["consent"]], ["a", "none"]);
+    expect_refusal(&european, "POST /v1/users/erase", about.clone(), 403, "in domain in").await;
     expect(&officer, "POST /v1/users/erase", about.clone()).await;
     let is_confirmed = || async {
         let slices = &expect(&officer, FIND, about.clone()).await["erasure"]["slices"];
@@ -140,6 +143,33 @@ async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
     eventually("Europe has erased its slice", Duration::from_secs(60), is_confirmed).await;
     let abroad = expect(&indra.client_at("eu"), "GET /v1/me/export/local", Value::Null).await;
     assert_eq!(abroad["found"], false);
+}
+
+#[tokio::test]
+async fn staff_can_tell_neither_a_foreign_customer_nor_an_erased_one_from_an_unknown_id() {
+    let cluster = cluster().await;
+    let [customer, erased] =
+        ["barred", "barred-gone"].map(|id| TestUser::new(cluster, id, "EU-DE"));
+    for user in [&customer, &erased] {
+        settle(user, json!({"consent": "granted"})).await;
+    }
+    erase(&erased).await;
+    let officer = connect_officer("us", "US").await;
+    for id in ["barred", "barred-gone", "barred-never"] {
+        let about = json!({"user": id, "home": "US-TX"});
+        expect(&officer, "POST /v1/users/erase", about.clone()).await;
+        let is_unknown = || async {
+            let found = expect(&officer, FIND, about.clone()).await;
+            let told = json!([
+                found["former_homes"],
+                found["erasure"]["found"],
+                found["erasure"]["slices"]
+            ]);
+            (told == json!([[], false, []])).then_some(()).ok_or(told.to_string())
+        };
+        eventually("the answer of an unknown id", Duration::from_secs(60), is_unknown).await;
+    }
+    assert_eq!(held_in(&customer, "eu").await, "granted a b noir");
 }
 
 #[tokio::test]

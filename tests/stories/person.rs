@@ -132,6 +132,55 @@ async fn an_erasure_reaches_the_slice_of_a_guest_without_its_token() {
     assert_eq!(held_in(&guest, "eu").await, "none");
 }
 
+async fn wait_until_held(user: &TestUser<'_>, domain: &str, wanted: &str) {
+    let look = || async {
+        let held = held_in(user, domain).await;
+        if held == wanted { Ok(()) } else { Err(held) }
+    };
+    eventually(wanted, Duration::from_secs(60), look).await;
+}
+
+#[tokio::test]
+async fn a_refusal_with_an_old_token_follows_two_moves_and_a_consent_does_not() {
+    let cluster = cluster().await;
+    let [first, second, third] =
+        ["US-TX", "IN", "EU-DE"].map(|home| TestUser::new(cluster, "old-token", home));
+    first.set_consent(json!({"consent": "granted"})).await;
+    assert!(move_home(&second, json!({"from": "US"})).await.done);
+    assert!(move_home(&third, json!({"from": "IN"})).await.done);
+    assert_eq!(held_in(&third, "eu").await, "granted");
+    first.set_consent(json!({"consent": "withdrawn"})).await;
+    wait_until_held(&third, "eu", "withdrawn").await;
+    first.set_consent(json!({"consent": "granted"})).await;
+    assert_eq!(held_in(&third, "eu").await, "withdrawn");
+}
+
+#[tokio::test]
+async fn a_reset_reaches_the_slices_of_all_ids() {
+    let [account, guest] = create_users("afresh-abroad", "US-CA").await;
+    merge(&account, &guest).await;
+    for user in [&account, &guest] {
+        like_in_germany(user).await;
+        assert_eq!(held_in(user, "eu").await, "none a");
+    }
+    expect(&account.client_at("us"), "POST /v1/me/reset", json!({})).await;
+    for user in [&account, &guest] {
+        wait_until_held(user, "eu", "none").await;
+    }
+}
+
+#[tokio::test]
+async fn the_key_of_a_new_home_erases_a_slice_from_before_the_move() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-CA", "IN"].map(|home| TestUser::new(cluster, "slice-mover", home));
+    like_in_germany(&old).await;
+    assert!(move_home(&new, json!({"from": "US"})).await.done);
+    assert_eq!(held_in(&new, "eu").await, "none a");
+    let backend = open_backend("slice-movers", "in", "person").await;
+    expect(&name_adult(&backend, "slice-mover", "IN"), "DELETE /v1/me", Value::Null).await;
+    wait_until_held(&new, "eu", "none").await;
+}
+
 #[tokio::test]
 async fn a_report_waits_for_the_files_of_a_domain_that_has_just_erased() {
     let cluster = cluster().await;

@@ -44,7 +44,7 @@ pub(super) struct VerifiedCaller {
     /// The time when the router received the request, by its clock; 0 if it does not say.
     pub(super) asked_at: UnixMillis,
     /// That time, or this node's if it is earlier or the router states none.
-    stated_at: UnixMillis,
+    pub(super) stated_at: UnixMillis,
 }
 
 impl VerifiedCaller {
@@ -242,7 +242,9 @@ impl ServiceContext {
                     bailiwick_auth::claim_to_header,
                 )?)
             }
-            None => token.as_deref().map(|token| self.verify_token(token)).transpose()?,
+            None => {
+                token.as_deref().map(|token| self.verify_token(token, self.now())).transpose()?
+            }
         };
         Ok(VerifiedCaller {
             service: verified.as_ref().map(|verified| verified.app.service),
@@ -265,7 +267,16 @@ impl ServiceContext {
 
     /// Returns a caller for a token alone. Its location is the user's home.
     pub(super) fn caller_from_token(&self, token: &str) -> Result<VerifiedCaller, Failure> {
-        let verified = self.verify_token(token)?;
+        self.caller_from_token_at(token, self.now())
+    }
+
+    /// Does the same for a request that was made at an earlier time.
+    pub(super) fn caller_from_token_at(
+        &self,
+        token: &str,
+        at: UnixMillis,
+    ) -> Result<VerifiedCaller, Failure> {
+        let verified = self.verify_token(token, at)?;
         Ok(VerifiedCaller {
             service: Some(verified.app.service),
             server_key: None,

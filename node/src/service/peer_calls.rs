@@ -6,13 +6,16 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::{AnySender, FrameReceiver, PeerCall, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ForwardedCall, ReceiptAnswer, SliceErasureAnswer, SliceNoticeAnswer};
+use bailiwick_proto::peer::{
+    ForwardedCall, HomeNoticeAnswer, ReceiptAnswer, SliceErasureAnswer, SliceNoticeAnswer,
+};
 use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::v1::{RecommendRequest, RecordEventsRequest};
 use bytes::{Buf, Bytes};
 use futures::future::BoxFuture;
 use prost::Message as _;
 
+use super::erasure::ErasureTarget;
 use super::events::EventsWay;
 use super::{
     AuditService, ClusterService, ErasureService, LawService, RecommendService, UserService,
@@ -110,7 +113,7 @@ impl PeerCallHandler {
                 SliceNoticeAnswer {}
             },
             SliceErasure(request) => {
-                erasures.erase_slice(from, &request).await?;
+                erasures.receive_erasure(from, &request, ErasureTarget::Slice).await?;
                 SliceErasureAnswer {}
             },
             SliceFiles(request) => erasures.check_slice_files(&request).await?,
@@ -119,6 +122,10 @@ impl PeerCallHandler {
             UserHistory(request) => users.send_history(from, request).await?,
             FormerHome(request) => users.tell_former_home(from, request).await?,
             FormerErasure(request) => users.erase_former_user(from, request).await?,
+            HomeNotice(notice) => {
+                Box::pin(erasures.receive_notice(from, notice)).await?;
+                HomeNoticeAnswer {}
+            },
             VisitorInstructions(notice) => users.events.receive_instructions(notice).await?,
 
             LedgerHead(wanted) => law.rollout.wait_for_position(wanted.position).await,

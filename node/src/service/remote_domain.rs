@@ -1,4 +1,4 @@
-//! Calls to the nodes of other domains: fetch a consent receipt, report or erase a visitor's slice.
+//! Calls to the nodes of other domains: fetch a consent receipt, report a visitor's slice.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::{Mesh, PeerCall, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ReceiptRequest, SliceErasureRequest, SliceNotice};
+use bailiwick_proto::peer::{ReceiptRequest, SliceNotice};
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;
@@ -46,13 +46,9 @@ impl RemoteDomainClient {
         self.call_domain::<rpc::SliceNotice>(home, &notice).await.is_ok()
     }
 
-    /// Asks a domain to erase its slice of the token's user. Returns true once that is done.
-    pub(super) async fn erase_slice(
-        &self,
-        domain: &DomainId,
-        request: &SliceErasureRequest,
-    ) -> bool {
-        self.call_domain::<rpc::SliceErasure>(domain, request).await.is_ok()
+    /// Returns whether this node is connected to a node of the domain.
+    pub(super) fn has_link(&self, domain: &DomainId) -> bool {
+        self.domain_nodes(domain).iter().any(|node| self.mesh.has_link(node))
     }
 
     /// Returns the domains that have nodes, except `own`.

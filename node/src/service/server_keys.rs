@@ -25,10 +25,14 @@ impl ServiceContext {
         self.token_verifier.adopt_server_keys(ledger.fingerprint(), ledger.list_minters());
     }
 
-    /// Verifies the token of a provider, or one that a server key has minted.
-    pub(super) fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
+    /// Verifies the token of a provider, or one that a server key has minted, as of a time.
+    pub(super) fn verify_token(
+        &self,
+        token: &str,
+        at: UnixMillis,
+    ) -> Result<VerifiedToken, Failure> {
         self.adopt_server_keys();
-        self.confine_to_domain(self.token_verifier.verify(token, self.now())?)
+        self.confine_to_domain(self.token_verifier.verify(token, at)?)
     }
 
     /// Verifies a key and the user that it names. `to_field` names the header or field that stands for a claim.

@@ -7,7 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Consent, SensitiveConsent};
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
+use bailiwick_node_users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests, KnownUser};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::UserRole;
 use bailiwick_proto::v1::person_server::Person;
@@ -170,6 +170,9 @@ impl UserService {
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
         let before = self.users.read_known(&user).ok();
+        if before.as_ref().is_some_and(KnownUser::has_left) {
+            Box::pin(self.users.pass_on_refusals(caller, &user, &patch)).await?;
+        }
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
         let (committed, applied) = self.users.propose_with_retry(&user.shard, &build).await?;
         let consent = applied.consent.unwrap_or_default();
@@ -241,14 +244,7 @@ impl UserService {
 
     async fn reset_user(&self, caller: &VerifiedCaller) -> Result<v1::ResetResponse, Failure> {
         let user = self.users.require_stored_user(caller).await?;
-        let (index, events) = self.users.delete_history(&user, None).await?;
-        // A merged guest's history has gone to its account.
-        let named = self.users.read_links(&user).await?.account;
-        let account = self.users.find_account(&user, named).await?.map(|(account, _)| account);
-        let guests = self.users.list_guests(account.as_ref().unwrap_or(&user)).await?;
-        for other in account.iter().chain(&guests).filter(|other| other.key != user.key) {
-            self.users.delete_history(other, None).await?;
-        }
+        let (index, events) = Box::pin(self.users.reset_person(caller, &user)).await?;
         Ok(v1::ResetResponse {
             events,
             revision: self.revisions.mint(user.shard.group.id(), index),

@@ -35,8 +35,7 @@ use crate::operations::OperatorService;
 use crate::service::{
     AuditService, CatalogService, ClusterService, DecisionFinder, ErasureService, EventService,
     ImportService, LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker,
-    ScanQueue, ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess,
-    UserService,
+    ScanQueue, ServiceContext, TimeLimits, TrainingService, UserAccess, UserService,
 };
 use crate::shards::{HolderClient, ShardParts, UserShards};
 use crate::upkeep::Upkeep;
@@ -144,7 +143,6 @@ impl NodeComponents {
             mesh: Arc::clone(&self.mesh),
             learning: Arc::clone(&self.learning),
             buffer: Arc::clone(&self.event_buffer),
-            slice_erasures: SliceErasureQueue::default(),
             upkeep: Arc::clone(&self.machine.upkeep),
             incarnations: Arc::clone(&self.machine.incarnations),
         }

@@ -27,12 +27,10 @@ use crate::learning::{
     coordinate_training, maintain_lists, maintain_served_model, supervise_models,
 };
 use crate::operations::{agree_on_epoch, follow_key_files};
-use crate::service::{ErasureService, EventService};
+use crate::service::EventService;
 
 /// How often the buffer is looked after.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(500);
-/// How often other domains are told of erasures that they have yet to hear of.
-const ERASURE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the registry is looked at for new addresses.
 const PEER_DIRECTORY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -87,7 +85,6 @@ impl NodeCore {
         tasks.spawn_cancellable("address book", refresh_peer_directory(Arc::clone(parts)));
         tasks.spawn_cancellable("buffer", maintain_event_buffer(Arc::clone(&services.events)));
         tasks.spawn_cancellable("tallies", Arc::clone(&services.events).maintain_counts());
-        tasks.spawn_cancellable("errands", retry_remote_erasures(Arc::clone(&services.erasures)));
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));
         tasks.spawn_cancellable("lists", maintain_lists(learning()));
@@ -142,6 +139,8 @@ impl NodeCore {
         tasks.spawn_cancellable("revocations", Arc::clone(&services.operator).follow_ledger());
         let upkeep = || Arc::clone(&services.operator.upkeep);
         tasks.spawn_cancellable("expiry", upkeep().maintain_expiry());
+        tasks.spawn_cancellable("outbox", upkeep().maintain_outbox());
+        tasks.spawn_cancellable("earlier erasures", upkeep().resume_earlier_erasures());
         tasks.spawn_cancellable("rewrite", upkeep().maintain_files());
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
         let users = Arc::clone(&services.users);
@@ -167,15 +166,6 @@ async fn maintain_event_buffer(events: Arc<EventService>) {
     loop {
         ticks.tick().await;
         events.flush_buffer().await;
-    }
-}
-
-async fn retry_remote_erasures(erasures: Arc<ErasureService>) {
-    let mut ticks = interval(ERASURE_RETRY_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    loop {
-        ticks.tick().await;
-        erasures.run_slice_erasures().await;
     }
 }
 

@@ -7,9 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{
-    ScannedUser, UserScan, list_expired_rows, list_merged_users, read_last_scan,
-};
+use bailiwick_node_users::read::{ScannedUser, UserScan, list_expired_rows, read_last_scan};
 use bailiwick_node_users::{CommandOutcome, RetentionLimits};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{Expire, ExpireUser, KeyRenewal};
@@ -25,8 +23,6 @@ const USERS_PER_COMMAND: usize = 64;
 const ROWS_PER_COMMAND: usize = 1024;
 /// The daily scan rests this many times as long as it reads. So it takes 2 % of a core.
 const REST_FACTOR: u32 = 49;
-/// A page of links may wait for other groups, and that time needs no rest.
-const LINK_REST_MAX: Duration = Duration::from_secs(2);
 /// Data of earlier releases stay this long after their conversion. A pack with longer times needs over a day.
 const CONVERTED_HOLD_MS: i64 = 7 * DAY_MS;
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,6 +88,9 @@ impl Upkeep {
                 expired += self.scan_group(shard, order).await?;
             }
         }
+        if order != ScanOrder::IfDue {
+            self.flush_outbox().await;
+        }
         let unreadable: u64 = self.status().unreadable_users.lock().values().sum();
         let words = format!(
             "the rows of {unreadable} users can't be read: see `BailiwickUnreadableUsers` in the runbook"
@@ -105,7 +104,7 @@ impl Upkeep {
         shard: &UserShard,
         order: ScanOrder,
     ) -> Result<u64, Failure> {
-        self.repair_links(shard, order).await?;
+        let has_queued_links = self.queue_earlier_links(shard).await?;
         let mut after = None;
         let mut expired = 0;
         let mut unreadable = 0;
@@ -182,7 +181,8 @@ impl Upkeep {
                 "the clock has jumped during the scan",
             ));
         }
-        self.propose(shard, Expire { ends_scan: true, holds_until_ms, ..limits }).await?;
+        self.propose(shard, Expire { ends_scan: true, has_queued_links, holds_until_ms, ..limits })
+            .await?;
         Ok(expired)
     }
 
@@ -235,29 +235,6 @@ impl Upkeep {
             sum.damaged += outcome.damaged;
             if !outcome.is_unfinished {
                 return Ok(sum);
-            }
-        }
-    }
-
-    /// Shares the word of each guest of a group and its account. A request may have broken off, and release 0.3 shared
-    /// only at a merge.
-    async fn repair_links(&self, shard: &UserShard, order: ScanOrder) -> Result<(), Failure> {
-        let mut after = None;
-        loop {
-            let began = Instant::now();
-            let users = list_merged_users(shard.group.reader(), after)?;
-            for user in &users {
-                if let Err(failure) = self.parts.users.repair_link(*user).await {
-                    tracing::debug!(%failure, "the link of a guest waits for the next scan");
-                }
-                tokio::task::yield_now().await;
-            }
-            after = users.last().copied();
-            if after.is_none() {
-                return Ok(());
-            }
-            if order == ScanOrder::IfDue {
-                sleep(LINK_REST_MAX.min(began.elapsed() * REST_FACTOR)).await;
             }
         }
     }

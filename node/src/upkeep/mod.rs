@@ -2,10 +2,12 @@
 //!
 //! ```text
 //! a group's leader   scan of the heads ──> Expire ──> log     converts users, deletes what is past its time
+//!                    outbox ──> other ids and domains         sends each row until it is answered
 //! every node         snapshots ──> purge ──> new segments     no file keeps what was deleted: the node is clean
 //! ```
 
 mod expiry;
+mod outbox;
 mod plain_counters;
 mod retention;
 mod rewrite;

@@ -44,6 +44,8 @@ pub struct UpkeepStatus {
     /// By the last scan of each group that this node leads.
     pub(crate) unreadable_users: Mutex<BTreeMap<GroupId, u64>>,
     pub(crate) late_erasures: AtomicU64,
+    /// The age of the oldest unanswered row in the outboxes that this node sends.
+    pub(crate) outbox_age_s: AtomicU64,
     /// The log index up to which all erasures of a group were seen done.
     pub(crate) done_indexes: Mutex<BTreeMap<GroupId, u64>>,
 }
@@ -59,6 +61,7 @@ impl UpkeepStatus {
             keeps_versions: false.into(),
             unreadable_users: Mutex::default(),
             late_erasures: 0.into(),
+            outbox_age_s: 0.into(),
             done_indexes: Mutex::default(),
         }
     }

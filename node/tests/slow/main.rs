@@ -16,6 +16,7 @@ mod last_word;
 mod learning;
 mod new_keys;
 mod orders;
+mod outbox;
 mod retention;
 mod shipping;
 mod world;

@@ -36,6 +36,7 @@ pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, User
 pub use commands::checks::check_command;
 pub use commands::links::GUESTS_MAX;
 pub use commands::orders::BuyerCensus;
+pub use commands::outbox::{build_erasure_row, build_word_row};
 pub use commands::restored_part::AppliedPart;
 pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
 pub use machine::{UserCache, UsersMachine};

@@ -10,6 +10,7 @@ mod log_heads;
 mod merged;
 mod moving_profile;
 mod orders;
+mod outbox;
 mod row_reader;
 mod scan;
 mod tallies;
@@ -40,6 +41,9 @@ pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::moving_profile::read_moving_profile;
 pub use self::orders::read_line_states;
+pub use self::outbox::{
+    OutboxPage, read_last_home, read_outbox_page, read_sealed_name, read_user_outbox,
+};
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};

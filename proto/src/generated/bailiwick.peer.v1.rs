@@ -522,6 +522,51 @@ pub struct FormerHomeAnswer {
     #[prost(bool, tag = "2")]
     pub is_erasable: bool,
 }
+/// Brings a user's word from a home, or a former one, to another domain.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HomeNotice {
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    /// The time of the user's request.
+    #[prost(int64, tag = "2")]
+    pub asked_ms: i64,
+    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5")]
+    pub content: ::core::option::Option<home_notice::Content>,
+}
+/// Nested message and enum types in `HomeNotice`.
+pub mod home_notice {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Content {
+        #[prost(message, tag = "3")]
+        Refusals(super::PassedRefusals),
+        #[prost(message, tag = "4")]
+        Reset(super::FreshStart),
+        /// The code of the place to which the user has moved.
+        #[prost(string, tag = "5")]
+        NewHome(::prost::alloc::string::String),
+    }
+}
+/// The refusals that a user has told a former home.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PassedRefusals {
+    #[prost(string, optional, tag = "1")]
+    pub consent: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub sensitive: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub toggle: ::core::option::Option<::prost::alloc::string::String>,
+    /// The number of homes that have passed them on.
+    #[prost(uint32, tag = "4")]
+    pub hops: u32,
+    /// True if the user has moved to the receiver. Earlier releases did not note where a user went.
+    #[prost(bool, tag = "5")]
+    pub is_to_new_home: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FreshStart {}
+/// The same for every user, known or not.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HomeNoticeAnswer {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {
     #[prost(uint32, tag = "1")]

@@ -1048,7 +1048,7 @@ pub struct UsersCommand {
     pub tenant: u32,
     #[prost(
         oneof = "users_command::Change",
-        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14"
+        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18"
     )]
     pub change: ::core::option::Option<users_command::Change>,
 }
@@ -1085,6 +1085,9 @@ pub mod users_command {
         /// From log version 13 on, in a domain's first group.
         #[prost(message, tag = "14")]
         Orders(super::OrdersChange),
+        /// From log version 14 on.
+        #[prost(message, tag = "18")]
+        Outbox(super::OutboxChange),
     }
 }
 /// A statement in the order of its domain. It is both the command and its row.
@@ -1264,6 +1267,9 @@ pub struct Expire {
     /// From log version 13 on.
     #[prost(message, repeated, tag = "9")]
     pub renewals: ::prost::alloc::vec::Vec<KeyRenewal>,
+    /// For the ScanRow, from log version 14 on.
+    #[prost(bool, tag = "12")]
+    pub has_queued_links: bool,
 }
 /// Deletes what a user did and liked, and notes the time in the tombstone. One command does a bounded amount of work.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1326,6 +1332,9 @@ pub struct ScanRow {
     /// Until then, only an operator's order deletes something.
     #[prost(int64, tag = "3")]
     pub holds_until_ms: i64,
+    /// True once the users that earlier releases have merged were put into the outbox.
+    #[prost(bool, tag = "4")]
+    pub has_queued_links: bool,
 }
 /// Changes one user's rows. `body` is a sealed PersonBody.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1350,7 +1359,7 @@ pub struct PersonChange {
     #[prost(enumeration = "ChangeOrigin", tag = "6")]
     pub origin: i32,
 }
-/// Erases everything that is stored about a user. The only personal data in the message is the user's row key.
+/// Erases everything that is stored about a user. The message names users only by row keys and a sealed id.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ErasePerson {
     #[prost(bytes = "vec", tag = "1")]
@@ -1385,6 +1394,117 @@ pub struct ErasePerson {
     #[prost(bytes = "vec", optional, tag = "11")]
     pub merged_into: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, repeated, tag = "12")]
+    pub linked: ::prost::alloc::vec::Vec<LinkedErasure>,
+    /// From log version 14 on.
+    #[prost(message, optional, tag = "20")]
+    pub delivery: ::core::option::Option<ErasureDelivery>,
+}
+/// The way by which an erasure has come, and where it must go on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasureDelivery {
+    /// A UserName. Without it, that of the MergedRow counts.
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<Sealed>,
+    /// The domains that may be former homes. Those with a slice are asked anyway.
+    #[prost(string, repeated, tag = "2")]
+    pub former_homes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The row keys of the user's guests.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub guests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The domain that has sent the erasure, if it is another one.
+    #[prost(string, optional, tag = "4")]
+    pub home_domain: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if these rows obey those of an account or a new home. A later choice here then does not stop the erasure.
+    #[prost(bool, tag = "5")]
+    pub is_binding: bool,
+}
+/// A message that must reach another id, group or domain. The row stays until it is answered.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OutboxRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// The user whom it is about.
+    #[prost(bytes = "vec", tag = "2")]
+    pub row_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "3")]
+    pub queued_ms: i64,
+    /// The entry that last queued it. An answer to an earlier one does not count.
+    #[prost(uint64, tag = "4")]
+    pub log_index: u64,
+    /// For another domain: its name, and the user's UserName.
+    #[prost(string, optional, tag = "5")]
+    pub domain: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub name: ::core::option::Option<Sealed>,
+    /// True after OUTBOX_OUTCOME_ERASED.
+    #[prost(bool, tag = "7")]
+    pub awaits_files: bool,
+    #[prost(oneof = "outbox_row::Message", tags = "8, 9, 10, 11")]
+    pub message: ::core::option::Option<outbox_row::Message>,
+}
+/// Nested message and enum types in `OutboxRow`.
+pub mod outbox_row {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Message {
+        #[prost(message, tag = "8")]
+        Erasure(super::DomainErasure),
+        #[prost(message, tag = "9")]
+        Guests(super::GuestsErasure),
+        #[prost(message, tag = "10")]
+        Word(super::SharedWord),
+        /// A bailiwick.peer.v1.HomeNotice, sealed under a key of the domain.
+        #[prost(message, tag = "11")]
+        Notice(super::Sealed),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainErasure {
+    #[prost(bytes = "vec", tag = "1")]
+    pub receipt: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub asked_ms: i64,
+    /// As in SliceErasure.
+    #[prost(bool, tag = "3")]
+    pub is_former_home: bool,
+    /// True if the erasure has come from another home.
+    #[prost(bool, tag = "4")]
+    pub is_passed_on: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestsErasure {
+    /// These four are those of the account's erasure.
+    #[prost(bytes = "vec", tag = "1")]
+    pub receipt: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub asked_ms: i64,
+    #[prost(uint32, tag = "3")]
+    pub deadline_days: u32,
+    #[prost(bool, tag = "4")]
+    pub is_move: bool,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub guests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// Brings the user's word, as it is stored at the delivery, to the person's other ids.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedWord {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OutboxChange {
+    #[prost(message, repeated, tag = "1")]
+    pub queued: ::prost::alloc::vec::Vec<OutboxRow>,
+    #[prost(message, repeated, tag = "2")]
+    pub answers: ::prost::alloc::vec::Vec<OutboxAnswer>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OutboxAnswer {
+    /// The key of the row, and its `log_index`.
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+    #[prost(enumeration = "OutboxOutcome", tag = "3")]
+    pub outcome: i32,
+    /// The erasures of guests for which the report must wait.
+    #[prost(message, repeated, tag = "4")]
     pub linked: ::prost::alloc::vec::Vec<LinkedErasure>,
 }
 /// The erasure of another id of the same person.
@@ -1811,7 +1931,7 @@ pub struct MergedRow {
     #[prost(bytes = "vec", optional, tag = "5")]
     pub first_guest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
-/// The id of a merged user. Other domains find a slice only by it, and the app has dropped it by the time of an erasure.
+/// The id of a user. Other domains find their rows only by it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UserName {
     #[prost(string, tag = "1")]
@@ -1820,6 +1940,9 @@ pub struct UserName {
     pub subject: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub home: ::prost::alloc::string::String,
+    /// In the outbox: the token of the user's request. It opens more than one that the domain mints.
+    #[prost(string, optional, tag = "4")]
+    pub token: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AggregateEvent {
@@ -2153,6 +2276,9 @@ pub struct TombstoneRow {
     /// From log version 13 on: the account of a guest, until the guest has its link again.
     #[prost(bytes = "vec", optional, tag = "9")]
     pub merged_into: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// From log version 14 on: the domain in which the user lived by then, or to which the user moved.
+    #[prost(string, optional, tag = "15")]
+    pub home_domain: ::core::option::Option<::prost::alloc::string::String>,
     /// This field and the next two exist from log version 14 on. The refusals, until the user has rows again.
     #[prost(message, optional, tag = "10")]
     pub refusals: ::core::option::Option<KeptRefusals>,
@@ -2175,7 +2301,7 @@ pub struct KeptRefusals {
     #[prost(int64, optional, tag = "4")]
     pub toggle_ms: ::core::option::Option<i64>,
 }
-/// The state of an erasure. It names no user, except a merged one whose slices are left.
+/// The state of an erasure. It names its user only while slices are left, and sealed.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ErasureRow {
     #[prost(uint32, tag = "1")]
@@ -2211,12 +2337,15 @@ pub struct ErasureRow {
     pub role: i32,
     #[prost(int64, tag = "13")]
     pub created_ms: i64,
-    /// The name from the MergedRow, until all slices are erased.
+    /// A UserName, until all slices are erased.
     #[prost(message, optional, tag = "14")]
     pub name: ::core::option::Option<Sealed>,
     /// The report waits for these too.
     #[prost(message, repeated, tag = "15")]
     pub linked: ::prost::alloc::vec::Vec<LinkedErasure>,
+    /// From log version 14 on: true while the outbox has guests of the user to erase.
+    #[prost(bool, tag = "17")]
+    pub awaits_guests: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SliceErasure {
@@ -2796,6 +2925,37 @@ impl UserRole {
             "USER_ROLE_OPEN" => Some(Self::Open),
             "USER_ROLE_ACCOUNT" => Some(Self::Account),
             "USER_ROLE_GUEST" => Some(Self::Guest),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum OutboxOutcome {
+    Done = 0,
+    /// The receiver has no such user, or none that the sender may know of.
+    NotYours = 1,
+    /// The receiver has erased its rows. A restore there could still bring them back, so the row stays.
+    Erased = 2,
+}
+impl OutboxOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Done => "OUTBOX_OUTCOME_DONE",
+            Self::NotYours => "OUTBOX_OUTCOME_NOT_YOURS",
+            Self::Erased => "OUTBOX_OUTCOME_ERASED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OUTBOX_OUTCOME_DONE" => Some(Self::Done),
+            "OUTBOX_OUTCOME_NOT_YOURS" => Some(Self::NotYours),
+            "OUTBOX_OUTCOME_ERASED" => Some(Self::Erased),
             _ => None,
         }
     }

@@ -107,6 +107,8 @@ impl LogVersion {
     pub const PURCHASE_TIMES: Self = Self(14);
     /// Refusals and resets in tombstones, profiles and undos that move, and all departures from training.
     pub const WORD_RECORD: Self = Self(14);
+    /// The outbox of a users group.
+    pub const OUTBOX: Self = Self(14);
     /// Sealed baskets in place of counters of pairs, and orders without a customer.
     pub const BASKETS: Self = Self(14);
     /// Counters have sealed names, tell a browser's word from the shop's, and leave out merged guests.

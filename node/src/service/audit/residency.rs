@@ -7,13 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::marker_watch::{LOG_WATCH, MarkerWatch};
-use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::NodeId;
 use bailiwick_net::rpc;
 use bailiwick_node_users::DeclaredInterests;
 use bailiwick_node_users::read::has_rows;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::SliceErasureRequest;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
 use memchr::memmem;
@@ -211,14 +209,8 @@ impl AuditService {
     }
 
     async fn erase_rows(&self, person: &MadeUpPerson) -> Result<(), Failure> {
-        let asked_ms = self.context.now().0;
-        let receipt =
-            sha256_of(&[person.local_key.as_bytes(), &asked_ms.to_be_bytes()[..]].concat()).into();
-        let erasure = SliceErasureRequest { receipt, asked_ms, ..Default::default() };
-        self.users
-            .erasures
-            .erase_for_home(&self.parts.users.locate_key(person.local_key).await?, &erasure, false)
-            .await
+        let user = self.parts.users.locate_key(person.local_key).await?;
+        self.users.erasures.erase_unreported(self.context.domain(), &user, self.context.now()).await
     }
 }
 

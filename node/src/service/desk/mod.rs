@@ -4,12 +4,13 @@
 //! other domains included.
 
 mod cases;
+mod visitors;
 
 use std::collections::BTreeSet;
 
-use bailiwick_auth::TokenUser;
+use bailiwick_auth::{TokenUser, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::Issuer;
+use bailiwick_core::ids::{DomainId, Issuer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::desk_server::Desk;
 use bailiwick_proto::validate::DeskQuery;
@@ -42,9 +43,8 @@ grpc_service!(
         }
 
         async fn export(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ExportResponse> {
-            let call = self.open_call("Desk/Export", request).await?;
+            let (call, user) = self.open_export(request).await?;
             let v1::DeskRequest { page, decisions_before, .. } = call.request.clone();
-            let user = self.users.require_stored_user(&call.subject).await?;
             let request = v1::ExportRequest { page, decisions_before };
             let export = self.export_user_data(&call.subject, &user, &request).await?;
             // A later page does not say whether the user was found, and is recorded if it is asked for alone.
@@ -86,26 +86,57 @@ impl UserService {
         request: Request<v1::DeskRequest>,
     ) -> Result<DeskCall, Failure> {
         let (staff, request) = self.context.accept_for_method(method, request)?;
-        let query = validate::validate_desk_request(&request)?;
+        let query = self.check_request(&request)?;
+        self.open_resident(staff, query, request).await
+    }
+
+    fn check_request(&self, request: &v1::DeskRequest) -> Result<DeskQuery, Failure> {
+        let query = validate::validate_desk_request(request)?;
         self.context.require_policy_lease()?;
+        if query.received > Some(self.context.now().plus_ms(bailiwick_core::time::DAY_MS)) {
+            return Err(Failure::invalid_field("received", "received is in the future"));
+        }
+        Ok(query)
+    }
+
+    async fn open_resident(
+        &self,
+        staff: VerifiedCaller,
+        query: DeskQuery,
+        request: v1::DeskRequest,
+    ) -> Result<DeskCall, Failure> {
         if let Some(other) = self.users.find_other_domain(&query.home) {
             return Err(refuse_home(format!("this home is in domain {other}: ask its staff")));
         }
         if !staff.require_token()?.may_speak_for(&query.home) {
             return Err(refuse_home("your issuer may not speak for this home".into()));
         }
-        if query.received > Some(self.context.now().plus_ms(bailiwick_core::time::DAY_MS)) {
-            return Err(Failure::invalid_field("received", "received is in the future"));
-        }
         let subject = self.find_subject(&staff, &query).await?;
-        // A visitor's slice stands under the same key, and is not for this domain's staff.
+        // A visitor's slice stands under the same key, and this domain's staff may only export it.
         let user = self.users.locate_user(&subject).await?;
         self.users.ensure_fresh(&user).await?;
         if let Some(other) = self.users.find_visitor_home(&user) {
-            let words = format!("this user lives in domain {other}: ask its staff");
+            let words = format!(
+                "this user lives in domain {other}: ask its staff, or export the slice here"
+            );
             return Err(Failure { field: Some("user".into()), ..refuse_home(words) });
         }
         Ok(DeskCall { staff, subject, query, request })
+    }
+
+    /// Returns the issuers of a domain's users that a request of staff may mean.
+    fn list_issuers(
+        &self,
+        staff: &VerifiedToken,
+        query: &DeskQuery,
+        domain: &DomainId,
+    ) -> BTreeSet<Issuer> {
+        let mut issuers = self.context.token_verifier.list_user_issuers(domain);
+        issuers.retain(|issuer| {
+            query.issuer.as_ref().is_none_or(|named| named == issuer)
+                && (staff.server_key.is_none() || *issuer == staff.issuer)
+        });
+        issuers
     }
 
     /// Returns the named user as a caller. Staff seldom know the issuer, so the one counts that has such a user.
@@ -115,11 +146,7 @@ impl UserService {
         query: &DeskQuery,
     ) -> Result<VerifiedCaller, Failure> {
         let token = staff.require_token()?;
-        let mut issuers = self.context.token_verifier.list_user_issuers(self.context.domain());
-        issuers.retain(|issuer| {
-            query.issuer.as_ref().is_none_or(|named| named == issuer)
-                && (token.server_key.is_none() || *issuer == token.issuer)
-        });
+        let issuers = self.list_issuers(token, query, self.context.domain());
         let to_caller = |issuer: &Issuer| {
             let user = TokenUser { issuer, subject: &query.subject, home: &query.home };
             let mut caller =
@@ -211,7 +238,7 @@ impl UserService {
         let case = self.describe_case(call, &user, CaseKind::Erasure, is_known);
         self.record_case(&case).await?;
         let receipt = match read_erased_at(user.shard.group.reader(), &user.key)? {
-            // The last erasure is sent again. That mends one that broke off, and keeps its certificate.
+            // The last erasure is sent again. That keeps its certificate.
             Some(asked_at) if !is_known && self.has_own_erasure(call, &user).await? => {
                 let mut subject = call.subject.clone();
                 subject.asked_at = asked_at;

@@ -34,7 +34,7 @@ impl ErasureService {
             .done_indexes
             .lock()
             .extend(done_index.map(|index| (shard.group.id().clone(), index)));
-        let waiting = erasures.iter().take(done_below).filter(|it| it.waits_abroad(now)).count();
+        let waiting = erasures.iter().take(done_below).filter(|it| it.is_undelivered(now)).count();
         erasures.len() - open_from + waiting
     }
 }

@@ -1,81 +1,32 @@
 //! The erasure of users that were merged: an account and its guests are one person.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bailiwick_auth::{TokenUser, VerifiedToken};
-use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
-use bailiwick_node_users::crypto::{SealContext, UserKey};
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{
     has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure,
 };
 use bailiwick_node_users::{ErasureProgress, GUESTS_MAX, UserErasure};
 use bailiwick_proto::failure::{CodedFailure, Failure};
-use bailiwick_proto::store::{LinkedErasure, Sealed, UserName};
-use prost::Message as _;
+use bailiwick_proto::store::{GuestsErasure, LinkedErasure};
+use futures::FutureExt as _;
 
-use super::{ErasureReceiptId, ErasureService};
+use super::{ErasureReceiptId, ErasureService, mark_uncertain};
 use crate::join::join_all;
-use crate::service::caller::VerifiedCaller;
+use crate::service::UserShard;
+use crate::service::outbox::parse_user_key;
 use crate::service::user::access::LocalUser;
 use crate::service::user::person::CONCURRENT_GUESTS;
-use crate::service::{UserAccess, UserShard};
 
 /// The erasure of one id, with the group that has its row.
-pub(super) struct LocatedErasure {
-    pub(super) shard: UserShard,
-    pub(super) receipt: [u8; 32],
-    pub(super) progress: ErasureProgress,
-}
-
-/// The outcome of erasing a person's other ids.
-#[derive(Default)]
-pub(super) struct LinkedErasures {
-    /// Those with slices, and the last one of each group. Members finish erasures in the order of the log.
-    pub(super) awaited: Vec<LinkedErasure>,
-    /// The domains with slices of a user that an earlier release has merged, without keeping its id.
-    pub(super) unreached: Vec<DomainId>,
-}
-
-fn name_context() -> SealContext {
-    SealContext::new(&GroupId::Control, "name", &[])
-}
-
-impl UserAccess {
-    /// Seals the id of a token's user, for the user's row of links.
-    pub(in crate::service) fn seal_name(&self, token: &VerifiedToken) -> Result<Sealed, Failure> {
-        let name = UserName {
-            issuer: token.issuer.to_string(),
-            subject: token.user_subject().as_str().to_owned(),
-            home: token.home.to_string(),
-        };
-        let key = self.shards.secret.name_key();
-        let entropy = self.context.entropy.as_ref();
-        let sealed = key.seal_body(entropy, &name_context(), &name.encode_to_vec());
-        sealed.map_err(Failure::from)
-    }
-}
-
-/// Returns true if a user has no rows, since an erasure at `asked` or earlier has taken them.
-fn was_erased_by(user: &LocalUser, asked: UnixMillis) -> Result<bool, Failure> {
-    let rows = user.shard.group.reader();
-    let was_erased = has_traces(rows, &user.key)? && !has_rows(rows, &user.key)?;
-    Ok(was_erased && read_last_erasure(rows, &user.key)? <= Some(asked))
+pub(in crate::service) struct LocatedErasure {
+    pub(in crate::service) shard: UserShard,
+    pub(in crate::service) receipt: [u8; 32],
+    pub(in crate::service) progress: ErasureProgress,
 }
 
 impl ErasureService {
-    /// Mints the token with which other domains find the slices of a merged user.
-    pub(super) fn mint_for_name(&self, erasure: &ErasureProgress) -> Option<String> {
-        let key = self.users.shards.secret.name_key();
-        let plain = key.open_body(&name_context(), erasure.name.as_ref()?).ok()?;
-        let UserName { issuer, subject, home } = UserName::decode(plain.as_slice()).ok()?;
-        let user = TokenUser {
-            issuer: &issuer.parse().ok()?,
-            subject: &subject.parse().ok()?,
-            home: &home.parse().ok()?,
-        };
-        Some(self.context.mint_own_token(user, "person"))
-    }
-
     /// Returns the erasure of a user at a time, with the id of its receipt.
     pub(super) async fn prepare_erasure(
         &self,
@@ -106,67 +57,108 @@ impl ErasureService {
         Ok((id, erase))
     }
 
-    /// Erases all who were merged with a user. The account comes last, so a second try still finds the rest. A move ends
-    /// only the user's guests, since no later erasure would find them.
-    pub(super) async fn erase_merged_users(
+    /// Erases a user with all who were merged with it, and returns the log index. A guest's account comes first, so a
+    /// second try still finds it. A move ends only the user's guests, since no later erasure would find them.
+    pub(super) async fn erase_person(
         &self,
         user: &LocalUser,
-        erase: &UserErasure,
+        mut erase: UserErasure,
         asked: UnixMillis,
-    ) -> Result<LinkedErasures, CodedFailure> {
-        // The group refuses an erasure that is older than the user's last choice. It must not take the others either.
-        if self.users.read_known(user).is_ok_and(|known| asked < known.choices.asked_at) {
-            return Ok(LinkedErasures::default());
-        }
+    ) -> Result<u64, CodedFailure> {
         let links = self.users.read_merged(user).await?;
+        // The group refuses an erasure that is older than the user's last choice. It must not take the others either.
+        if !erase.delivery.is_binding
+            && self.users.read_known(user).is_ok_and(|known| asked < known.choices.asked_at)
+        {
+            return self.erase_rows(user, &erase, asked).await;
+        }
         let named = if erase.is_move { None } else { links.account };
-        let (account, mut guests) =
-            self.users.find_account(user, named).await?.unwrap_or((user.clone(), links.guests));
-        guests.retain(|key| *key != user.key);
-        let mut erased = Vec::new();
-        for keys in guests.chunks(CONCURRENT_GUESTS) {
-            let calls = keys.iter().map(|key| self.erase_guest(*key, account.key, erase, asked));
-            for erasure in join_all(calls).await {
-                erased.extend(erasure?);
-            }
+        if let Some((account, mut guests)) = self.users.find_account(user, named).await? {
+            guests.retain(|key| *key != user.key);
+            let (_, of_account) =
+                self.prepare_erasure(&account, asked, erase.deadline_days).await?;
+            let group = account.shard.group.id().to_string();
+            erase.linked.push(LinkedErasure { group, receipt: of_account.receipt_hash.into() });
+            self.erase_with_guests(&account, &guests, of_account, asked).boxed().await?;
         }
-        if account.key != user.key {
-            erased.extend(self.erase_other_id(&account, erase, asked).await?);
-        }
-        Ok(summarize_erasures(erased))
+        self.erase_with_guests(user, &links.guests, erase, asked).boxed().await
     }
 
-    /// A guest without rows is erased again. An earlier try may have broken off, and its slices must not be forgotten.
+    /// Erases a user, and makes the first attempt for the guests and for other domains.
+    async fn erase_with_guests(
+        &self,
+        user: &LocalUser,
+        guests: &[UserKey],
+        mut erase: UserErasure,
+        asked: UnixMillis,
+    ) -> Result<u64, CodedFailure> {
+        let guests = guests.iter().map(|key| key.as_bytes().to_vec()).collect();
+        if user.shard.has_outbox() {
+            erase.delivery.guests = guests;
+            let log_index = self.erase_rows(user, &erase, asked).await?;
+            self.send_waiting(user).await.map_err(mark_uncertain)?;
+            return Ok(log_index);
+        }
+        // Without an outbox, only the account remembers its guests. So it comes last.
+        let UserErasure { deadline_days, is_move, .. } = erase;
+        let of_guests = GuestsErasure {
+            receipt: Vec::new(),
+            asked_ms: asked.0,
+            deadline_days,
+            is_move,
+            guests,
+        };
+        erase.linked.extend(self.erase_guests(user.key, &of_guests).await?);
+        if erase.delivery.home_domain.is_some() {
+            return self.erase_rows(user, &erase, asked).await;
+        }
+        self.keep_name(user, &erase, asked).await?;
+        let log_index = self.erase_rows(user, &erase, asked).await?;
+        self.send_without_outbox(user, &erase).await.map_err(mark_uncertain)?;
+        Ok(log_index)
+    }
+
+    /// Erases the guests of an account, and returns the erasures for which its report waits. A group without a quorum
+    /// keeps no other from erasing.
+    pub(in crate::service) async fn erase_guests(
+        &self,
+        account: UserKey,
+        erasure: &GuestsErasure,
+    ) -> Result<Vec<LinkedErasure>, Failure> {
+        let mut attempts = Vec::new();
+        for keys in erasure.guests.chunks(CONCURRENT_GUESTS) {
+            attempts.extend(
+                join_all(keys.iter().map(|key| self.erase_guest(key, account, erasure))).await,
+            );
+        }
+        let erased: Vec<_> = attempts.into_iter().collect::<Result<_, _>>()?;
+        Ok(choose_awaited(erased.into_iter().flatten().collect()))
+    }
+
+    /// A guest without rows is erased again. Its merge may have broken off, and its slices must not be forgotten.
     async fn erase_guest(
         &self,
-        key: UserKey,
+        key: &[u8],
         account: UserKey,
-        erase: &UserErasure,
-        asked: UnixMillis,
-    ) -> Result<Option<LocatedErasure>, CodedFailure> {
-        let guest = self.users.locate_key(key).await?;
+        erasure: &GuestsErasure,
+    ) -> Result<Option<LocatedErasure>, Failure> {
+        let asked = UnixMillis(erasure.asked_ms);
+        let guest = self.users.locate_key(parse_user_key(key)?).await?;
         let links = self.users.read_merged(&guest).await?;
-        if links.account != Some(account) && !was_erased_by(&guest, asked)? {
-            return Ok(None);
+        let (_, mut erase) = self.prepare_erasure(&guest, asked, erasure.deadline_days).await?;
+        let rows = guest.shard.group.reader();
+        let is_bare = has_traces(rows, &guest.key)? && !has_rows(rows, &guest.key)?;
+        let is_due = (is_bare || links.account == Some(account))
+            && read_last_erasure(rows, &guest.key)? <= Some(asked);
+        if is_due && guest.shard.read_erasure(&erase.receipt_hash).await?.is_none() {
+            erase.is_move = erasure.is_move;
+            erase.delivery.is_binding = true;
+            self.erase_rows(&guest, &erase, asked).await?;
         }
-        self.erase_other_id(&guest, erase, asked).await
+        self.locate_erasure(guest.shard, erase.receipt_hash).await
     }
 
-    async fn erase_other_id(
-        &self,
-        other: &LocalUser,
-        erase: &UserErasure,
-        asked: UnixMillis,
-    ) -> Result<Option<LocatedErasure>, CodedFailure> {
-        let (_, own) = self.prepare_erasure(other, asked, erase.deadline_days).await?;
-        let own = UserErasure { is_move: erase.is_move, ..own };
-        self.erase_rows(other, &own, asked).await?;
-        let erasure = self.locate_erasure(other.shard.clone(), own.receipt_hash).await?;
-        erasure.iter().for_each(|erasure| self.queue_slice_erasures(erasure, None));
-        Ok(erasure)
-    }
-
-    pub(super) async fn locate_erasure(
+    pub(in crate::service) async fn locate_erasure(
         &self,
         shard: UserShard,
         receipt: [u8; 32],
@@ -195,7 +187,12 @@ impl ErasureService {
         erasure: &ErasureProgress,
     ) -> Result<Vec<LocatedErasure>, Failure> {
         let mut found = Vec::new();
-        for LinkedErasure { group, receipt } in &erasure.linked {
+        let mut seen = BTreeSet::new();
+        let mut unread = erasure.linked.clone();
+        while let Some(LinkedErasure { group, receipt }) = unread.pop() {
+            if !seen.insert(receipt.clone()) {
+                continue;
+            }
             let shard = group.parse().ok().and_then(|id| self.users.shards.find(&id));
             let (Some(shard), Ok(receipt)) = (shard, receipt.as_slice().try_into()) else {
                 continue;
@@ -203,18 +200,20 @@ impl ErasureService {
             shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
             let ledger = self.context.policy.read_ledger();
             let was_divided = !ledger.list_former_groups(self.context.domain()).is_empty();
-            match self.locate_erasure(shard, receipt).await? {
-                None if was_divided => found.extend(self.search_erasure(receipt).await?),
-                located => found.extend(located),
-            }
+            let located = match self.locate_erasure(shard, receipt).await? {
+                None if was_divided => self.search_erasure(receipt).await?,
+                located => located,
+            };
+            unread.extend(located.iter().flat_map(|it| it.progress.linked.clone()));
+            found.extend(located);
         }
         Ok(found)
     }
 
-    /// Erases a guest whose history has joined an account, also in the domains that it has visited.
+    /// Erases a guest whose history has joined an account.
     pub(in crate::service) async fn erase_merged_guest(
         &self,
-        caller: &VerifiedCaller,
+
         guest: &LocalUser,
         account: UserKey,
         asked: UnixMillis,
@@ -222,9 +221,6 @@ impl ErasureService {
         let (_, erase) = self.prepare_erasure(guest, asked, 0).await?;
         let erase = UserErasure { is_move: true, merged_into: Some(account), ..erase };
         self.erase_rows(guest, &erase, asked).await?;
-        if let Some(erasure) = self.locate_erasure(guest.shard.clone(), erase.receipt_hash).await? {
-            self.queue_slice_erasures(&erasure, caller.token.as_ref());
-        }
         Ok(())
     }
 
@@ -241,26 +237,24 @@ impl ErasureService {
             return Ok(());
         }
         let Some(oldest) = guests.first() else { return Ok(()) };
-        self.erase_guest(*oldest, account.key, &UserErasure::default(), asked).await?;
+        let erasure = GuestsErasure { asked_ms: asked.0, ..GuestsErasure::default() };
+        self.erase_guest(oldest.as_bytes(), account.key, &erasure).await?;
         Ok(())
     }
 }
 
-fn summarize_erasures(mut erased: Vec<LocatedErasure>) -> LinkedErasures {
+/// Returns the erasures with slices, and the last one of each group. Members finish erasures in the order of the log.
+fn choose_awaited(mut erased: Vec<LocatedErasure>) -> Vec<LinkedErasure> {
     erased.sort_by_key(|erasure| std::cmp::Reverse(erasure.progress.log_index));
-    let mut summary = LinkedErasures::default();
+    let mut awaited = Vec::new();
     let mut last_indexes = BTreeMap::new();
     for LocatedErasure { shard, receipt, progress } in erased {
         let group = shard.group.id().to_string();
         let is_last =
             *last_indexes.entry(group.clone()).or_insert(progress.log_index) == progress.log_index;
         if is_last || !progress.slices.is_empty() {
-            summary.awaited.push(LinkedErasure { group, receipt: receipt.into() });
-        }
-        if progress.name.is_none() {
-            let open = progress.slices.into_iter().filter(|(_, erased)| erased.is_none());
-            summary.unreached.extend(open.map(|(domain, _)| domain));
+            awaited.push(LinkedErasure { group, receipt: receipt.into() });
         }
     }
-    summary
+    awaited
 }

@@ -8,16 +8,17 @@
 //! one id.
 
 mod deadlines;
+mod from_abroad;
 mod merged_users;
-pub(super) mod slices;
+mod slices;
 mod status;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
-use bailiwick_core::ids::{NodeId, UnixMillis};
+use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_net::{Mesh, rpc};
@@ -31,22 +32,25 @@ use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, UserReadEr
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
+use bailiwick_raft::types::LogVersion;
 use data_encoding::HEXLOWER;
+use futures::FutureExt as _;
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
-use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
+use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::join::join_all;
 use crate::learning::FederatedLearning;
 use crate::upkeep::{UpkeepStatus, count_trace_days};
-use merged_users::{LinkedErasures, LocatedErasure};
+pub(super) use from_abroad::ErasureTarget;
+pub(super) use merged_users::LocatedErasure;
 use status::{KeptDays, is_member_done, stores_to_proto};
 
 /// The id of an erasure receipt.
-pub(super) struct ErasureReceiptId([u8; 16]);
+pub(super) struct ErasureReceiptId(pub(super) [u8; 16]);
 
 impl ErasureReceiptId {
     /// Returns the hash under which the receipt's row is stored.
@@ -71,6 +75,11 @@ fn tell_found(erasure: &ErasureProgress) -> Option<bool> {
     erasure.found.filter(|found| *found || erasure.former_homes.is_empty())
 }
 
+/// `unavailable` would promise that nothing was erased.
+fn mark_uncertain(failure: Failure) -> Failure {
+    Failure { kind: ErrorKind::Uncertain, ..failure }
+}
+
 /// The progress of an erasure on one node of the domain.
 struct MemberStatus {
     node: NodeId,
@@ -93,7 +102,6 @@ pub struct ErasureService {
     pub(crate) mesh: Arc<Mesh>,
     pub(crate) learning: Arc<FederatedLearning>,
     pub(crate) buffer: Arc<EventBuffer>,
-    pub(crate) slice_erasures: SliceErasureQueue,
     pub(crate) upkeep: Arc<UpkeepStatus>,
     pub(crate) incarnations: Arc<IncarnationStore>,
 }
@@ -113,7 +121,12 @@ impl ErasureService {
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let law = self.context.resolve_law(caller.home(), &caller.location);
         let deadline_days = law.policy.limits.get(LimitKind::ErasureDays);
-        let (id, erase) = self.prepare_erasure(&user, asked, deadline_days).await?;
+        let (id, mut erase) = self.prepare_erasure(&user, asked, deadline_days).await?;
+        // No directory names a user's former homes, so all domains are asked that the user's law reaches.
+        let mut reached = self.users.list_reached_domains(caller.home());
+        erase.is_unknown = !is_known;
+        erase.delivery.name = Some(self.users.seal_caller(caller)?);
+        erase.delivery.former_homes = reached.iter().map(DomainId::to_string).collect();
         // The lowered time can seem older than the stored choice. Another node, or a later try, must then get its chance.
         let map_clock_skew = |refusal: CodedFailure| {
             if refusal.code == FailureCode::LaterChoice && asked < caller.asked_at {
@@ -122,24 +135,20 @@ impl ErasureService {
                 refusal.failure
             }
         };
-        let LinkedErasures { awaited, unreached } =
-            self.erase_merged_users(&user, &erase, asked).await.map_err(map_clock_skew)?;
-        let erase = UserErasure { is_unknown: !is_known, linked: awaited, ..erase };
-        let log_index = self.erase_rows(&user, &erase, asked).await.map_err(map_clock_skew)?;
-        let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
-        let group = user.shard.group.id();
-        let erasure = self.locate_erasure(user.shard.clone(), erase.receipt_hash).await?;
-        if let Some(erasure) = &erasure {
-            self.queue_slice_erasures(erasure, caller.token.as_ref());
+        let receipt = erase.receipt_hash;
+        let log_index =
+            self.erase_person(&user, erase, asked).boxed().await.map_err(map_clock_skew)?;
+        // The log of release 0.1 can't note a former home that has yet to answer.
+        if user.shard.group.require_log_version(LogVersion::FORMER_HOMES).is_err() {
+            reached.clear();
         }
-        let not_asked =
-            not_asked.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?;
-        let not_asked = not_asked.into_iter().chain(unreached.into_iter().map(String::from));
+        let group = user.shard.group.id();
+        let erasure = user.shard.read_erasure(&receipt).await.map_err(mark_uncertain)?;
         let receipt = v1::ErasureReceipt {
-            not_asked: BTreeSet::from_iter(not_asked).into_iter().collect(),
+            not_asked: self.list_not_asked(erasure.as_ref(), &reached).await,
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
-            found: erasure.and_then(|erasure| tell_found(&erasure.progress)),
+            found: erasure.as_ref().and_then(tell_found),
             ..v1::ErasureReceipt::default()
         };
         let signature =
@@ -149,6 +158,26 @@ impl ErasureService {
             revision: self.revisions.mint(group, log_index),
             ..receipt
         })
+    }
+
+    /// Returns the domains that an erasure does not reach.
+    async fn list_not_asked(
+        &self,
+        erasure: Option<&ErasureProgress>,
+        reached: &[DomainId],
+    ) -> Vec<String> {
+        let mut domains = self.users.remote_domains.list_other_domains(self.context.domain());
+        domains.retain(|domain| !reached.contains(domain));
+        if let Some(erasure) = erasure {
+            domains.retain(|domain| erasure.slices.iter().all(|(known, _)| known != domain));
+            // Release 0.3 has merged guests without keeping their ids.
+            let linked = self.list_linked(erasure).await.unwrap_or_default();
+            for guest in linked.into_iter().filter(|it| it.progress.name.is_none()) {
+                let open = guest.progress.slices.into_iter().filter(|(_, erased)| erased.is_none());
+                domains.extend(open.map(|(domain, _)| domain));
+            }
+        }
+        domains.iter().map(DomainId::to_string).collect()
     }
 
     /// Erases the rows of one user, and waits until this replica has applied that. Returns the log index of the erasure.
@@ -220,9 +249,11 @@ impl ErasureService {
         let (members, are_linked_done, slices) = futures::join!(
             self.ask_members(&user.shard, &own.progress),
             self.are_all_done(&linked),
-            self.report_slices(&own, caller.token.as_ref(), &linked),
+            self.report_slices(caller, user, &own, &linked),
         );
-        let members_done = are_linked_done && have_all_erased(&members, &own.progress);
+        let members_done = are_linked_done
+            && !own.progress.awaits_guests
+            && have_all_erased(&members, &own.progress);
         let members = self.describe_members(members, &own.progress);
         let found = tell_found(&own.progress);
         let erasure = own.progress;
@@ -297,6 +328,9 @@ impl ErasureService {
     }
 
     async fn are_all_done(&self, erasures: &[LocatedErasure]) -> bool {
+        if erasures.iter().any(|it| it.progress.awaits_guests) {
+            return false;
+        }
         let checks = erasures.iter().map(|own| self.are_members_done(&own.shard, &own.progress));
         join_all(checks).await.into_iter().all(|is_done| is_done)
     }

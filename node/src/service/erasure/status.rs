@@ -184,6 +184,7 @@ mod tests {
             found_earlier: false,
             name: None,
             linked: Vec::new(),
+            awaits_guests: false,
         }
     }
 

@@ -23,6 +23,7 @@ use prost::Message as _;
 
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
+use crate::service::erasure::ErasureTarget;
 use crate::service::user::access::LocalUser;
 
 /// A user whose home this domain was.
@@ -46,22 +47,11 @@ impl UserService {
         let new_home =
             self.users.find_other_domain(to).ok_or_else(|| Failure::invalid_field("to", words))?;
         user.shard.group.require_log_version(LogVersion::PERSONS)?;
-        self.record_new_home(&user, &new_home).await?;
+        self.users.record_new_home(&user, &new_home).await?;
         self.users.note_token_of_change(caller, &user).await;
         let consent =
             self.consent_to_proto(caller, &user, &self.users.read_known(&user)?.choices, None);
         Ok(v1::MoveResponse { consent: Some(consent), ..v1::MoveResponse::default() })
-    }
-
-    async fn record_new_home(&self, user: &LocalUser, domain: &DomainId) -> Result<(), Failure> {
-        let LocalUser { key, shard } = user;
-        let build =
-            || shard.builder.record_new_home(shard.group.reader(), key, domain, self.context.now());
-        let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
-        Ok(shard
-            .group
-            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
-            .await?)
     }
 
     pub(in crate::service) async fn hand_over(
@@ -76,9 +66,10 @@ impl UserService {
             let forgotten_at = request.forgotten_ms.map(UnixMillis);
             let new_home = KnownUser { forgotten_at, ..KnownUser::default() };
             self.users.merge_choices(&user, UserClaim::OtherHome(&new_home), now).await?;
+            self.users.announce_new_home(&user, from, &request.token).await?;
             self.users.share_word(&user).await?;
             if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
-                self.record_new_home(&user, from.domain()).await?;
+                self.users.record_new_home(&user, from.domain()).await?;
             }
         }
         self.build_migration(&user, from.domain()).await
@@ -128,18 +119,19 @@ impl UserService {
         request: FormerErasureRequest,
     ) -> Result<FormerErasureAnswer, Failure> {
         let erasure = request.erasure.unwrap_or_default();
+        let Some(seen) = request.fingerprint else {
+            let had_user =
+                self.erasures.receive_erasure(from, &erasure, ErasureTarget::FormerHome).await?;
+            return Ok(FormerErasureAnswer { had_user });
+        };
         let user = self.users.locate_for_home(from, &erasure.token).await?;
-        // After an earlier erasure or a move, the files may still hold the user.
-        let had_user = self.read_newest_record(&user).await?.is_some()
-            || request.fingerprint.is_none()
-                && read::has_traces(user.shard.group.reader(), &user.key)?;
+        let had_user = self.read_newest_record(&user).await?.is_some();
         if had_user {
-            if let Some(seen) = &request.fingerprint
-                && *seen != self.build_migration(&user, from.domain()).await?.fingerprint
-            {
+            self.users.announce_new_home(&user, from, &erasure.token).await?;
+            if seen != self.build_migration(&user, from.domain()).await?.fingerprint {
                 return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
             }
-            self.erasures.erase_for_home(&user, &erasure, request.fingerprint.is_some()).await?;
+            self.erasures.erase_moved_user(from.domain(), &user, &erasure).await?;
         }
         Ok(FormerErasureAnswer { had_user })
     }

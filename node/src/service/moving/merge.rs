@@ -180,9 +180,7 @@ impl UserService {
         let later = guest_time.plus_ms(1);
         if is_erased {
             let known = self.users.read_known(&guest.user)?;
-            self.erasures
-                .erase_merged_guest(guest.caller, &guest.user, account.user.key, guest_time)
-                .await?;
+            self.erasures.erase_merged_guest(&guest.user, account.user.key, guest_time).await?;
             self.store_merge(&guest.user, link, later).await?;
             self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
         }

@@ -4,7 +4,6 @@
 //! A history that can't come along stays until the user decides. The answer can't carry it, since it passes through
 //! the new domain.
 
-mod erasure;
 mod former_home;
 mod history;
 mod merge;
@@ -22,7 +21,9 @@ use bailiwick_node_users::{
     ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{Handover, HandoverRequest, Instruction, SliceErasureRequest};
+use bailiwick_proto::peer::{
+    FormerErasureRequest, Handover, HandoverRequest, Instruction, SliceErasureRequest,
+};
 use bailiwick_proto::store::{ConsentRow, MergedRow};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
@@ -102,12 +103,8 @@ impl UserService {
             return Err(Failure::new(ErrorKind::Refused, words));
         }
         if migrations.is_empty() && !answer.unreachable.is_empty() {
-            let remedy = match caller.require_token()?.server_key {
-                Some(_) => RELEASE_ADVICE,
-                None => "try again later",
-            };
             let words = format!(
-                "nothing has moved, since these domains did not answer: {}; {remedy}",
+                "nothing has moved, since these domains did not answer: {}; try again later",
                 answer.unreachable.join(", ")
             );
             return Err(Failure::new(ErrorKind::Unavailable, words));
@@ -297,9 +294,12 @@ impl UserMove<'_> {
                     .to_vec(),
                 asked_ms: asked.0,
             };
-            let confirmed =
-                self.client.erase_former_home(domain, erasure, Some(migration.fingerprint)).await;
-            confirmed.ok_or_else(|| unfinished_move(domain))?;
+            let request = FormerErasureRequest {
+                erasure: Some(erasure),
+                fingerprint: Some(migration.fingerprint),
+            };
+            let erased = self.client.call_domain::<rpc::FormerErasure>(domain, &request);
+            erased.await.map_err(|_| unfinished_move(domain))?;
         }
         Ok(v1::FormerHome {
             domain: domain.to_string(),

@@ -61,12 +61,12 @@ impl UserService {
         from: &VerifiedPeer,
         request: FormerHomeRequest,
     ) -> Result<FormerHomeAnswer, Failure> {
-        let caller = self.users.verify_home_peer(from, &request.token)?;
+        let caller = self.users.verify_home_peer(from, &request.token, None)?;
         let user = self.users.locate_unchecked(caller.require_token()?).await?;
         let Some(former) = self.read_former_user(&user).await? else {
             return Ok(FormerHomeAnswer::default());
         };
-        let is_erasable = self.users.locate_for_home(from, &request.token).await.is_ok();
+        let is_erasable = self.users.locate_for_home(from, &request.token).await?.key == user.key;
         let has_user = is_erasable || former.reach.contains(from.domain());
         Ok(FormerHomeAnswer { has_user, is_erasable })
     }

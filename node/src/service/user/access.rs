@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::{KeyMode, TokenRefusal, VerifiedToken, check_access};
+use bailiwick_auth::{KeyMode, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
-use bailiwick_net::{SharedTrust, VerifiedPeer};
+use bailiwick_net::SharedTrust;
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
@@ -17,7 +17,7 @@ use bailiwick_node_users::{
 };
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::{CodedFailure, Failure};
-use bailiwick_proto::routes::{AccessRule, PublicRequest};
+use bailiwick_proto::routes::PublicRequest;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
@@ -137,7 +137,10 @@ impl UserAccess {
     }
 
     /// Returns the domain of the caller's home, if the law names one and the cluster has it.
-    fn find_home_domain(&self, caller: &VerifiedCaller) -> Result<Option<DomainId>, Failure> {
+    pub(super) fn find_home_domain(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<Option<DomainId>, Failure> {
         let law = self.context.resolve_law(caller.home(), &caller.location);
         match law.home.domain.clone().filter(|home| self.has_domain(home)) {
             None => self.context.require_policy_lease().map(|()| None),
@@ -216,21 +219,7 @@ impl UserAccess {
         {
             return Err(key.refuse_foreign_user(&home));
         }
-        if !token.names_only_some_users() {
-            return Ok(user);
-        }
-        let known = self.read_known(&user)?;
-        let is_allowed = match &known.facts {
-            Some(facts) => token.may_speak_for(&facts.home),
-            // Rows of an earlier release may have no home, and so be those of any user of the domain.
-            None if known.has_rows => {
-                let homes =
-                    self.context.policy.list_homes(self.context.domain(), self.context.now());
-                homes.iter().all(|home| token.may_speak_for(home))
-            }
-            None => true,
-        };
-        is_allowed.then_some(user).ok_or_else(|| TokenRefusal::Home.into())
+        self.confine_to_issuer(token, user).await
     }
 
     /// Returns the place of the rows under a token's id, whoever may open them.
@@ -245,47 +234,6 @@ impl UserAccess {
         let shard = self.shards.shard_of(&key);
         shard.group.open().await?;
         Ok(LocalUser { key, shard })
-    }
-
-    /// Returns a token's user, for a peer of the home that the token names. So a domain that only saw a traveler's
-    /// token can neither fetch nor erase anything with it.
-    pub(in crate::service) fn verify_home_peer(
-        &self,
-        from: &VerifiedPeer,
-        token: &str,
-    ) -> Result<VerifiedCaller, Failure> {
-        let caller = self.context.caller_from_token(token)?;
-        check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
-        self.context.require_policy_lease()?;
-        // The owner of a place that has lost its pack still has its users.
-        let home = self
-            .find_home_domain(&caller)?
-            .or_else(|| self.context.policy.find_owner(caller.home()));
-        if from.is_domestic() || home.as_ref() != Some(from.domain()) {
-            let words = "the sender's domain is not this person's home";
-            return Err(Failure::new(ErrorKind::Refused, words));
-        }
-        Ok(caller)
-    }
-
-    /// Returns the place of a token's user, for a peer of the user's home.
-    pub(in crate::service) async fn locate_for_home(
-        &self,
-        from: &VerifiedPeer,
-        token: &str,
-    ) -> Result<LocalUser, Failure> {
-        let caller = self.verify_home_peer(from, token)?;
-        let token = caller.require_token()?;
-        let located = self.locate_user(&caller).await;
-        if located.is_ok() || token.server_key.is_none() {
-            return located;
-        }
-        // The key of another domain opens a user from here only if that domain is the user's new home.
-        let user = self.locate_unchecked(token).await?;
-        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let record = user.shard.read_user(&user.key)?;
-        let new_home = self.context.open_local(&record)?.new_home.as_ref();
-        if new_home == Some(from.domain()) { Ok(user) } else { located }
     }
 
     /// Ensures that rows read at home are at most as old as consent may be.

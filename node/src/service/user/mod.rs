@@ -3,5 +3,6 @@
 pub(super) mod access;
 mod claims;
 pub(super) mod context;
+mod foreign_access;
 pub(super) mod person;
 pub(super) mod revision_tracker;

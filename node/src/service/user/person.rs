@@ -1,22 +1,26 @@
 //! An account and its guests are one person. A stricter word under one id is written to all others, so that a request
 //! and a training run read only the rows of one user.
 //!
-//! The request that brings the word shares it. The daily scan does so again, for a request that broke off.
+//! The request that brings the word shares it. If it breaks off, its row in the outbox is left for the leader.
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, decide_with};
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{MergedUsers, RowReader, read_merged_users};
 use bailiwick_node_users::{ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserReadError};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::ChangeOrigin;
+use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 
 use super::access::LocalUser;
 use crate::join::join_all;
 use crate::service::UserAccess;
+use crate::service::caller::VerifiedCaller;
+use crate::service::outbox::{NoticeSource, build_answer};
 
 /// The guests whose commands are under way at once.
 pub(in crate::service) const CONCURRENT_GUESTS: usize = 64;
@@ -103,8 +107,55 @@ impl UserAccess {
         if self.read_links(user).await? == MergedUsers::default() {
             return Ok(());
         }
-        let shared = self.share_knowledge(user, &self.read_known(user)?).boxed().await;
-        shared.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })
+        let share = async {
+            // INVARIANT: the row is read before the word. So its answer never covers a later word.
+            let mut rows = self.list_waiting(user).await?;
+            rows.retain(|row| matches!(row.message, Some(Message::Word(_))));
+            self.deliver_word(user).await?;
+            let answers = rows.iter().map(|row| build_answer(row, OutboxOutcome::Done)).collect();
+            self.record_answers(&user.shard, answers).await
+        };
+        share.boxed().await.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })
+    }
+
+    /// Does the same, and leaves the outbox as it is.
+    pub(in crate::service) async fn deliver_word(&self, user: &LocalUser) -> Result<(), Failure> {
+        self.share_knowledge(user, &self.read_known(user)?).boxed().await
+    }
+
+    /// Deletes the history of all ids of a person, also abroad. Returns the log index and the number of the caller's events.
+    pub(in crate::service) async fn reset_person(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<(u64, u32), Failure> {
+        let deleted = self.delete_history(user, None).await?;
+        let asked_at = self
+            .read_known(user)?
+            .forgotten_at
+            .filter(|_| user.shard.has_outbox())
+            .unwrap_or(caller.stated_at);
+        self.pass_on_reset(&NoticeSource { user, name: self.seal_caller(caller)?, asked_at })
+            .await?;
+        // A merged guest's history has gone to its account.
+        let account = self.find_account(user, self.read_links(user).await?.account).await?;
+        if let Some((account, _)) = &account {
+            self.pass_on_merged_reset(account, asked_at).await?;
+            self.delete_history(account, None).await?;
+        }
+        let account = account.as_ref().map_or(user, |(account, _)| account);
+        // Until an upgrade is finalized, the account's word has no time of a reset.
+        if !account.shard.has_outbox() {
+            for guest in self.list_guests(account).await? {
+                self.delete_history(&guest, None).await?;
+            }
+        }
+        self.share_word(account).await.map(|()| deleted)
+    }
+
+    async fn pass_on_merged_reset(&self, user: &LocalUser, at: UnixMillis) -> Result<(), Failure> {
+        let Some(source) = self.find_merged_source(user, at).await? else { return Ok(()) };
+        self.pass_on_reset(&source).boxed().await
     }
 
     async fn share_knowledge(&self, user: &LocalUser, known: &KnownUser) -> Result<(), Failure> {
@@ -131,6 +182,11 @@ impl UserAccess {
     }
 
     async fn instruct_guest(&self, guest: &LocalUser, account: &KnownUser) -> Result<(), Failure> {
+        if let Some(at) = account.forgotten_at
+            && self.read_known(guest)?.forgotten_at < Some(at)
+        {
+            self.pass_on_merged_reset(guest, at).await?;
+        }
         let known = self.store_shared(guest, UserClaim::Account(account)).await?;
         let can_delete = guest.shard.group.require_log_version(LogVersion::RIGHTS).is_ok();
         if can_delete && self.has_barred_history(guest, &known, account)? {
@@ -191,15 +247,6 @@ impl UserAccess {
         let Some(account) = self.read_links(&guest).await?.account else { return Ok(None) };
         let pair = [self.read_known(&guest)?, self.read_known(&self.locate_key(account).await?)?];
         Ok(Some((guest, pair)))
-    }
-
-    /// Shares the word of a guest and its account, if one of the two lacks something.
-    pub(crate) async fn repair_link(&self, key: UserKey) -> Result<(), Failure> {
-        let Some((user, [guest, account])) = self.read_pair(key).await? else { return Ok(()) };
-        let is_aligned = guest.merge(UserClaim::Account(&account))? == guest
-            && account.merge(UserClaim::Guest(&guest))? == account
-            && !self.has_barred_history(&user, &guest, &account)?;
-        if is_aligned { Ok(()) } else { self.share_word(&user).await }
     }
 
     /// Returns whether a guest's account has all of the guest's refusals, or has answered since.

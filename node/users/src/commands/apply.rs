@@ -16,7 +16,7 @@ use super::undo::is_moved_undo;
 use super::user_writer::{ProposedKey, UserWriter};
 use super::{
     anonymous_events, cases, domain_order, erase, event_rows, expire, key_renewal, links,
-    log_heads, orders, reset, tallies, transfer, user_events,
+    log_heads, orders, outbox, reset, tallies, transfer, user_events,
 };
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::rows::command_batch::{CommandBatch, CommandWrites};
@@ -84,6 +84,9 @@ pub(crate) fn apply_command(
         Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
         Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
         Some(Change::Expire(change)) if has_records => expire::apply(&mut batch, change, now),
+        Some(Change::Outbox(change)) if at.log_version >= LogVersion::OUTBOX => {
+            outbox::apply(&mut batch, change, now)
+        }
         Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
         Some(Change::LogHead(chain_head)) if has_audits => {
             log_heads::extend_head(&mut batch, chain_head)
@@ -104,6 +107,7 @@ pub(crate) fn apply_command(
             Change::Expire(_)
             | Change::Reset(_)
             | Change::Orders(_)
+            | Change::Outbox(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)

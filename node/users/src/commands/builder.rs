@@ -14,9 +14,9 @@ use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
     AggregateBody, AggregateEvents, BasketChange, CensusRow, ChangeOrigin, ComplaintRow,
-    ErasePerson, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow, MovingProfile,
-    NoteErased, PersonBody, PersonChange, ResetPerson, RevenueChange, SliceNote, TallyChange,
-    UsersCommand, WrappedKey,
+    ErasePerson, ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow,
+    MovingProfile, NoteErased, PersonBody, PersonChange, ResetPerson, RevenueChange, SliceNote,
+    TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -97,6 +97,8 @@ pub struct UserErasure {
     pub merged_into: Option<UserKey>,
     /// The erasures of the person's other ids.
     pub linked: Vec<LinkedErasure>,
+    /// The ids and domains that the erasure must reach too.
+    pub delivery: ErasureDelivery,
 }
 
 /// Builds the commands of one group. It reads keys and salts from the group's rows.
@@ -286,6 +288,7 @@ impl CommandBuilder {
             earlier_receipt: erase.earlier_receipt.map(Vec::from),
             merged_into: erase.merged_into.map(|account| account.as_bytes().to_vec()),
             linked: erase.linked.clone(),
+            delivery: Some(erase.delivery.clone()),
         };
         Ok(self.encode_command(Change::Erase(change), now))
     }

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_proto::store::{
-    ErasePerson, ErasedLearning, ErasureRow, MergedRow, NoteErased, SliceErasure, SlicesRow,
-    TombstoneRow,
+    ErasePerson, ErasedLearning, ErasureRow, LinkedErasure, MergedRow, NoteErased, SliceErasure,
+    SlicesRow, TombstoneRow,
 };
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
 use super::event_rows::uncount_events;
+use super::outbox;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::rows::bucket::open_bucket;
@@ -28,7 +29,7 @@ use crate::rows::tombstone::{
 /// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
 const DEDUP_HASHES_MAX: usize = 10_000;
 /// The most erasures of other ids that one row names. With more it would not fit.
-const LINKED_ERASURES_MAX: usize = 512;
+pub(super) const LINKED_ERASURES_MAX: usize = 512;
 /// The number of bytes of the hashes in a command.
 const HASH_BYTES: usize = 32;
 
@@ -89,6 +90,7 @@ pub(crate) fn apply(
         };
     }
     let opened = opened?;
+    let delivery = change.delivery.as_ref().filter(|_| batch.log_version() >= LogVersion::OUTBOX);
     if batch.log_version() >= LogVersion::RIGHTS {
         row.found = Some(opened.is_some() || !change.is_unknown);
         if let Some(receipt) = &change.earlier_receipt {
@@ -99,11 +101,17 @@ pub(crate) fn apply(
     }
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
     let mut refusals = earlier.refusals;
+    let mut new_home = earlier.home_domain.clone();
     if let Some(writer) = opened {
         let consent = skip_damaged(writer.read_consent(batch))?.flatten();
         left_ms = consent.as_ref().map_or(0, |it| it.left_ms);
         refusals = consent.and_then(|it| choices_to_refusals(&ConsentState::from_row(&it).ok()?));
-        CommandRefusal::check_request_time(time, |at| check_no_later_choice(batch, &writer, at))?;
+        if !delivery.is_some_and(|it| it.is_binding) {
+            CommandRefusal::check_request_time(time, |at| {
+                check_no_later_choice(batch, &writer, at)
+            })?;
+        }
+        new_home = read_slices(batch, &writer)?.new_home.or(new_home);
         describe_user(batch, &writer, change, &mut row)?;
         uncount_and_mark(batch, &writer, &tombstone)?;
     }
@@ -122,6 +130,12 @@ pub(crate) fn apply(
         if let Some(receipt) = &change.earlier_receipt {
             inherit_open_parts(batch, receipt, &mut row)?;
         }
+    }
+    if let Some(delivery) = delivery {
+        let known_home =
+            if left_ms == 0 { Some(batch.cipher.home().to_string()) } else { new_home };
+        tombstone.home_domain = delivery.home_domain.clone().or(known_home);
+        outbox::queue_erasure(batch, change, delivery, &mut row)?;
     }
     if row.slices.is_empty() {
         row.name = None;
@@ -148,7 +162,8 @@ fn describe_user(
     let key_row = batch.get(&writer.row_key(UsersRowKind::Key));
     row.epoch = row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
     row.learning = training_exposure(batch, writer, change.learnable)?.into();
-    row.slices = pending_slices(batch, writer)?;
+    let to_open_slice = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
+    row.slices = read_slices(batch, writer)?.domains.into_iter().map(to_open_slice).collect();
     if batch.log_version() < LogVersion::PERSONS {
         return Ok(());
     }
@@ -179,6 +194,10 @@ fn inherit_open_parts(
         }
     }
     row.name = row.name.take().or(earlier.name);
+    if earlier.awaits_guests {
+        let group = batch.cipher.group().to_string();
+        row.linked.push(LinkedErasure { group, receipt: earlier_receipt.into() });
+    }
     row.linked.extend(earlier.linked);
     row.linked.truncate(LINKED_ERASURES_MAX);
     Ok(())
@@ -213,13 +232,9 @@ fn training_exposure(
     })
 }
 
-fn pending_slices(
-    batch: &CommandBatch<'_, '_>,
-    writer: &UserWriter,
-) -> Result<Vec<SliceErasure>, ApplyError> {
-    let row = batch.get_sealed::<SlicesRow>(&writer.key, &writer.row_key(UsersRowKind::Slices));
-    let pending = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
-    Ok(skip_damaged(row)?.flatten().unwrap_or_default().domains.into_iter().map(pending).collect())
+fn read_slices(batch: &CommandBatch<'_, '_>, writer: &UserWriter) -> Result<SlicesRow, ApplyError> {
+    let row = batch.get_sealed(&writer.key, &writer.row_key(UsersRowKind::Slices));
+    Ok(skip_damaged(row)?.flatten().unwrap_or_default())
 }
 
 /// Removes the user from the items' counters, and marks the ids of recent events.

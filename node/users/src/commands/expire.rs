@@ -78,7 +78,12 @@ pub(super) fn apply(
         }
         batch.put_plain(
             UsersRowKind::Scan.prefix(),
-            &ScanRow { format: FORMAT, ended_ms: now.0, holds_until_ms: change.holds_until_ms },
+            &ScanRow {
+                format: FORMAT,
+                ended_ms: now.0,
+                holds_until_ms: change.holds_until_ms,
+                has_queued_links: change.has_queued_links,
+            },
         )?;
     }
     Ok(progress.outcome)

@@ -14,6 +14,7 @@ mod key_renewal;
 pub(super) mod links;
 pub(crate) mod log_heads;
 pub(super) mod orders;
+pub(super) mod outbox;
 mod reset;
 pub(super) mod restored_part;
 mod tallies;

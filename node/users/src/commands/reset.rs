@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRow};
+use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRow, UserRole};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::apply::parse_user_key;
 use super::expire::{ExpiryProgress, expire_events};
+use super::outbox::queue_word;
 use super::user_writer::UserWriter;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::departures::note_departure;
@@ -49,6 +50,9 @@ pub(super) fn apply(
         }
         if change.until_ms.is_none() {
             writer.note_use(now);
+        }
+        if writer.role() != UserRole::Guest {
+            queue_word(batch, &user, now)?;
         }
         writer.finish(batch, now)?;
     }

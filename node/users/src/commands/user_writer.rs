@@ -15,7 +15,7 @@ use bailiwick_proto::store::{
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 
-use super::event_rows;
+use super::{event_rows, outbox};
 use crate::BEFORE_ANY_CHOICE;
 use crate::crypto::{DataKey, UserKey};
 use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
@@ -456,6 +456,11 @@ impl UserWriter {
             }
         }
         self.update_counters(batch, &record.counted_days)?;
+        if self.origin != ChangeOrigin::Link
+            && outbox::has_new_word(self.stored_record.as_ref(), &record)
+        {
+            outbox::queue_word(batch, &self.user, now)?;
+        }
         let at = self.row_key(UsersRowKind::Key);
         let record = Some(batch.seal(&self.key, &at, &record.to_row())?);
         batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head: record })

@@ -34,10 +34,12 @@ pub struct ErasureProgress {
     pub found: Option<bool>,
     /// True if an earlier erasure of the same user has found something.
     pub found_earlier: bool,
-    /// The sealed id of a merged user, while a slice is left.
+    /// The sealed id of the user, while a slice is left.
     pub name: Option<Sealed>,
     /// The erasures of the person's other ids.
     pub linked: Vec<LinkedErasure>,
+    /// True while the outbox has guests of the user to erase.
+    pub awaits_guests: bool,
 }
 
 /// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
@@ -105,6 +107,7 @@ fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
         found_earlier: row.found_earlier,
         name: row.name,
         linked: row.linked,
+        awaits_guests: row.awaits_guests,
     })
 }
 
@@ -184,19 +187,24 @@ pub fn read_refused_index(reader: &RowReader, user: &UserKey) -> Result<u64, Use
 
 /// An erasure is near its deadline once this share of its time is left.
 const LEFT_SHARE_DIVISOR: i64 = 6;
-/// Only the user can make another domain confirm. So a slice stops counting this long after the deadline.
+/// Without the user's id, no operator can end an erasure. So it stops counting this long after the deadline.
 const SLICE_ALERT_MS: i64 = 7 * DAY_MS;
 
 impl ErasureProgress {
-    /// Returns whether another domain has yet to confirm that it erased its slice.
-    pub fn waits_abroad(&self, now: UnixMillis) -> bool {
-        self.slices.iter().any(|(_, erased)| erased.is_none())
-            && now < self.due_at.plus_ms(SLICE_ALERT_MS)
+    /// Returns the sealed id of a user whose erasure began in this domain, while a slice is left.
+    pub fn own_name(&self) -> Option<&Sealed> {
+        self.name.as_ref().filter(|_| self.holder_hash.iter().any(|byte| *byte != 0))
+    }
+
+    /// Returns whether the erasure has yet to reach a guest or another domain.
+    pub fn is_undelivered(&self, now: UnixMillis) -> bool {
+        let can_end = self.own_name().is_some() || now < self.due_at.plus_ms(SLICE_ALERT_MS);
+        self.awaits_guests || can_end && self.slices.iter().any(|(_, erased)| erased.is_none())
     }
 
     /// Returns whether the erasure is near its deadline or past it, unless it is done with all up to `done_index`.
     pub fn may_be_late(&self, done_index: Option<u64>, now: UnixMillis) -> bool {
         self.due_at.0 - now.0 < (self.due_at.0 - self.asked_at.0) / LEFT_SHARE_DIVISOR
-            && (Some(self.log_index) > done_index || self.waits_abroad(now))
+            && (Some(self.log_index) > done_index || self.is_undelivered(now))
     }
 }

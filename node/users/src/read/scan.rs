@@ -166,6 +166,7 @@ pub fn list_expired_rows(
     for kind in [
         UsersRowKind::Tombstone,
         UsersRowKind::Erasure,
+        UsersRowKind::Outbox,
         UsersRowKind::Counter,
         UsersRowKind::Pair,
         UsersRowKind::Basket,

@@ -1,11 +1,12 @@
 //! The schema of a users group: all kinds of rows.
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::report::day_to_month;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, OrderMarkRow, TallyRow,
-    TombstoneRow,
+    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, OrderMarkRow, OutboxRow,
+    TallyRow, TombstoneRow,
 };
 
 use super::row_cipher::decode_row;
@@ -75,6 +76,8 @@ pub enum UsersRowKind {
     Tombstone = b't',
     /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
     Erasure = b'r',
+    /// user, hash of a message -> `OutboxRow`, in plain text. A key of the domain seals the user's id and words in it.
+    Outbox = b'X',
     /// -> `ScanRow`, in plain text.
     Scan = b'x',
     /// -> `DeparturesRow`, in plain text. It names no user.
@@ -112,7 +115,7 @@ pub enum UsersRowKind {
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -131,6 +134,7 @@ impl UsersRowKind {
         Self::DedupHash,
         Self::Tombstone,
         Self::Erasure,
+        Self::Outbox,
         Self::Scan,
         Self::Departures,
         Self::Merged,
@@ -171,6 +175,7 @@ impl UsersRowKind {
             | Self::DedupHash
             | Self::Tombstone
             | Self::Erasure
+            | Self::Outbox
             | Self::Tally
             | Self::Case
             | Self::LogHead
@@ -323,6 +328,7 @@ roots! {
     SaltRow: "a salt row",
     TombstoneRow: "a tombstone",
     ErasureRow: "an erasure's row",
+    OutboxRow: "a row of the outbox",
     MergedRow: "a row of merged users",
     TallyRow: "a tally",
     CaseRow: "a case",
@@ -346,6 +352,10 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
                 && (row.life == 0 || row.left_ms != Some(row.asked_ms))
                 && row.refusals.is_none()
         }),
+        // The receiver's data have expired by then.
+        Some(UsersRowKind::Outbox) => {
+            decode_row(value).is_ok_and(|row: OutboxRow| row.queued_ms < limits.traces_before_ms)
+        }
         Some(UsersRowKind::Erasure) => {
             decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)
         }
@@ -387,6 +397,15 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
 /// Returns the key of an erasure's row, by the hash of the receipt's id.
 pub(crate) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
     UsersRowKind::Erasure.named_key(receipt)
+}
+
+/// Returns the key of a row of the outbox. The same message to the same receiver has one row.
+pub fn outbox_row_key(row: &OutboxRow) -> Vec<u8> {
+    let mut content = row.domain().as_bytes().to_vec();
+    if let Some(message) = &row.message {
+        message.encode(&mut content);
+    }
+    UsersRowKind::Outbox.build_key(&[&row.row_key, &sha256_of(&content)])
 }
 
 /// Returns the key of the heads of a log's file.

@@ -52,7 +52,7 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
     use UsersRowKind as Kind;
     match kind {
         Kind::Key => RowFate::LeadsUser,
-        Kind::Tombstone | Kind::Case => RowFate::FollowsUser,
+        Kind::Tombstone | Kind::Case | Kind::Outbox => RowFate::FollowsUser,
         Kind::Erasure => RowFate::FollowsTombstone,
         // A deduplication hash names no user. Without it, a child shard would take a repeated or an erased event for a
         // new one.

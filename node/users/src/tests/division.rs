@@ -3,6 +3,7 @@
 use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, JointBuyers, LineageRow, OrdersChange};
 
 use super::anonymous_events::aggregate;
+use super::outbox::{erase_traveler, list_outbox};
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
 use crate::read::{count_departures, read_counts, read_erasure, read_lineage};
@@ -276,4 +277,15 @@ fn a_damaged_head_stays_an_error_and_its_user_can_be_erased() {
     assert!(read::read_user(&home.reader(), &home.cipher, &key).is_err());
     erase(home, &anna, 1, NOW);
     assert!(!kinds(home).into_iter().any(UsersRowKind::is_erasable));
+}
+
+#[test]
+fn the_outbox_follows_an_erased_user() {
+    let mut parent = UsersReplica::new();
+    let anna = find_leaver();
+    erase_traveler(&mut parent, &anna);
+    let rows = list_outbox(&parent);
+    let groups = divide(parent);
+    assert_eq!(list_outbox(&groups[group_of(&anna)]), rows);
+    assert_eq!(groups.iter().flat_map(list_outbox).count(), 3);
 }

@@ -26,6 +26,7 @@ mod erasure;
 mod key_renewal;
 mod log_versions;
 mod orders;
+mod outbox;
 mod person;
 mod properties;
 mod release;

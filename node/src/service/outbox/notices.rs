@@ -1,0 +1,316 @@
+//! The messages to other domains besides erasures: a refusal at a former home, a reset, and a user's new home.
+
+use std::time::Duration;
+
+use bailiwick_auth::VerifiedToken;
+use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
+use bailiwick_net::{VerifiedPeer, rpc};
+use bailiwick_node_users::read::{has_traces, read_sealed_name};
+use bailiwick_node_users::{
+    AnswerMeaning, AnswerTimes, ConsentPatch, ConsentState, KnownUser, StoredRequestFacts,
+    UserAnswer, UserClaim,
+};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::home_notice::Content;
+use bailiwick_proto::peer::{FreshStart, HomeNotice, PassedRefusals};
+use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRow, Sealed};
+
+use super::build_answer;
+use super::names::hide_unreadable;
+use crate::join::join_all;
+use crate::service::caller::VerifiedCaller;
+use crate::service::user::access::LocalUser;
+use crate::service::{ErasureService, UserAccess};
+
+const NOTICE_PURPOSE: &str = "notice";
+/// A request waits this long for the other domain. A router gives a change of consent one second.
+const FIRST_CALL_TIMEOUT: Duration = Duration::from_millis(400);
+/// A refusal follows at most this many moves. Two homes may each believe that the user has gone to the other.
+const HOPS_MAX: u32 = 8;
+
+/// The user whom a notice is about, and the time of the request.
+pub(in crate::service) struct NoticeSource<'a> {
+    pub(in crate::service) user: &'a LocalUser,
+    pub(in crate::service) name: Sealed,
+    pub(in crate::service) asked_at: UnixMillis,
+}
+
+fn refusal_to_text(answer: Option<impl UserAnswer + ToString>) -> Option<String> {
+    answer.filter(|it| it.meaning() == AnswerMeaning::Refuses).map(|it| it.to_string())
+}
+
+fn parse_refusal<T: UserAnswer + std::str::FromStr>(text: Option<&str>) -> Result<T, Failure> {
+    let answer = text.map(str::parse::<T>).transpose().map_err(hide_unreadable)?;
+    Ok(answer.map_or(T::OPEN, T::without_permission))
+}
+
+impl UserAccess {
+    /// Queues the refusals of a user who has moved away for the new home. A guest's go there under its account's id.
+    pub(in crate::service) async fn pass_on_refusals(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+        patch: &ConsentPatch,
+    ) -> Result<(), Failure> {
+        let refusals = PassedRefusals {
+            consent: refusal_to_text(patch.consent),
+            sensitive: refusal_to_text(patch.sensitive),
+            toggle: refusal_to_text(patch.toggle),
+            ..PassedRefusals::default()
+        };
+        if refusals == PassedRefusals::default() {
+            return Ok(());
+        }
+        let token = caller.require_token()?;
+        let account = self.find_account(user, self.read_links(user).await?.account).await?;
+        let source = match &account {
+            Some((account, _)) => self.find_merged_source(account, caller.stated_at).await?,
+            None => Some(NoticeSource {
+                user,
+                name: self.seal_name(token)?,
+                asked_at: caller.stated_at,
+            }),
+        };
+        let Some(source) = source else { return Ok(()) };
+        self.queue_refusals(&source, &token.home, refusals).await
+    }
+
+    /// Returns the source of a notice about a merged user, whose id is stored.
+    pub(in crate::service) async fn find_merged_source<'a>(
+        &self,
+        user: &'a LocalUser,
+        asked_at: UnixMillis,
+    ) -> Result<Option<NoticeSource<'a>>, Failure> {
+        let name =
+            user.shard.group.read(|rows| read_sealed_name(rows, &user.shard.cipher, &user.key));
+        Ok(name.await?.map(|name| NoticeSource { user, name, asked_at }))
+    }
+
+    /// Without a known new home, all domains hear of the refusals that the user's pack reaches.
+    async fn queue_refusals(
+        &self,
+        source: &NoticeSource<'_>,
+        home: &Jurisdiction,
+        refusals: PassedRefusals,
+    ) -> Result<(), Failure> {
+        let new_home = self.read_new_home(source.user)?;
+        let refusals = PassedRefusals {
+            hops: refusals.hops + 1,
+            is_to_new_home: new_home.is_some(),
+            ..refusals
+        };
+        let domains =
+            new_home.map_or_else(|| self.list_reached_domains(home), |domain| vec![domain]);
+        self.queue_notice(source, &domains, Content::Refusals(refusals)).await
+    }
+
+    /// Returns the other domains to which the pack of a home lets data go.
+    pub(in crate::service) fn list_reached_domains(&self, home: &Jurisdiction) -> Vec<DomainId> {
+        let law = self.context.resolve_law(home, home);
+        let others = self.remote_domains.list_other_domains(self.context.domain());
+        others.into_iter().filter(|domain| law.home.reach.contains(domain)).collect()
+    }
+
+    fn list_slices(&self, user: &LocalUser) -> Result<Vec<DomainId>, Failure> {
+        let record = user.shard.read_user(&user.key)?;
+        Ok(self.context.open_local(&record)?.slices.clone())
+    }
+
+    /// Returns the other domains that have rows of a user.
+    fn list_holders(&self, user: &LocalUser) -> Result<Vec<DomainId>, Failure> {
+        let mut domains = self.list_slices(user)?;
+        if self.read_known(user)?.has_left() {
+            domains.extend(self.read_new_home(user)?);
+        }
+        Ok(domains)
+    }
+
+    /// Queues a reset for the domains that have rows of the user.
+    pub(in crate::service) async fn pass_on_reset(
+        &self,
+        source: &NoticeSource<'_>,
+    ) -> Result<(), Failure> {
+        self.queue_notice(source, &self.list_holders(source.user)?, Content::Reset(FreshStart {}))
+            .await
+    }
+
+    /// Tells the domains with a slice that it belongs to the token's home now. Otherwise that home's keys could not erase it.
+    pub(in crate::service) async fn announce_new_home(
+        &self,
+        user: &LocalUser,
+        from: &VerifiedPeer,
+        token: &str,
+    ) -> Result<(), Failure> {
+        let token = self.context.verify_token(token, self.context.now())?;
+        let mut domains = self.list_slices(user)?;
+        domains.retain(|domain| domain != from.domain());
+        let source =
+            NoticeSource { user, name: self.seal_name(&token)?, asked_at: self.context.now() };
+        self.queue_notice(&source, &domains, Content::NewHome(token.home.to_string())).await
+    }
+
+    /// Returns the row of a notice for each domain. A group with an outbox has stored them.
+    async fn store_notice(
+        &self,
+        source: &NoticeSource<'_>,
+        domains: &[DomainId],
+        content: Content,
+    ) -> Result<Vec<OutboxRow>, Failure> {
+        let LocalUser { key, shard } = source.user;
+        let notice = HomeNotice {
+            token: String::new(),
+            asked_ms: source.asked_at.0,
+            content: Some(content),
+        };
+        let notice = self.seal_for_domain(NOTICE_PURPOSE, &notice)?;
+        let mut rows = Vec::from_iter(domains.iter().map(|domain| OutboxRow {
+            row_key: key.as_bytes().into(),
+            domain: Some(domain.to_string()),
+            name: Some(source.name.clone()),
+            message: Some(Message::Notice(notice.clone())),
+            ..OutboxRow::default()
+        }));
+        if shard.has_outbox() && !rows.is_empty() {
+            let log_index = self.queue_rows(shard, rows.clone()).await?;
+            rows.iter_mut().for_each(|row| row.log_index = log_index);
+        }
+        Ok(rows)
+    }
+
+    /// Stores a notice, and makes the first attempt. A group without an outbox has only that one.
+    async fn queue_notice(
+        &self,
+        source: &NoticeSource<'_>,
+        domains: &[DomainId],
+        content: Content,
+    ) -> Result<(), Failure> {
+        let rows = self.store_notice(source, domains, content).await?;
+        let attempts =
+            join_all(rows.iter().map(|row| self.deliver_notice(row, FIRST_CALL_TIMEOUT))).await;
+        let delivered = rows.iter().zip(attempts).filter(|(_, attempt)| attempt.is_ok());
+        let answers = delivered.map(|(row, _)| build_answer(row, OutboxOutcome::Done)).collect();
+        self.record_answers(&source.user.shard, answers).await
+    }
+
+    pub(super) async fn deliver_notice(
+        &self,
+        row: &OutboxRow,
+        within: Duration,
+    ) -> Result<(), Failure> {
+        let Some(Message::Notice(notice)) = &row.message else {
+            return Err(Failure::broken("this row is no notice"));
+        };
+        let notice: HomeNotice = self.open_for_domain(NOTICE_PURPOSE, notice)?;
+        let to_request = |token| HomeNotice { token, ..notice.clone() };
+        self.call_for_user::<rpc::HomeNotice>(row, within, to_request).await.map(drop)
+    }
+
+    /// A refusal neither deletes nor permits anything, and the answer tells nothing. So any home may bring one.
+    async fn receive_refusals(
+        &self,
+        token: &VerifiedToken,
+        refusals: PassedRefusals,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let user = self.locate_unchecked(token).await?;
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let is_from_here = has_traces(user.shard.group.reader(), &user.key)?
+            && self.find_visitor_home(&user).is_none();
+        if !is_from_here && !refusals.is_to_new_home {
+            return Ok(());
+        }
+        let choices = ConsentState {
+            consent: parse_refusal(refusals.consent.as_deref())?,
+            sensitive: parse_refusal(refusals.sensitive.as_deref())?,
+            toggle: parse_refusal(refusals.toggle.as_deref())?,
+            answered_at: AnswerTimes { consent: asked_at, sensitive: asked_at, toggle: asked_at },
+            ..ConsentState::default()
+        };
+        let word = KnownUser { choices, ..KnownUser::default() };
+        let known =
+            self.merge_choices(&user, UserClaim::OtherHome(&word), self.context.now()).await?;
+        if known.has_left() && refusals.is_to_new_home && refusals.hops < HOPS_MAX {
+            let source = NoticeSource { user: &user, name: self.seal_name(token)?, asked_at };
+            self.queue_refusals(&source, &token.home, refusals).await?;
+        }
+        self.share_word(&user).await
+    }
+
+    /// Forgets what a user did up to a time, for another home, and passes that on.
+    pub(in crate::service) async fn receive_reset(
+        &self,
+        token: &VerifiedToken,
+        user: &LocalUser,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let known = self.read_known(user)?;
+        if known.forgotten_at >= Some(asked_at)
+            || !has_traces(user.shard.group.reader(), &user.key)?
+        {
+            return Ok(());
+        }
+        // No first attempt: the notice may come back, and only a stored time ends that.
+        let source = NoticeSource { user, name: self.seal_name(token)?, asked_at };
+        self.store_notice(&source, &self.list_holders(user)?, Content::Reset(FreshStart {}))
+            .await?;
+        self.delete_history(user, Some(asked_at)).await?;
+        self.share_word(user).await
+    }
+}
+
+impl ErasureService {
+    pub(in crate::service) async fn receive_notice(
+        &self,
+        from: &VerifiedPeer,
+        notice: HomeNotice,
+    ) -> Result<(), Failure> {
+        let users = &self.users;
+        let asked_at = UnixMillis(notice.asked_ms).min(self.context.now());
+        let caller = users.verify_home_peer(from, &notice.token, Some(asked_at))?;
+        let token = caller.require_token()?;
+        let locate = || users.locate_for_domain(from.domain(), token);
+        match notice.content {
+            Some(Content::Refusals(refusals)) => {
+                users.receive_refusals(token, refusals, asked_at).await
+            }
+            Some(Content::Reset(_)) => users.receive_reset(token, &locate().await?, asked_at).await,
+            Some(Content::NewHome(home)) => {
+                let home = home.parse().map_err(hide_unreadable)?;
+                self.receive_new_home(&locate().await?, home, asked_at).await
+            }
+            None => Err(Failure::invalid("this release does not know the notice")),
+        }
+    }
+
+    /// Gives a slice, or rows that were left behind, to the user's new home.
+    async fn receive_new_home(
+        &self,
+        user: &LocalUser,
+        home: Jurisdiction,
+        moved_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let users = &self.users;
+        let Some(domain) = users.find_other_domain(&home) else { return Ok(()) };
+        let known = users.read_known(user)?;
+        let is_visitor = users.find_visitor_home(user).is_some();
+        if !known.has_rows || !is_visitor && !known.has_left() {
+            return Ok(());
+        }
+        // The new home's erasure may have overtaken this notice, and found only a stand-in.
+        let stand_in = users.locate_stand_in(user, domain.as_str().as_bytes()).await?;
+        stand_in.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        if let Some(erased_at) = users.read_known(&stand_in)?.erased_at.filter(|at| *at >= moved_at)
+        {
+            return self.erase_unreported(&domain, user, erased_at).await;
+        }
+        let user = user.with_origin(ChangeOrigin::Link);
+        match known.facts {
+            Some(facts) if is_visitor => {
+                let moved = StoredRequestFacts { home, stated_at: moved_at, ..facts };
+                users.store_facts(&user, &moved, self.context.now()).await
+            }
+            _ => users.record_new_home(&user, &domain).await,
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! Tests that erasures and refusals arrive without anybody's help.
+
+use std::time::Duration;
+
+use bailiwick_core::hash::sha256_of;
+use bailiwick_core::pinned::Pinned;
+use bailiwick_core::policy::Consent;
+use bailiwick_node::service::UserShard;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::{
+    CommandOutcome, ConsentPatch, GUESTS_MAX, UserErasure, UserRecord, read,
+};
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{MergedRow, OutboxChange, OutboxRow, UsersCommand};
+use bailiwick_proto::v1;
+use bailiwick_proto::v1::events_server::Events as _;
+use bailiwick_proto::v1::person_server::Person as _;
+use bytes::Bytes;
+use futures::future::join_all;
+use prost::Message as _;
+
+use crate::world::{HOMES, ISSUER, TestCluster, request, until};
+
+const US: &str = "us-east-1";
+const EU: [&str; 2] = ["eu-west-1", "eu-west-2"];
+/// More than the leader sends at once.
+const TRAVELERS: usize = 70;
+
+fn locate(world: &TestCluster, node: &str, name: &str) -> (UserKey, UserShard) {
+    let shards = world.components(node).users.shards();
+    let key = shards.user_key(&ISSUER.parse().unwrap(), &name.parse().unwrap());
+    (key, shards.shard_of(&key))
+}
+
+fn read_record(world: &TestCluster, node: &str, name: &str) -> Option<UserRecord> {
+    let (key, shard) = locate(world, node, name);
+    let record = read::read_user(shard.group.reader(), &shard.cipher, &key).unwrap()?;
+    Some(record.into_local(&world.components(node).context.local_domain).unwrap())
+}
+
+fn has_withdrawn(world: &TestCluster, node: &str, name: &str) -> bool {
+    read_record(world, node, name).is_some_and(|it| it.consent.consent == Consent::Withdrawn)
+}
+
+fn list_waiting(world: &TestCluster) -> Vec<OutboxRow> {
+    let shards = world.components(US).users.shards().list();
+    let rows =
+        shards.iter().flat_map(|it| read::read_outbox_page(it.group.reader(), None).unwrap().rows);
+    rows.filter(|row| !row.awaits_files).collect()
+}
+
+/// Commits a command in `us`, as a request does that breaks off afterwards.
+async fn commit(world: &TestCluster, shard: &UserShard, command: Pinned<Bytes>) {
+    let command = command.into_local(&world.components(US).context.local_domain).unwrap();
+    let committed = shard.group.replica().unwrap().propose(command, Duration::from_secs(60)).await;
+    CommandOutcome::decode(&committed.unwrap().outcome).unwrap();
+}
+
+async fn choose(world: &TestCluster, name: &str, word: &str) {
+    let choice = v1::PutConsentRequest { consent: Some(word.into()), ..Default::default() };
+    let call = request(world.caller(name, "US-CA", "person"), choice);
+    world.services(US).users.put_consent(call).await.unwrap();
+}
+
+async fn erase(world: &TestCluster, name: &str) {
+    let call = request(world.caller(name, "US-CA", "person"), v1::EraseRequest {});
+    world.services(US).users.erase(call).await.unwrap();
+}
+
+/// A busy home may fail to confirm the consent in time, so it sends until the slice is there.
+async fn like_in_germany(world: &TestCluster, name: &str) {
+    choose(world, name, "granted").await;
+    for attempt in 0..1000 {
+        let mut caller = world.caller(name, "US-CA", "events");
+        caller.location = "EU-DE".into();
+        let like = v1::Event {
+            id: attempt.to_string(),
+            item: "a".into(),
+            kind: "like".into(),
+            ..Default::default()
+        };
+        let batch = v1::RecordEventsRequest { events: vec![like], receipt: None };
+        let _ = world.services(EU[0]).events.record(request(caller, batch)).await;
+        if read_record(world, EU[0], name).is_some() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    panic!("{name} has no slice");
+}
+
+/// Erases as release 0.4 did: no row names the id, unless a merge has. Returns the id of the receipt.
+async fn erase_without_name(world: &TestCluster, name: &str) -> String {
+    let (key, shard) = locate(world, US, name);
+    let now = world.clock()();
+    let id = world.components(US).users.shards().erasure_id(&key, now);
+    let holder_hash = sha256_of(&[&id[..], key.as_bytes()].concat());
+    let erasure = UserErasure { receipt_hash: sha256_of(&id), holder_hash, ..Default::default() };
+    let command = shard.builder.erase_user(&key, &erasure, now).unwrap();
+    let bytes = command.into_local(&world.components(US).context.local_domain).unwrap();
+    let Some(Change::Erase(mut change)) = UsersCommand::decode(bytes).unwrap().change else {
+        panic!("no erasure")
+    };
+    change.delivery = None;
+    commit(world, &shard, shard.builder.encode_command(Change::Erase(change), now)).await;
+    data_encoding::HEXLOWER.encode(&id)
+}
+
+async fn has_warning(world: &TestCluster) -> bool {
+    world.services(US).operator.upkeep.flush_outbox().await;
+    format!("{:?}", world.services(US).cluster.local_status())
+        .contains("for domain eu, and the oldest has waited 720 h")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
+    let mut world = TestCluster::start().await;
+    let mut erased = Vec::from_iter((0..TRAVELERS).map(|number| format!("traveler-{number}")));
+    let guest = v1::MergeRequest { token: world.caller("guest", "US-CA", "person").token.unwrap() };
+    world
+        .services(US)
+        .users
+        .merge(request(world.caller("merged", "US-CA", "person"), guest))
+        .await
+        .unwrap();
+    for name in erased.iter().map(String::as_str).chain(["merged", "nameless"]) {
+        like_in_germany(&world, name).await;
+    }
+    world.put_person("emigrant", HOMES[0], &["a".into()]).await;
+    erased.push("emigrant".into());
+    choose(&world, "mover", "granted").await;
+    let arrival = request(world.caller("mover", "EU-DE", "person"), v1::MoveRequest::default());
+    world.services(EU[0]).users.move_home(arrival).await.unwrap();
+
+    for node in EU {
+        world.kill(node).await;
+    }
+    join_all(erased.iter().map(|name| erase(&world, name))).await;
+    choose(&world, "mover", "withdrawn").await;
+    erase_without_name(&world, "merged").await;
+    erased.push("merged".into());
+    let id = erase_without_name(&world, "nameless").await;
+    let backup = list_waiting(&world);
+    assert!(backup.len() > TRAVELERS);
+    for node in [US, "in-south-1"] {
+        world.kill(node).await;
+    }
+    world.pass(Duration::from_secs(30 * 86_400));
+    for node in [US, "in-south-1"] {
+        world.revive(node).await;
+    }
+    until("us leads again", || {
+        world.leader("users-us-0").is_some() && !list_waiting(&world).is_empty()
+    })
+    .await;
+    assert!(has_warning(&world).await);
+
+    for node in EU {
+        world.revive(node).await;
+    }
+    world.until_ready().await;
+    until("eu has erased", || erased.iter().all(|it| read_record(&world, EU[0], it).is_none()))
+        .await;
+    until("eu has the refusal", || has_withdrawn(&world, EU[0], "mover")).await;
+    let report = request(world.caller("nameless", "US-CA", "person"), v1::GetErasureRequest { id });
+    world.services(US).users.get_erasure(report).await.unwrap();
+    until("the id has come", || read_record(&world, EU[0], "nameless").is_none()).await;
+    until("all rows are answered", || list_waiting(&world).is_empty()).await;
+    assert!(!has_warning(&world).await);
+
+    check_second_delivery(&world, backup).await;
+    world.stop().await;
+}
+
+/// Puts delivered rows back, as a restore does. They must take nothing from people who have returned since.
+async fn check_second_delivery(world: &TestCluster, backup: Vec<OutboxRow>) {
+    let returned = ["emigrant", "mover", "traveler-0"];
+    for name in returned {
+        world.put_person(name, HOMES[0], &["b".into()]).await;
+    }
+    for row in backup {
+        let user = UserKey::from_bytes(row.row_key.clone().try_into().unwrap());
+        let shard = world.components(US).users.shards().shard_of(&user);
+        let change = Change::Outbox(OutboxChange { queued: vec![row], answers: Vec::new() });
+        commit(world, &shard, shard.builder.encode_command(change, world.clock()())).await;
+    }
+    until("all rows are answered again", || list_waiting(world).is_empty()).await;
+    for name in returned {
+        let record = read_record(world, EU[0], name).unwrap();
+        assert_eq!((record.consent.consent, record.profile.explicit.len()), (Consent::Granted, 1));
+    }
+}
+
+async fn link(world: &TestCluster, name: &str, row: MergedRow) {
+    let (key, shard) = locate(world, US, name);
+    let command =
+        shard.builder.record_merge(shard.group.reader(), &key, row, world.clock()().into());
+    commit(world, &shard, command.unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_whose_request_broke_off_and_an_erasure_reach_1000_guests() {
+    let world = TestCluster::with_one_node().await;
+    let guests = Vec::from_iter((0..GUESTS_MAX).map(|number| format!("guest-{number}")));
+    let (account, shard) = locate(&world, US, "anna");
+    let to_account = MergedRow { account: Some(account.as_bytes().into()), ..Default::default() };
+    for names in guests.chunks(50) {
+        join_all(names.iter().map(|name| link(&world, name, to_account.clone()))).await;
+    }
+    until("no guest's own row is left", || list_waiting(&world).is_empty()).await;
+    let keys = guests.iter().map(|name| locate(&world, US, name).0.as_bytes().into());
+    link(&world, "anna", MergedRow { guests: keys.collect(), ..Default::default() }).await;
+
+    let patch = ConsentPatch { consent: Some(Consent::Withdrawn), ..Default::default() };
+    let refusal = shard.builder.put_consent(shard.group.reader(), &account, patch, world.clock()());
+    commit(&world, &shard, refusal.unwrap()).await;
+    until("the refusal is delivered", || list_waiting(&world).is_empty()).await;
+    assert!(guests.iter().all(|name| has_withdrawn(&world, US, name)));
+    erase(&world, "anna").await;
+    until("the erasure is delivered", || list_waiting(&world).is_empty()).await;
+    assert!(guests.iter().all(|name| read_record(&world, US, name).is_none()));
+    world.stop().await;
+}

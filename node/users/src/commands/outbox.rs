@@ -1,0 +1,203 @@
+//! The outbox: the messages that must reach another id, group or domain. The command that erases a user, or changes a
+//! word, also queues its messages. So no crash comes between the two.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::{
+    DomainErasure, ErasePerson, ErasureDelivery, ErasureRow, GuestsErasure, OutboxAnswer,
+    OutboxChange, OutboxOutcome, OutboxRow, Sealed, SharedWord, SliceErasure, UserRole,
+};
+use bailiwick_raft::types::LogVersion;
+
+use super::apply::parse_user_key;
+use super::erase::LINKED_ERASURES_MAX;
+use crate::crypto::UserKey;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
+use crate::rows::record::StoredUserRecord;
+use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key, outbox_row_key};
+
+/// Returns the row that brings a user's word to the person's other ids.
+pub fn build_word_row(user: &UserKey) -> OutboxRow {
+    let message = Some(Message::Word(SharedWord {}));
+    OutboxRow { row_key: user.as_bytes().into(), message, ..OutboxRow::default() }
+}
+
+/// Returns the row that brings an erasure to another domain.
+pub fn build_erasure_row(
+    user: &UserKey,
+    name: &Sealed,
+    domain: &str,
+    erasure: DomainErasure,
+) -> OutboxRow {
+    OutboxRow {
+        row_key: user.as_bytes().into(),
+        domain: Some(domain.to_owned()),
+        name: Some(name.clone()),
+        message: Some(Message::Erasure(erasure)),
+        ..OutboxRow::default()
+    }
+}
+
+pub(super) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &OutboxChange,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    for row in &change.queued {
+        parse_user_key(&row.row_key)?;
+        queue_row(batch, row.clone(), now)?;
+    }
+    for answer in &change.answers {
+        record_answer(batch, answer, now)?;
+    }
+    Ok(CommandOutcome::default())
+}
+
+/// A message that waits already keeps its age.
+fn queue_row(
+    batch: &mut CommandBatch<'_, '_>,
+    row: OutboxRow,
+    now: UnixMillis,
+) -> Result<(), ApplyError> {
+    let at = outbox_row_key(&row);
+    let waiting = skip_damaged(batch.get_plain::<OutboxRow>(&at))?.flatten();
+    let queued_ms = waiting.map_or(now.0, |it| it.queued_ms);
+    batch.put_plain(
+        at,
+        &OutboxRow { format: FORMAT, queued_ms, log_index: batch.log_index(), ..row },
+    )
+}
+
+/// Returns whether the person's other ids must hear of a record's change: a choice, an age, or a new guest.
+pub(super) fn has_new_word(before: Option<&StoredUserRecord>, after: &StoredUserRecord) -> bool {
+    before.is_none_or(|before| {
+        let [age_before, age] =
+            [before, after].map(|it| it.facts.as_ref().map(|facts| &facts.age_band));
+        before.consent != after.consent
+            || age_before != age
+            || before.role != after.role && after.role == UserRole::Guest
+    })
+}
+
+/// Queues the word of a user who was merged with others.
+pub(super) fn queue_word(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    now: UnixMillis,
+) -> Result<(), ApplyError> {
+    if batch.log_version() >= LogVersion::OUTBOX
+        && batch.contains_key(&UsersRowKind::Merged.user_row_key(user))
+    {
+        queue_row(batch, build_word_row(user), now)?;
+    }
+    Ok(())
+}
+
+/// Queues an erasure for the user's guests, slices and former homes, and lets its report wait for them.
+pub(super) fn queue_erasure(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &ErasePerson,
+    delivery: &ErasureDelivery,
+    report: &mut ErasureRow,
+) -> Result<(), ApplyError> {
+    let user = parse_user_key(&change.row_key)?;
+    let now = UnixMillis(report.erased_ms);
+    batch.delete(outbox_row_key(&build_word_row(&user)));
+    if !delivery.guests.is_empty() {
+        let message = Some(Message::Guests(GuestsErasure {
+            receipt: change.receipt.clone(),
+            asked_ms: report.asked_ms,
+            deadline_days: change.deadline_days,
+            is_move: change.is_move,
+            guests: delivery.guests.clone(),
+        }));
+        queue_row(
+            batch,
+            OutboxRow { row_key: change.row_key.clone(), message, ..OutboxRow::default() },
+            now,
+        )?;
+        report.awaits_guests = true;
+    }
+    // A new home takes over the slices, and a home that erases has erased its own.
+    if let Some(home) = &delivery.home_domain {
+        report.slices.retain(|slice| !change.is_move && slice.domain != *home);
+    }
+    for domain in &delivery.former_homes {
+        if report.slices.iter().all(|slice| slice.domain != *domain) {
+            report.slices.push(SliceErasure {
+                domain: domain.clone(),
+                erased_ms: 0,
+                is_former_home: true,
+            });
+        }
+    }
+    report.name = delivery.name.clone().or(report.name.take());
+    let Some(name) = &report.name else { return Ok(()) };
+    for slice in &report.slices {
+        let erasure = DomainErasure {
+            receipt: change.receipt.clone(),
+            asked_ms: report.asked_ms,
+            is_former_home: slice.is_former_home,
+            is_passed_on: delivery.home_domain.is_some(),
+        };
+        queue_row(batch, build_erasure_row(&user, name, &slice.domain, erasure), now)?;
+    }
+    Ok(())
+}
+
+fn record_answer(
+    batch: &mut CommandBatch<'_, '_>,
+    answer: &OutboxAnswer,
+    now: UnixMillis,
+) -> Result<(), ApplyError> {
+    if UsersRowKind::from_key(&answer.key) != Some(UsersRowKind::Outbox) {
+        return Ok(());
+    }
+    let row = batch.get_plain::<OutboxRow>(&answer.key)?;
+    let Some(row) = row.filter(|row| row.log_index == answer.log_index) else { return Ok(()) };
+    match &row.message {
+        Some(Message::Erasure(erasure)) => update_report(batch, &erasure.receipt, |report| {
+            record_domain_answer(report, row.domain(), answer.outcome(), now);
+        })?,
+        Some(Message::Guests(erasure)) => update_report(batch, &erasure.receipt, |report| {
+            report.awaits_guests = false;
+            report.linked.splice(..0, answer.linked.iter().cloned());
+            report.linked.truncate(LINKED_ERASURES_MAX);
+        })?,
+        Some(Message::Word(_) | Message::Notice(_)) | None => {}
+    }
+    if answer.outcome() == OutboxOutcome::Erased {
+        return batch.put_plain(answer.key.clone(), &OutboxRow { awaits_files: true, ..row });
+    }
+    batch.delete(answer.key.clone());
+    Ok(())
+}
+
+fn record_domain_answer(
+    report: &mut ErasureRow,
+    domain: &str,
+    outcome: OutboxOutcome,
+    now: UnixMillis,
+) {
+    if outcome == OutboxOutcome::NotYours {
+        report.slices.retain(|slice| slice.domain != domain);
+    }
+    for slice in report.slices.iter_mut().filter(|it| it.domain == domain && it.erased_ms == 0) {
+        slice.erased_ms = now.0;
+    }
+    if report.slices.iter().all(|slice| slice.erased_ms != 0) {
+        report.name = None;
+    }
+}
+
+fn update_report(
+    batch: &mut CommandBatch<'_, '_>,
+    receipt: &[u8],
+    update: impl FnOnce(&mut ErasureRow),
+) -> Result<(), ApplyError> {
+    let at = erasure_row_key(receipt);
+    let Some(mut report) = skip_damaged(batch.get_plain(&at))?.flatten() else { return Ok(()) };
+    update(&mut report);
+    batch.put_plain(at, &report)
+}

@@ -1,0 +1,58 @@
+//! Reads the outbox, and what its messages need of a user.
+
+use bailiwick_core::ids::DomainId;
+use bailiwick_proto::store::{MergedRow, OutboxRow, Sealed};
+use bytes::Bytes;
+
+use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows, read_tombstone, scan_all};
+use crate::RowCipher;
+use crate::crypto::UserKey;
+use crate::rows::row_cipher::decode_row;
+use crate::rows::schema::UsersRowKind;
+
+/// Some rows of a group's outbox. One that can't be read is left out.
+pub struct OutboxPage {
+    pub rows: Vec<OutboxRow>,
+    /// The key after which the next page begins. `None` at the end.
+    pub next: Option<Bytes>,
+}
+
+/// Reads the rows of the outbox after a key.
+pub fn read_outbox_page(
+    reader: &RowReader,
+    after: Option<&[u8]>,
+) -> Result<OutboxPage, UserReadError> {
+    let page = reader.scan_prefix(&UsersRowKind::Outbox.prefix(), after, ROWS_PER_PAGE)?;
+    Ok(OutboxPage {
+        rows: page.iter().filter_map(|row| decode_row(&row.value).ok()).collect(),
+        next: page.get(ROWS_PER_PAGE - 1).map(|row| row.key.clone()),
+    })
+}
+
+/// Reads the rows of the outbox that are about one user.
+pub fn read_user_outbox(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Vec<OutboxRow>, UserReadError> {
+    let rows = scan_all(reader, &UsersRowKind::Outbox.user_row_key(user))?;
+    Ok(rows.iter().filter_map(|(_, value)| decode_row(value).ok()).collect())
+}
+
+/// Reads the sealed id that a merge has stored.
+pub fn read_sealed_name(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<Option<Sealed>, UserReadError> {
+    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
+    Ok(rows.read_row::<MergedRow>(UsersRowKind::Merged)?.and_then(|row| row.name))
+}
+
+/// Reads the domain in which an erased user lived, or to which the user moved. Earlier releases did not note it.
+pub fn read_last_home(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<DomainId>, UserReadError> {
+    let domain = read_tombstone(reader, user)?.and_then(|row| row.home_domain);
+    Ok(domain.map(DomainId::new).transpose()?)
+}
