@@ -9,10 +9,10 @@ use bailiwick_core::policy::{AgeAssurance, AgeBand, Service};
 use serde_json::{Map, Value};
 
 use super::settings::IssuerRules;
-use super::{ClientApp, TokenRefusal, TokenScope, VerifiedToken};
+use super::{ClientApp, TokenRefusal, TokenRole, TokenScope, VerifiedToken};
 
 /// The claims that an issuer may call by other names.
-pub(super) const RENAMABLE_CLAIMS: [&str; 10] = [
+pub(super) const RENAMABLE_CLAIMS: [&str; 12] = [
     "sub",
     "aud",
     "home",
@@ -23,6 +23,8 @@ pub(super) const RENAMABLE_CLAIMS: [&str; 10] = [
     "child_age_band",
     "age_assurance",
     "child_age_assurance",
+    "guest",
+    "data_page",
 ];
 
 type ClaimResult<T> = Result<T, TokenRefusal>;
@@ -67,6 +69,7 @@ impl TokenClaims {
             age_band: claims.age_band(child.is_some())?,
             age_assurance: claims.age_assurance(child.is_some())?,
             scopes: claims.scopes()?,
+            role: claims.read_role(),
             issued_by: claims.issued_by()?,
             child,
             expires,
@@ -149,6 +152,20 @@ impl ClaimReader<'_> {
                 let seconds = value.as_u64().or_else(|| f64_to_seconds(value.as_f64()?));
                 seconds.map(Some).ok_or(TokenRefusal::Malformed { claim, problem })
             }
+        }
+    }
+
+    /// Some providers write every claim as a text. Other values belong to other systems.
+    fn read_role(&self) -> TokenRole {
+        let is_set = |claim| {
+            self.get_value(claim).is_some_and(|it| it.as_bool() == Some(true) || it == "true")
+        };
+        if is_set("data_page") {
+            TokenRole::DataPage
+        } else if is_set("guest") {
+            TokenRole::Guest
+        } else {
+            TokenRole::Unmarked
         }
     }
 

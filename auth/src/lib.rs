@@ -25,6 +25,7 @@ mod key_set;
 mod login;
 mod mint;
 mod named_user;
+mod role;
 mod server_keys;
 mod settings;
 mod verifier;
@@ -37,6 +38,7 @@ pub use key_file::TokenSetupError;
 pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
 pub use mint::{NewToken, TokenMinter};
 pub use named_user::{claim_to_header, read_named_user};
+pub use role::TokenRole;
 pub use server_keys::{
     KeyMode, KeyUse, TokenUser, generate_server_key, is_server_key, mint_domain_token,
     mint_user_token, refuse_without_key,
@@ -68,6 +70,8 @@ pub struct VerifiedToken {
     pub age_assurance: AgeAssurance,
     /// The scopes of the token.
     pub scopes: BTreeSet<TokenScope>,
+    /// The use for which the token was issued.
+    pub role: TokenRole,
     /// The child that the holder speaks for. Only tokens with [`TokenScope::Guardian`] have one.
     pub child: Option<Subject>,
     /// The latest time at which the token can have been issued, if it says so.

@@ -12,7 +12,7 @@ use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header};
 use serde_json::json;
 
-use super::{TokenScope, TokenSetupError, crypto};
+use super::{TokenRole, TokenScope, TokenSetupError, crypto};
 
 /// The content of a new token.
 #[derive(Clone)]
@@ -105,17 +105,18 @@ impl TokenMinter {
         token: &NewToken,
         now: UnixMillis,
     ) -> Result<String, jsonwebtoken::errors::Error> {
-        self.mint_with_assurance(token, None, now)
+        self.mint_with_claims(token, None, TokenRole::Unmarked, now)
     }
 
-    /// Returns a signed token that may say how sure the age is.
+    /// Returns a signed token that may say how sure the age is, and what the token is for.
     ///
     /// # Errors
     /// As for [`TokenMinter::mint`].
-    pub fn mint_with_assurance(
+    pub fn mint_with_claims(
         &self,
         token: &NewToken,
         assurance: Option<AgeAssurance>,
+        role: TokenRole,
         now: UnixMillis,
     ) -> Result<String, jsonwebtoken::errors::Error> {
         let seconds = u64::try_from(now.0 / 1000).unwrap_or_default();
@@ -131,6 +132,7 @@ impl TokenMinter {
         if let (Some(assurance), Some(map)) = (assurance, claims.as_object_mut()) {
             map.insert("age_assurance".to_owned(), json!(assurance));
         }
+        role.mark_claims(&mut claims);
         self.sign(&claims)
     }
 

@@ -110,13 +110,14 @@ pub fn mint_user_token(
     now: UnixMillis,
     sign: impl Fn(&str) -> Vec<u8>,
 ) -> String {
-    let claims = json!({
+    let mut claims = json!({
         "iss": user.signer, "aud": AUDIENCE_DEFAULT, "azp": user.app.azp,
         "iat": now.0 / 1000, "iat_ms": now.0, "exp": user.expires.0 / 1000,
         "sub": user.subject, "home": user.home,
         "age_band": user.age_band, "age_assurance": user.age_assurance.to_string(),
         "scope": Vec::from_iter(user.scopes.iter().map(|scope| scope.as_str())).join(" "),
     });
+    user.role.mark_claims(&mut claims);
     sign_claims(claims, sign)
 }
 
@@ -353,7 +354,7 @@ mod tests {
     use ring::signature::{Ed25519KeyPair, KeyPair as _};
 
     use super::*;
-    use crate::TokenSettings;
+    use crate::{TokenRole, TokenSettings};
 
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 
@@ -401,6 +402,21 @@ mod tests {
             verifier.verify(&mint(&pair), NOW.plus_ms(3_700_000)),
             Err(TokenRefusal::Expired)
         );
+
+        let raw: crate::RawTokens =
+            serde_json::from_value(json!({"only_marked_guests": true})).unwrap();
+        let strict = TokenVerifier::open((&raw).try_into().unwrap()).unwrap();
+        for (role, expected) in [
+            (TokenRole::Guest, [true, true]),
+            (TokenRole::Unmarked, [true, false]),
+            (TokenRole::DataPage, [false, false]),
+        ] {
+            let user = VerifiedToken { role, ..named.clone() };
+            let token =
+                mint_user_token(&user, NOW, |input| pair.sign(input.as_bytes()).as_ref().into());
+            let token = verifier.verify(&token, NOW).unwrap();
+            assert_eq!([&verifier, &strict].map(|it| it.check_guest(&token).is_ok()), expected);
+        }
 
         let replaced = ServerKey { signer: thief.public_key().as_ref().into(), ..record.clone() };
         verifier.adopt_server_keys(3, &[replaced]);

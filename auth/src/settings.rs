@@ -97,6 +97,8 @@ pub struct RawTokens {
     /// The kind of service of requests without a token. Only nodes read it.
     #[schemars(extend("default" = "general"))]
     pub anonymous_service: Option<String>,
+    /// Whether a merge takes only tokens with the claim `guest`, of all issuers and keys. Only nodes read it.
+    only_marked_guests: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -114,6 +116,7 @@ pub struct TokenSettings {
     first_issuer: Option<Issuer>,
     /// The apps of a section without an issuer.
     own_clients: Option<BTreeMap<String, Service>>,
+    pub(super) only_marked_guests: bool,
 }
 
 impl TokenSettings {
@@ -159,7 +162,8 @@ impl TokenSettings {
             .issuers
             .iter()
             .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
-        format!("{:?}", Vec::from_iter(rules))
+        let guests = if self.only_marked_guests { " only marked guests" } else { "" };
+        format!("{:?}{guests}", Vec::from_iter(rules))
     }
 }
 
@@ -213,7 +217,7 @@ impl TokenSettings {
     ) -> Self {
         let rules = SectionReader::default().read_rules(&RawTokens::default(), Some(jwks));
         let issuers = [(issuer.clone(), IssuerRules { clients: Some(clients), ..rules })].into();
-        Self { issuers, first_issuer: Some(issuer), own_clients: None }
+        Self { issuers, first_issuer: Some(issuer), ..Self::default() }
     }
 }
 
@@ -238,6 +242,7 @@ struct SectionReader {
 impl SectionReader {
     fn read_section(&mut self, section: &str, raw: &RawTokens) {
         section.clone_into(&mut self.section);
+        self.settings.only_marked_guests |= raw.only_marked_guests;
         for issuer in &raw.issuers {
             self.add_issuer("issuers", issuer, raw, raw.jwks.clone());
         }

@@ -26,6 +26,7 @@ pub struct TokenVerifier {
     pub(super) issuers: BTreeMap<Issuer, TrustedIssuer>,
     pub(super) verified_tokens: VerifiedTokenCache,
     pub(super) server_keys: RwLock<Arc<ServerKeyTable>>,
+    pub(super) only_marked_guests: bool,
     subject_warning: Once,
 }
 
@@ -60,6 +61,7 @@ impl TokenVerifier {
             issuers,
             verified_tokens: VerifiedTokenCache::default(),
             server_keys: RwLock::default(),
+            only_marked_guests: settings.only_marked_guests,
             subject_warning: Once::new(),
         })
     }

@@ -83,7 +83,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::SkipSync => (Scenario::Power, "comes to its end"),
         Mutant::AcknowledgeEarly => (Scenario::Partitions, "acknowledged survives"),
         Mutant::StaleConsent => (Scenario::Calm, "consent is fresh"),
-        Mutant::CountTwice => (Scenario::Calm, "counted once"),
+        Mutant::CountTwice | Mutant::BrowserIsShop => (Scenario::Calm, "counted once"),
         Mutant::WidenPack => (Scenario::Calm, "lawful"),
         Mutant::TellAbroad => (Scenario::Calm, "pinned stays home"),
         Mutant::ResumeTerm => (Scenario::Power, "replicas agree"),

@@ -57,7 +57,7 @@ def main(client: Client) -> None:
     revision = load_catalog(client)
 
     # A guest is a user whose id is in a cookie.
-    guest = client.for_user(f"guest-{uuid.uuid4()}", home="DE", age_band="18+")
+    guest = client.for_user(f"guest-{uuid.uuid4()}", home="DE", age_band="18+", guest=True)
     guest.revision = revision
     print("a guest sees")
     item, log_id = show_row(guest)

@@ -12,6 +12,8 @@ pub enum Mutant {
     StaleConsent,
     /// An event that is sent twice is stored twice.
     CountTwice,
+    /// A user's token reads and sets the marks of orders, as the shop does.
+    BrowserIsShop,
     /// The decision grants everything.
     WidenPack,
     /// A user's row key becomes an item of the catalog, which all domains hold.
@@ -76,11 +78,12 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
         Self::CountTwice,
+        Self::BrowserIsShop,
         Self::WidenPack,
         Self::TellAbroad,
         Self::ResumeTerm,
@@ -120,6 +123,7 @@ impl Mutant {
             Self::AcknowledgeEarly => "acknowledge-early",
             Self::StaleConsent => "stale-consent",
             Self::CountTwice => "count-twice",
+            Self::BrowserIsShop => "browser-is-shop",
             Self::WidenPack => "widen-pack",
             Self::TellAbroad => "tell-abroad",
             Self::ResumeTerm => "resume-term",

@@ -278,6 +278,7 @@ impl Cluster {
     pub fn token_args(&self, subject: &str, home: &str) -> TokenArgs {
         TokenArgs {
             age_assurance: None,
+            guest: false,
             sub: Subject::new(subject).unwrap(),
             home: home.parse().unwrap(),
             age: AgeBand::Adult,

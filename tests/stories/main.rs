@@ -20,6 +20,7 @@ mod everyday_input;
 mod last_word;
 mod lists;
 mod merge;
+mod orders;
 mod person;
 mod policy_model;
 mod report;

@@ -5,7 +5,7 @@ use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::TestUser;
 use serde_json::{Value, json};
 
-use crate::backend::{expect, expect_refusal};
+use crate::backend::{connect, expect, expect_refusal, name_adult, run_key};
 use crate::cluster;
 use crate::erasure::erase;
 
@@ -103,4 +103,29 @@ async fn only_two_users_who_can_be_one_person_are_merged() {
         expect_refusal(&caller.client_at("eu"), MERGE, json!({"token": token}), status, words)
             .await;
     }
+}
+
+#[tokio::test]
+async fn a_link_to_my_data_opens_its_page_and_nothing_that_outlasts_it() {
+    let backend = connect("eu", &run_key(&["create", "links"]).await.unwrap()).await;
+    let customer = name_adult(&backend, "link-guest", "DE");
+    let minted = expect(&customer, "POST /v1/tokens", json!({"guest": true})).await;
+    let (_, token) = minted["data_page"].as_str().unwrap().split_once('#').unwrap();
+    let page = connect("eu", token).await;
+    let event = |kind| json!({"events": [{"id": kind, "item": item_id("noir", 1), "kind": kind}]});
+    expect(&page, "GET /v1/me/export", Value::Null).await;
+    expect(&page, "POST /v1/events", event("dislike")).await;
+    expect_refusal(&page, "POST /v1/recommendations", json!({}), 403, "scope").await;
+
+    let [other, _] = create_users("link", "EU-DE").await;
+    let account = other.client_at("eu");
+    for (caller, route, body) in [
+        (&account, MERGE, json!({"token": token})),
+        (&page, MERGE, json!({"token": other.mint_token()})),
+        (&page, "POST /v1/me/move", json!({})),
+        (&page, "POST /v1/events", event("purchase")),
+    ] {
+        expect_refusal(caller, route, body, 403, "opens only that page").await;
+    }
+    assert_eq!(expect(&account, MERGE, json!({"token": minted["token"]})).await["blocked"], 1);
 }

@@ -17,7 +17,7 @@ use crate::merge::{MERGE, create_users, merge};
 const MOVE: &str = "POST /v1/me/move";
 const EXPORT: &str = "GET /v1/me/export";
 
-async fn open_backend(name: &str, domain: &str, scopes: &str) -> ApiClient {
+pub async fn open_backend(name: &str, domain: &str, scopes: &str) -> ApiClient {
     let key = run_key(&["create", name, "--domain", domain, "--scope", scopes]).await.unwrap();
     connect(domain, &key).await
 }

@@ -1,6 +1,7 @@
 """The installed package, the example and the manual, against the cluster that $BAILIWICK starts."""
 
 import asyncio
+import base64
 import multiprocessing
 import os
 import re
@@ -95,6 +96,12 @@ def test_a_token_finds_home_from_abroad(cluster, client):
         user.put_consent("granted")
         assert user.record_events([Event(item="a", kind="view")]).stored == "linked@eu"
     assert client.for_user("zoë/5%", home="DE").get_consent().consent == "granted"
+
+
+def test_only_a_guest_has_a_marked_token(client):
+    for guest in (True, False):
+        token = client.for_user("gil", home="DE", guest=guest).create_token().token
+        assert (b'"guest":true' in base64.urlsafe_b64decode(token.split(".")[1] + "==")) == guest
 
 
 def test_events_from_many_threads_count_once(client):

@@ -154,7 +154,7 @@ export class Bailiwick extends EventTarget {
 
   /** Returns a short token of the user, for their browser. It needs a server key. */
   mintToken(request: Schemas["CreateTokenRequest"] = {}): Promise<Schemas["UserToken"]> {
-    return this.#transport.call("POST", "/v1/tokens", request);
+    return this.#transport.call("POST", "/v1/tokens", { guest: this.#options.user?.guest, ...request });
   }
 
   /** Stops watching the page, and sends the waiting events. */

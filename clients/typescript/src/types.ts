@@ -21,6 +21,8 @@ export interface User {
   address?: string;
   /** In a backend: true if the user's browser has sent `Sec-GPC: 1`. */
   gpc?: boolean;
+  /** In a backend: true for a user who has not logged in. `mintToken` marks their tokens for a merge. */
+  guest?: boolean;
 }
 
 /** Returns a new token: the answer of `POST /v1/tokens`, or the JWT of another issuer. */

@@ -83,6 +83,14 @@ test("a key names its user, and stays at the configured edge", async (t) => {
   assert.deepEqual([headers.has("X-User-Age-Band"), redirect, body.local_hour], [false, "manual", undefined]);
 });
 
+test("only a guest has a marked token", async (t) => {
+  const cluster = new FakeCluster(t);
+  for (const guest of [true, undefined]) {
+    await cluster.connect({ token: undefined, key: "secret", user: { id: "7f3a", home: "DE", guest } }).mintToken();
+    assert.equal(cluster.calls.at(-1).body.guest, guest);
+  }
+});
+
 test("a retry waits as long as it is told, and has the same events", async (t) => {
   const cluster = new FakeCluster(t);
   const client = cluster.connect();

@@ -2,67 +2,31 @@
 
 use std::collections::BTreeMap;
 
-use super::{PeopleSketch, Tally};
+use super::Tally;
 
 /// The name under which small cells are joined.
 pub const OTHER: &str = "(other)";
 
-/// The figures of a cell, with the people behind them.
-pub trait FlooredCell: Clone + Default {
-    /// Returns the people.
-    fn people(&self) -> &PeopleSketch;
-
-    /// Adds the figures and the people of another cell.
-    fn add_cell(&mut self, other: &Self);
-}
-
-impl FlooredCell for Tally {
-    fn people(&self) -> &PeopleSketch {
-        &self.people
-    }
-
-    fn add_cell(&mut self, other: &Self) {
-        self.add_tally(other);
-    }
-}
-
 /// Cells by their names, each with its arms.
-pub type NamedCells<C, const NAMES: usize, const ARMS: usize> =
-    BTreeMap<[String; NAMES], [C; ARMS]>;
-
-/// Adds arms to those of a cell.
-pub fn add_arms<C: FlooredCell, const NAMES: usize, const ARMS: usize>(
-    cells: &mut NamedCells<C, NAMES, ARMS>,
-    names: [String; NAMES],
-    arms: &[C; ARMS],
-) {
-    let sums = cells.entry(names).or_insert_with(|| [(); ARMS].map(|()| C::default()));
-    sums.iter_mut().zip(arms).for_each(|(sum, arm)| sum.add_cell(arm));
-}
-
-/// Returns the names of the cell that a small one joins, if it keeps its first names.
-pub(super) fn keep_names<const NAMES: usize>(
-    mut names: [String; NAMES],
-    kept: usize,
-) -> [String; NAMES] {
-    names.iter_mut().skip(kept).for_each(|name| OTHER.clone_into(name));
-    names
-}
+pub type NamedCells<const NAMES: usize, const ARMS: usize> =
+    BTreeMap<[String; NAMES], [Tally; ARMS]>;
 
 /// Joins the cells in which an arm has fewer than `k_min` people. First their last name becomes [`OTHER`], then the one
-/// before. Also returns whether cells were left out, since even all of them together are too small.
-pub fn fold_small_cells<C: FlooredCell, const NAMES: usize, const ARMS: usize>(
-    mut cells: NamedCells<C, NAMES, ARMS>,
+/// before. Also returns the rest that is left out, since even all of it together is too small.
+pub fn fold_small_cells<const NAMES: usize, const ARMS: usize>(
+    mut cells: NamedCells<NAMES, ARMS>,
     k_min: u32,
-) -> (NamedCells<C, NAMES, ARMS>, bool) {
-    let is_small = |arms: &[C; ARMS]| arms.iter().any(|arm| arm.people().count_people() < k_min);
+) -> (NamedCells<NAMES, ARMS>, Option<[Tally; ARMS]>) {
+    let is_small = |arms: &[Tally; ARMS]| arms.iter().any(|arm| arm.people.count_people() < k_min);
     for kept in (0..NAMES).rev() {
-        for (names, arms) in Vec::from_iter(cells.extract_if(.., |_, arms| is_small(arms))) {
-            add_arms(&mut cells, keep_names(names, kept), &arms);
+        for (mut names, arms) in Vec::from_iter(cells.extract_if(.., |_, arms| is_small(arms))) {
+            names.iter_mut().skip(kept).for_each(|name| OTHER.clone_into(name));
+            let sums = cells.entry(names).or_insert_with(|| [(); ARMS].map(|()| Tally::default()));
+            sums.iter_mut().zip(&arms).for_each(|(sum, arm)| sum.add_tally(arm));
         }
     }
-    let has_gaps = cells.extract_if(.., |_, arms| is_small(arms)).count() > 0;
-    (cells, has_gaps)
+    let rest = cells.extract_if(.., |_, arms| is_small(arms)).next().map(|(_, arms)| arms);
+    (cells, rest)
 }
 
 #[cfg(test)]
@@ -81,11 +45,11 @@ mod tests {
             }
             ([row, place].map(|name| name.to_string()), [tally])
         };
-        let (shown, has_gaps) = fold_small_cells(cells.iter().map(to_cell).collect(), 20);
+        let (shown, rest) = fold_small_cells(cells.iter().map(to_cell).collect(), 20);
         let lines = shown.iter().map(|([row, place], [tally])| {
             format!("{row} {place} {}", tally.sum_kind(TallyKind::List))
         });
-        (Vec::from_iter(lines).join(", "), has_gaps)
+        (Vec::from_iter(lines).join(", "), rest.is_some())
     }
 
     #[test]

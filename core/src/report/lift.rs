@@ -4,7 +4,7 @@
 //! limit theory", 2024). It is about 1.6 times as wide as one for a single look. The variance comes from the buckets,
 //! so a user with a hundred clicks counts as one user, and not as a hundred observations.
 
-use super::{BUCKETS, RevenueTally, Tally, TallyKind};
+use super::{BUCKETS, Tally, TallyKind};
 
 /// The chance that an interval ever misses the true lift.
 const ERROR_RATE: f64 = 0.05;
@@ -60,18 +60,21 @@ pub fn estimate_lift(arms: &[Tally; 2], kind: TallyKind, groups: usize) -> Optio
     compare_arms(&main, &control, groups)
 }
 
-/// Does the same for the revenue a list.
+/// Does the same for the revenue a list in one currency.
 pub fn estimate_revenue_lift(
-    [main_lists, control_lists]: &[Tally; 2],
-    [main, control]: &[RevenueTally; 2],
+    arms: &[Tally; 2],
+    currency: &str,
     groups: usize,
 ) -> Option<LiftInterval> {
-    let measure = |lists, revenue: &RevenueTally| ArmMeasure {
-        lists,
-        values: revenue.amounts.clone(),
-        reactions: revenue.purchases,
-    };
-    compare_arms(&measure(main_lists, main), &measure(control_lists, control), groups)
+    let [main, control] = arms.each_ref().map(|arm| {
+        let revenue = arm.revenue.get(currency)?;
+        Some(ArmMeasure {
+            lists: arm,
+            values: revenue.amounts.clone(),
+            reactions: revenue.purchases,
+        })
+    });
+    compare_arms(&main?, &control?, groups)
 }
 
 fn compare_arms(

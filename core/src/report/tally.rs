@@ -1,4 +1,8 @@
-//! The counts of one cell.
+//! The figures of one cell.
+
+use std::collections::BTreeMap;
+
+use super::RevenueTally;
 
 /// The number of buckets into which an arm's users fall at random. The spread between buckets gives the variance, so
 /// nothing is stored about a single user.
@@ -55,13 +59,15 @@ impl PeopleSketch {
     }
 }
 
-/// The counts and the people of one cell.
+/// The figures and the people of one cell.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tally {
     /// The counts of each bucket. Outside experiments there is one bucket.
     pub buckets: Vec<TallyCounts>,
     /// The people who got a list.
     pub people: PeopleSketch,
+    /// The revenue by currency.
+    pub revenue: BTreeMap<String, RevenueTally>,
 }
 
 impl Tally {
@@ -74,12 +80,18 @@ impl Tally {
         }
     }
 
-    /// Adds the counts and the people of another tally.
+    /// Adds the figures and the people of another tally.
     pub fn add_tally(&mut self, other: &Self) {
         for (bucket, counts) in other.buckets.iter().enumerate() {
             self.add_counts(bucket, counts);
         }
         self.people.add_people(&other.people);
+        other.revenue.iter().for_each(|(currency, revenue)| self.add_revenue(currency, revenue));
+    }
+
+    /// Adds revenue in one currency.
+    pub fn add_revenue(&mut self, currency: &str, revenue: &RevenueTally) {
+        self.revenue.entry(currency.to_owned()).or_default().add_tally(revenue);
     }
 
     /// Returns the number of one kind in all buckets.

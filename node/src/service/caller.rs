@@ -187,6 +187,7 @@ impl ServiceContext {
         let mut caller = self.verify_caller(stated)?;
         let rule = AccessRule::of_method(method);
         check_access(rule, caller.verified.as_ref())?;
+        caller.verified.iter().try_for_each(|token| token.role.check_method(method))?;
         if matches!(rule, AccessRule::Scoped(scopes) if scopes.iter().all(|scope| scope.is_for_staff()))
         {
             self.require_own_staff(caller.require_token()?)?;

@@ -1,7 +1,7 @@
 //! Server keys at a node: it keeps each to the users of its domain, and mints their tokens.
 
 use bailiwick_auth::{
-    KeyMode, TokenScope, TokenUser, VerifiedToken, mint_domain_token, mint_user_token,
+    KeyMode, TokenRole, TokenScope, TokenUser, VerifiedToken, mint_domain_token, mint_user_token,
     refuse_without_key,
 };
 use bailiwick_core::error_kind::ErrorKind;
@@ -76,6 +76,14 @@ impl ServiceContext {
         mint_domain_token(self.domain(), user, scope, self.now(), sign)
     }
 
+    /// Returns the link to the page of a user's data, with a token of its own.
+    fn mint_link(&self, edge: &str, user: &VerifiedToken) -> Option<String> {
+        let mut page = VerifiedToken { role: TokenRole::DataPage, ..user.clone() };
+        page.scopes.remove(&TokenScope::Recommend);
+        let edge = edge.trim_end_matches('/');
+        page.has_scope(TokenScope::Person).then(|| format!("{edge}/me#{}", self.mint_token(&page)))
+    }
+
     pub(super) fn mint_token(&self, user: &VerifiedToken) -> String {
         let mut user = user.clone();
         user.scopes.retain(|scope| TokenScope::OF_USERS.contains(scope));
@@ -102,11 +110,12 @@ grpc_service!(
             let view = self.control.view();
             let home_edge =
                 view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone());
+            if request.guest() {
+                user.role = TokenRole::Guest;
+            }
             let token = self.context.mint_token(&user);
-            let has_page = user.has_scope(TokenScope::Person);
-            let to_page = |edge: &String| format!("{}/me#{token}", edge.trim_end_matches('/'));
             Ok(Response::new(v1::UserToken {
-                data_page: if has_page { home_edge.as_ref().map(to_page) } else { None },
+                data_page: home_edge.as_ref().and_then(|edge| self.context.mint_link(edge, &user)),
                 expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
                 token,
                 home_edge,

@@ -1,4 +1,4 @@
-//! Orders over several days: each counts once, and its price shows only among many.
+//! Orders over several days: each counts once, and so does its price.
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node::upkeep::ScanOrder;
@@ -72,8 +72,10 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
         let event = v1::Event { id, item, kind, order: Some("#6-0".into()), ..Default::default() };
         assert_eq!(send(&world, "guest", event).await.accepted, 1);
     }
-    file.extend(order);
     let counts = list_counts(&world);
+    assert_eq!(import(&world, &order).await, [2, 0, 0], "no token keeps the buyer's order out");
+    assert!(list_counts(&world) == counts, "it has added its weight before");
+    file.extend(order);
     for days in [0, 1, 1, 20] {
         pass_days(&world, days).await;
         world.services(NODE).operator.upkeep.expire(ScanOrder::NowByThisClock).await.unwrap();
@@ -114,13 +116,14 @@ async fn orders_without_a_customer_count_once_and_as_no_person() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revenue_shows_on_the_next_day_and_a_refund_takes_its_part_back() {
+async fn revenue_shows_at_once_and_a_refund_takes_its_part_back() {
     let world = TestCluster::with_one_node().await;
     put_items(&world, 0..2).await;
     let read_revenue = || async {
         let call = request(world.caller("audrey", "US-CA", "reports:read"), Default::default());
         Vec::from_iter(world.services(NODE).events.get(call).await.unwrap().into_inner().revenue)
     };
+    let mut reloads = Vec::new();
     for customer in 0..30 {
         let name = format!("c{customer}");
         world.put_person(&name, AT_HOME, &[item(1)]).await;
@@ -137,16 +140,15 @@ async fn revenue_shows_on_the_next_day_and_a_refund_takes_its_part_back() {
                 currency: Some(if customer == 0 { "CAD" } else { "USD" }.into()),
                 ..Default::default()
             };
-            send(&world, &name, event).await;
+            send(&world, &name, event.clone()).await;
+            reloads.push(event);
         }
     }
-    assert_eq!(read_revenue().await, []);
+    let in_dollars = |amount| [("CAD".to_owned(), 39.8), ("USD".to_owned(), amount)];
+    assert_eq!(read_revenue().await, in_dollars(1154.2));
     pass_days(&world, 1).await;
-    assert_eq!(
-        read_revenue().await,
-        [("USD".to_owned(), 1154.2)],
-        "one buyer's dollars stay hidden"
-    );
+    assert_eq!(send(&world, "another device", reloads.remove(0)).await.accepted, 1);
+    assert_eq!(read_revenue().await, in_dollars(1154.2));
     let refund = v1::Event {
         id: "refund".into(),
         item: item(0),
@@ -157,6 +159,6 @@ async fn revenue_shows_on_the_next_day_and_a_refund_takes_its_part_back() {
     for _ in 0..2 {
         send(&world, "c1", refund.clone()).await;
     }
-    assert_eq!(read_revenue().await, [("USD".to_owned(), 1114.4)]);
+    assert_eq!(read_revenue().await, in_dollars(1114.4));
     world.stop().await;
 }

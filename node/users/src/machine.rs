@@ -92,6 +92,7 @@ impl From<CommandOutcome> for UsersOutcome {
             is_unfinished: outcome.is_unfinished,
             damaged: outcome.damaged,
             refunds: outcome.refunds,
+            lines: outcome.lines.into_iter().map(|(line, it)| (line, it.into())).collect(),
             consent: outcome.consent.map(|state| state.to_row()),
             ..Self::default()
         }

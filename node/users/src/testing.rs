@@ -65,6 +65,7 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         item_kind: None,
         is_sensitive: false,
         is_by_order: false,
+        order_line: None,
     }
 }
 

@@ -1829,12 +1829,15 @@ pub struct RevenueChange {
     pub sale: ::core::option::Option<StoredSale>,
     #[prost(bool, tag = "3")]
     pub is_refund: bool,
-    /// A keyed hash of the buyer.
+    /// A keyed hash of the buyer. Up to log version 13.
     #[prost(fixed32, tag = "4")]
     pub buyer: u32,
     /// The keyed hash of buyer and purchase. It serves to ignore repetitions.
     #[prost(bytes = "vec", tag = "5")]
     pub mark: ::prost::alloc::vec::Vec<u8>,
+    /// From log version 14 on: the keyed hash of an order's line, its cell and its price. It outlasts the day.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub sale_mark: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// The revenue of one day's cell in one currency.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1846,7 +1849,7 @@ pub struct RevenueRow {
     pub amounts: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "3")]
     pub purchases: u64,
-    /// 1024 bits. Each buyer sets one.
+    /// 1024 bits. Each buyer sets one. Up to log version 13.
     #[prost(fixed64, repeated, tag = "4")]
     pub buyers: ::prost::alloc::vec::Vec<u64>,
 }
@@ -1967,6 +1970,11 @@ pub struct AggregateEvent {
     pub kind: ::core::option::Option<u64>,
     #[prost(bytes = "vec", tag = "8")]
     pub kind_mark: ::prost::alloc::vec::Vec<u8>,
+    /// From log version 14 on: the line as in an EventRow, and for a browser's line another keyed hash of user and item.
+    #[prost(fixed64, optional, tag = "14")]
+    pub order_line: ::core::option::Option<u64>,
+    #[prost(bytes = "vec", optional, tag = "15")]
+    pub claim_mark: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// The purchases of one order so far, sealed under the day's salt. Up to log version 13.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2098,6 +2106,11 @@ pub struct BucketRow {
     /// The prices, by the places of their events. From log version 13 on.
     #[prost(btree_map = "uint32, message", tag = "7")]
     pub sales: ::prost::alloc::collections::BTreeMap<u32, StoredSale>,
+    /// The places of the events that have an `order_line`, and those hashes. From log version 14 on.
+    #[prost(uint32, repeated, tag = "8")]
+    pub order_places: ::prost::alloc::vec::Vec<u32>,
+    #[prost(fixed64, repeated, tag = "9")]
+    pub order_lines: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealedRow {
@@ -2174,6 +2187,9 @@ pub struct EventRow {
     /// For an undo: true if the purchase may have another id, since its order came by another way.
     #[prost(bool, tag = "13")]
     pub is_by_order: bool,
+    /// From log version 14 on: a hash of the order's number and the line. It is the same in all domains.
+    #[prost(fixed64, optional, tag = "14")]
+    pub order_line: ::core::option::Option<u64>,
 }
 /// The profile that recommendations read. When it grows past its limit, the oldest entries are dropped.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2454,6 +2470,9 @@ pub struct UsersOutcome {
     /// Refines `refusal`, which can't get new values: earlier releases would take them for a success.
     #[prost(enumeration = "FailureCode", tag = "12")]
     pub code: i32,
+    /// From log version 14 on: the purchases that are stored or counted, by their `order_line`.
+    #[prost(btree_map = "fixed64, enumeration(LineOutcome)", tag = "13")]
+    pub lines: ::prost::alloc::collections::BTreeMap<u64, i32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogOutcome {
@@ -2565,6 +2584,9 @@ pub struct BufferedBody {
         u32,
         ::prost::alloc::string::String,
     >,
+    /// True if the events came with a server key.
+    #[prost(bool, tag = "6")]
+    pub is_from_backend: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionFacts {
@@ -3000,6 +3022,8 @@ pub enum LineState {
     Counted = 1,
     Linked = 2,
     Refunded = 3,
+    /// From log version 14 on: the line has added to a sum, but the shop may not have stated it. It comes before COUNTED.
+    Claimed = 4,
 }
 impl LineState {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3012,6 +3036,7 @@ impl LineState {
             Self::Counted => "LINE_STATE_COUNTED",
             Self::Linked => "LINE_STATE_LINKED",
             Self::Refunded => "LINE_STATE_REFUNDED",
+            Self::Claimed => "LINE_STATE_CLAIMED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3021,6 +3046,38 @@ impl LineState {
             "LINE_STATE_COUNTED" => Some(Self::Counted),
             "LINE_STATE_LINKED" => Some(Self::Linked),
             "LINE_STATE_REFUNDED" => Some(Self::Refunded),
+            "LINE_STATE_CLAIMED" => Some(Self::Claimed),
+            _ => None,
+        }
+    }
+}
+/// The effect of a command on a line of an order that its user has now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LineOutcome {
+    Repeated = 0,
+    New = 1,
+    /// It is new, and the user's weight for the item stands for no other order.
+    First = 2,
+}
+impl LineOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Repeated => "LINE_OUTCOME_REPEATED",
+            Self::New => "LINE_OUTCOME_NEW",
+            Self::First => "LINE_OUTCOME_FIRST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LINE_OUTCOME_REPEATED" => Some(Self::Repeated),
+            "LINE_OUTCOME_NEW" => Some(Self::New),
+            "LINE_OUTCOME_FIRST" => Some(Self::First),
             _ => None,
         }
     }

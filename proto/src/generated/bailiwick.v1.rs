@@ -418,6 +418,9 @@ pub struct CreateTokenRequest {
     /// The seconds until the token expires, 1 to 3600. The default is 900.
     #[prost(uint32, optional, tag = "2")]
     pub life_s: ::core::option::Option<u32>,
+    /// True for a user who has not logged in. With the setting `tokens.only_marked_guests`, a merge takes only such a token.
+    #[prost(bool, optional, tag = "3")]
+    pub guest: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -433,7 +436,7 @@ pub struct UserToken {
     /// The edge that takes the user's events and choices.
     #[prost(string, optional, tag = "3")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
-    /// The link to the page of the user's data. It contains the token, and needs its scope `person`.
+    /// The link to the page of the user's data. It needs the scope `person`. Its own token opens only that page.
     #[prost(string, optional, tag = "4")]
     pub data_page: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -572,7 +575,7 @@ pub struct Report {
     #[prost(message, repeated, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub experiments: ::prost::alloc::vec::Vec<ExperimentReport>,
-    /// The revenue of the days that had too few buyers, for each month that has ended within the report's days.
+    /// Always empty: `days` has all revenue.
     #[prost(message, repeated, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub months: ::prost::alloc::vec::Vec<ReportLine>,
@@ -613,7 +616,7 @@ pub struct ReportLine {
     #[prost(uint64, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub purchases: u64,
-    /// The price of the purchases, by currency. An amount shows once its day has ended, and only over `k_min` buyers.
+    /// The price of the purchases, by currency. It counts for the day of their list.
     #[prost(btree_map = "string, double", tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revenue: ::prost::alloc::collections::BTreeMap<
@@ -680,7 +683,7 @@ pub struct ExperimentResult {
     #[prost(message, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub purchases: ::core::option::Option<Lift>,
-    /// By revenue a list, for each currency whose amounts show in both arms. Places and age bands have none.
+    /// By revenue a list, for each currency with 20 purchases in each arm. Places and age bands have none.
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub revenue: ::prost::alloc::vec::Vec<Lift>,

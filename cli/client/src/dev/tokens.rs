@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use bailiwick_auth::{NewToken, TokenMinter, TokenScope};
+use bailiwick_auth::{NewToken, TokenMinter, TokenRole, TokenScope};
 use bailiwick_base::clock::system_clock;
 use bailiwick_base::durable;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject};
@@ -48,6 +48,9 @@ pub struct TokenArgs {
     /// With the scope `guardian`: the child whom the guardian speaks for.
     #[arg(long, value_parser = |text: &str| Subject::new(text))]
     pub child: Option<Subject>,
+    /// Mark the user as a guest, who has not logged in.
+    #[arg(long)]
+    pub guest: bool,
     /// Seconds until the token expires.
     #[arg(long, default_value_t = 3600, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub life: u64,
@@ -72,6 +75,9 @@ fn parse_scopes(text: &str) -> Result<BTreeSet<TokenScope>, ClientError> {
 }
 
 impl DevTokenMinter {
+    /// The guest of the demo's shop.
+    pub const GUEST: &str = "shop-guest";
+
     /// Opens the signing key, or creates it if it is missing, and writes its public half.
     ///
     /// # Errors
@@ -108,8 +114,9 @@ impl DevTokenMinter {
             child: args.child.clone(),
             lifetime_s: args.life,
         };
+        let role = if args.guest { TokenRole::Guest } else { TokenRole::Unmarked };
         self.minter
-            .mint_with_assurance(&token, args.age_assurance, system_clock())
+            .mint_with_claims(&token, args.age_assurance, role, system_clock())
             .map_err(|error| token_error(&error))
     }
 
@@ -120,7 +127,7 @@ impl DevTokenMinter {
         home: &Jurisdiction,
         age_band: AgeBand,
     ) -> Result<String, ClientError> {
-        self.sign_token(&NewToken {
+        let token = NewToken {
             subject: subject.clone(),
             home: home.clone(),
             azp: "demo".into(),
@@ -128,7 +135,12 @@ impl DevTokenMinter {
             scopes: parse_scopes("recommend events person")?,
             child: None,
             lifetime_s: TOKEN_LIFETIME_S,
-        })
+        };
+        let role =
+            if subject.as_str() == Self::GUEST { TokenRole::Guest } else { TokenRole::Unmarked };
+        self.minter
+            .mint_with_claims(&token, None, role, system_clock())
+            .map_err(|error| token_error(&error))
     }
 
     /// Creates the token of a guardian of `child`.

@@ -82,11 +82,13 @@ class Client:
         jurisdiction: str | None = None,
         address: str | None = None,
         gpc: bool = False,
+        guest: bool = False,
     ) -> User:
         """Returns the user that the key speaks for, without a request. `None` is anonymous.
 
         A user needs a `home`. `jurisdiction`, or else the IP `address`, says where the user is now.
-        `gpc` passes the browser's `Sec-GPC: 1` on.
+        `gpc` passes the browser's `Sec-GPC: 1` on. `guest` marks the tokens of a user who has
+        not logged in.
         """
         if isinstance(user, bool) or not isinstance(user, str | int | UUID | None):
             raise TypeError(f"user must be a text, an integer or a UUID, not {type(user).__name__}")
@@ -100,7 +102,7 @@ class Client:
             "Sec-GPC": "1" if gpc else None,
         }
         headers = {name: quote(text, safe="+:") for name, text in facts.items() if text is not None}
-        return User(replace(self._transport, headers=headers))
+        return User(replace(self._transport, headers=headers), guest=guest)
 
     def for_token(self, token: Token | str, *, gpc: bool = False) -> User:
         """Returns the user that a token names. Its calls don't use the key."""

@@ -57,11 +57,12 @@ class User:
     `api` is the `client` for any route in `bailiwick.generated.api`, on behalf of this user.
     """
 
-    def __init__(self, transport: EdgeTransport) -> None:
+    def __init__(self, transport: EdgeTransport, *, guest: bool = False) -> None:
         self.api = transport.to_generated_client()
         self.receipt: str | None = None
         self.revision: str | None = None
         self._transport = transport
+        self._is_guest = guest
         self._lock = threading.Lock()
 
     def recommend(self, request: RecommendRequest | Json | None = None) -> RecommendResponse:
@@ -120,14 +121,14 @@ class User:
 
     def create_token(self, *, scope: str | Unset = UNSET, life_s: int | Unset = UNSET) -> Token:
         """Mints a token for this user's browser. It needs the key."""
-        body = CreateTokenRequest(scope=scope, life_s=life_s)
+        body = CreateTokenRequest(scope=scope, life_s=life_s, guest=self._is_guest or UNSET)
         answer = unwrap(create_token.sync(client=self.api, body=body))
         return Token(answer.token, answer.expires_at, answer.home_edge or None)
 
     def merge_guest(self, guest: "User | str") -> MergeResponse:
         """Joins a guest's history to this user's. `guest` is from `for_user`, or is a token."""
         if isinstance(guest, User):
-            guest = guest.create_token(scope="person").token
+            guest = User(guest._transport, guest=True).create_token(scope="person").token
         answer = unwrap(merge.sync(client=self.api, body=MergeRequest(token=guest)))
         if answer.consent:
             self._note_write(answer.consent.revision, answer.consent.receipt)

@@ -1,5 +1,6 @@
 //! The people whom a visitor can be. The shop writes for nobody else, and only looks as an imported customer.
 
+use bailiwick_cli_client::dev::DevTokenMinter;
 use bailiwick_core::ids::{Jurisdiction, Subject};
 use bailiwick_core::policy::AgeBand;
 
@@ -52,7 +53,7 @@ pub(super) fn name_people(examples: &[ExampleUser]) -> Vec<Shopper> {
             age_band: age_band.parse().unwrap_or(AgeBand::Unknown),
         });
     }
-    if let (Ok(subject), Ok(home)) = (Subject::new("shop-guest"), "EU-DE".parse()) {
+    if let (Ok(subject), Ok(home)) = (Subject::new(DevTokenMinter::GUEST), "EU-DE".parse()) {
         people.push(Shopper { name: "Guest".to_owned(), subject, home, age_band: AgeBand::Adult });
     }
     people

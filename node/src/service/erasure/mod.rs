@@ -27,6 +27,7 @@ use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
 use bailiwick_node_users::read::RowReader;
+use bailiwick_node_users::schema::ORDER_HASH_DAYS_MIN;
 use bailiwick_node_users::training::may_train_on;
 use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, UserReadError};
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
@@ -317,6 +318,11 @@ impl ErasureService {
         let days = KeptDays {
             tombstone: count_trace_days(&context.policy, now),
             decisions: context.policy.find_longest_days(LimitKind::LogDays, now),
+            orders: context
+                .policy
+                .find_longest_days(LimitKind::EventsDays, now)
+                .max(ORDER_HASH_DAYS_MIN)
+                + 1,
         };
         let to_proto = |MemberStatus { node, role, answer }| v1::MemberErasure {
             node: node.name.to_string(),

@@ -34,13 +34,14 @@ enum ErasureRule {
 pub(super) struct KeptDays {
     pub(super) tombstone: u32,
     pub(super) decisions: u32,
+    pub(super) orders: u32,
 }
 
 fn has_applied(member: &ErasureAnswer, erasure: &ErasureProgress) -> bool {
     member.applied >= erasure.log_index
 }
 
-const STORES: [UserDataStore; 11] = [
+const STORES: [UserDataStore; 12] = [
     UserDataStore {
         name: "rows",
         contents: "consent, interests, profile, blocks, events, complaints, request facts, visitor slices",
@@ -99,6 +100,13 @@ const STORES: [UserDataStore; 11] = [
         waits_for: "the backups from before the erasure have yet to expire",
         is_erased: |member, _| member.backed_up_until_ms.is_none(),
         rule: ErasureRule::Deferred(|member, _| member.backed_up_until_ms.map(UnixMillis)),
+    },
+    UserDataStore {
+        name: "orders",
+        contents: "keyed hashes of the lines of orders, if any; they name no person, and no answer to a user shows them",
+        waits_for: "they keep an order from counting twice",
+        is_erased: |_, _| false,
+        rule: ErasureRule::Retained(|days| days.orders),
     },
     UserDataStore {
         name: "tombstone",
@@ -192,7 +200,7 @@ mod tests {
         let stores = stores_to_proto(
             &erasure(),
             answer.as_ref(),
-            &KeptDays { tombstone: 400, decisions: 180 },
+            &KeptDays { orders: 180, tombstone: 400, decisions: 180 },
         );
         let found: Vec<&str> = stores.iter().filter(|s| s.done).map(|s| s.store.as_str()).collect();
         assert_eq!(found, done, "{answer:?}");

@@ -13,7 +13,7 @@ use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 
-use super::{EventService, PendingEvents, RecordError, build_response};
+use super::{EventSender, EventService, PendingEvents, RecordError, build_response};
 
 impl EventService {
     /// Buffers sealed events until their group has a quorum again. The consent of that later moment decides whether
@@ -48,6 +48,7 @@ impl EventService {
             received_at: self.clock_monitor.now()?,
             asked_at: pending.asked_at,
             issued_by: pending.issued_by,
+            is_from_backend: pending.sender == EventSender::Backend,
             request_facts: pending.facts,
             events: pending.events,
         };
@@ -103,6 +104,7 @@ impl EventService {
             key: batch.user_key,
             shard,
             events: batch.events,
+            sender: if batch.is_from_backend { EventSender::Backend } else { EventSender::Browser },
             facts: batch.request_facts,
             asked_at: batch.asked_at,
             issued_by: batch.issued_by,

@@ -11,7 +11,7 @@ use bailiwick_proto::store::{ChangeOrigin, EventRow};
 use bailiwick_raft::types::LogVersion;
 
 use super::store::add_outcome;
-use super::{EventService, PendingEvents, RecordError};
+use super::{EventSender, EventService, PendingEvents, RecordError};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 
@@ -61,6 +61,7 @@ impl EventService {
             key,
             shard,
             events: Vec::new(),
+            sender: EventSender::Browser,
             facts: caller.facts_at_home(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),

@@ -3,6 +3,7 @@
 use bailiwick_node_users::{CommandOutcome, CommandTime, UserEvent};
 use bailiwick_proto::store::ChangeOrigin;
 
+use super::orders::hash_lines;
 use super::{EventService, PendingEvents, RecordError};
 
 impl EventService {
@@ -16,6 +17,11 @@ impl EventService {
         if undos.is_empty() {
             return Ok(());
         }
+        let lines = hash_lines(&pending.events);
+        let with_line = |undo: &UserEvent| UserEvent {
+            order_line: lines.get(&undo.id).copied(),
+            ..undo.clone()
+        };
         let guests = Box::pin(self.users.list_guests(&pending.user())).await;
         for guest in guests.map_err(|_| RecordError::NoQuorum)? {
             let shard = guest.shard.with_origin(ChangeOrigin::Link);
@@ -26,7 +32,7 @@ impl EventService {
                     profile.explicit.iter().chain(&profile.behavior).map(|entry| &entry.item);
                 entries.chain(&profile.older_items).any(|item| *item == undo.item)
             };
-            let own = Vec::from_iter(undos.iter().copied().filter(is_known).cloned());
+            let own = Vec::from_iter(undos.iter().copied().filter(is_known).map(with_line));
             if own.is_empty() {
                 continue;
             }
@@ -39,6 +45,7 @@ impl EventService {
             let matched = applied.undone.min(outcome.unmatched);
             outcome.unmatched -= matched;
             outcome.undone += matched;
+            outcome.refunds.extend(applied.refunds);
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ use tonic::{Request, Response, Streaming};
 use super::from_abroad::error_to_failure;
 use super::orders::OrderLines;
 use super::store::StoredEvents;
-use super::{EventService, PendingEvents, RecordError};
+use super::{EventSender, EventService, PendingEvents, RecordError};
 use crate::service::grpc::{RpcResult, collect_stream};
 use crate::service::grpc_service::grpc_service;
 use crate::service::log_decision::DecisionSubject;
@@ -281,6 +281,7 @@ impl ImportService {
             events,
             facts,
             asked_at: clock_monitor.now()?,
+            sender: EventSender::Import,
             issued_by: None,
             linked_from: Some(UnixMillis(i64::MAX)),
             timeout: COMMAND_TIMEOUT,
@@ -339,6 +340,7 @@ impl ImportService {
             events,
             facts,
             asked_at: if rows.lacks_times { BEFORE_ANY_CHOICE } else { now },
+            sender: EventSender::Import,
             issued_by: None,
             linked_from: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,

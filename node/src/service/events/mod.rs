@@ -57,11 +57,23 @@ use super::user::access::LocalUser;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::shards::ForwardOutcome;
 
+/// The party that states events.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EventSender {
+    /// Anybody with a user's token.
+    Browser,
+    /// The shop, with a server key.
+    Backend,
+    /// The shop, in an import.
+    Import,
+}
+
 /// The events of one request that are not stored yet.
 struct PendingEvents {
     key: UserKey,
     shard: UserShard,
     events: Vec<UserEvent>,
+    sender: EventSender,
     facts: StoredRequestFacts,
     /// The time when the router received the events.
     asked_at: UnixMillis,
@@ -76,6 +88,11 @@ struct PendingEvents {
 impl PendingEvents {
     fn user(&self) -> LocalUser {
         LocalUser { key: self.key, shard: self.shard.clone() }
+    }
+
+    /// Returns whether the user's group knows an order by itself.
+    fn has_order_lines(&self) -> bool {
+        self.shard.group.require_log_version(LogVersion::ORDER_CLAIMS).is_ok()
     }
 
     /// Checks that all members of the group know the kinds of the events.
@@ -193,6 +210,7 @@ impl EventService {
         way: EventsWay,
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let verified = caller.require_scope(TokenScope::Events)?;
+        verified.role.check_events(batch.events.iter().map(|event| event.kind))?;
         let law = match self.context.require_law(&verified.home, &caller.location) {
             // Home keeps a user's instructions, also under a location that is STRICT.
             Err(_) if batch.events.iter().all(|event| event.kind.is_instruction()) => {
@@ -209,6 +227,11 @@ impl EventService {
             shard,
             key,
             events: batch.events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
+            sender: if caller.server_key.is_some() || is_planted(Mutant::BrowserIsShop) {
+                EventSender::Backend
+            } else {
+                EventSender::Browser
+            },
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),
@@ -378,6 +401,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         item_kind: None,
         is_sensitive: false,
         is_by_order: false,
+        order_line: None,
     }
 }
 

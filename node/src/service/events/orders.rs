@@ -1,12 +1,14 @@
 //! Lets each line of an order count once, on whichever day and by whichever way it comes.
 //!
-//! The deduplication hashes have no user, so they stand in the domain's first group, apart from the events. A line is
-//! marked only after its event is stored. A request that breaks off in between loses nothing, and its repeat is known
-//! by the event's id.
+//! The marks have no user, so they stand in the domain's first group, apart from the events. A line is marked only after
+//! its event is stored. A request that breaks off in between loses nothing, and the user's own group knows its repeat.
+//!
+//! INVARIANT: only the shop reads marks. A browser leaves a claim, which says that the line has added its weight.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::EventId;
 use bailiwick_core::limits;
 use bailiwick_core::policy::Decision;
@@ -16,13 +18,13 @@ use bailiwick_node_users::schema::UsersRowKind;
 use bailiwick_node_users::{EventKind, UserEvent, decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{JointBuyers, MarkedLine, OrdersChange};
+use bailiwick_proto::store::{JointBuyers, LineOutcome, LineState, MarkedLine, OrdersChange};
 use bailiwick_raft::types::LogVersion;
 use tokio::time::timeout;
 
 use super::from_abroad::error_to_failure;
 use super::store::StoredEvents;
-use super::{EventService, PendingEvents, RecordError};
+use super::{EventSender, EventService, PendingEvents, RecordError};
 
 /// The lines of one user's purchases and refunds by their events, each in the state that it had before.
 pub(super) type OrderLines = BTreeMap<EventId, MarkedLine>;
@@ -33,34 +35,87 @@ fn trim_number(order: &str) -> &str {
     order.strip_suffix(".0").unwrap_or(order)
 }
 
+/// The identity of a line.
+struct LineName<'a> {
+    order: &'a str,
+    item: &'a str,
+    /// The number of earlier lines of the order with this item.
+    repeat: u32,
+}
+
+/// The number of lines so far, by order and item.
+#[derive(Default)]
+struct LineCounter<'a>(BTreeMap<[&'a str; 2], u32>);
+
+impl<'a> LineCounter<'a> {
+    /// Names the purchases and refunds of one user that have an order.
+    fn name_lines(
+        &mut self,
+        events: impl IntoIterator<Item = &'a UserEvent>,
+    ) -> Vec<(&'a UserEvent, LineName<'a>)> {
+        let mut ids = BTreeSet::new();
+        let mut names = Vec::new();
+        for event in events {
+            if let Some(order) = &event.order
+                && event.meant_kind() == EventKind::Purchase
+                && ids.insert(&event.id)
+            {
+                let order = trim_number(order.as_str());
+                let item = event.item.as_str();
+                let count = self.0.entry([order, item]).or_default();
+                names.push((event, LineName { order, item, repeat: *count }));
+                *count += 1;
+            }
+        }
+        names
+    }
+}
+
+/// Returns the `order_line` of each of one user's events that has one.
+pub(super) fn hash_lines(events: &[UserEvent]) -> BTreeMap<&EventId, u64> {
+    let mut hashes = BTreeMap::new();
+    for (event, LineName { order, item, repeat }) in LineCounter::default().name_lines(events) {
+        let hash = sha256_of(format!("{order}\0{item}\0{repeat}").as_bytes());
+        hashes.insert(&event.id, hash.first_chunk().copied().map_or(0, u64::from_le_bytes));
+    }
+    hashes
+}
+
 impl EventService {
-    /// Names the lines among the events of several users. An item that the catalog lacks is not counted, so it has none.
-    fn name_lines(&self, users: &[Vec<&UserEvent>]) -> Vec<OrderLines> {
+    /// Returns the marks for the events of several users. An item that the catalog lacks is not counted, so it has none.
+    fn name_marks(&self, users: &[Vec<&UserEvent>]) -> Vec<OrderLines> {
         let catalog = self.item_catalog.view();
-        let mut repeats = BTreeMap::<_, u32>::new();
+        let mut counter = LineCounter::default();
         let mut all = Vec::new();
         for events in users {
             let mut lines = OrderLines::new();
-            for event in events {
-                let kind = event.undo.as_ref().map_or(event.kind, |target| target.kind);
-                let is_line = kind == EventKind::Purchase
-                    && catalog.find_row(&event.item).is_some()
-                    && !lines.contains_key(&event.id);
-                if !is_line {
-                    continue;
+            for (event, LineName { order, item, repeat }) in
+                counter.name_lines(events.iter().copied())
+            {
+                if catalog.find_row(&event.item).is_some() {
+                    let hash = self.users.shards.secret.order_line(order, item, repeat).into();
+                    let day = u32::try_from(event.at.0 / DAY_MS).unwrap_or_default();
+                    lines.insert(
+                        event.id.clone(),
+                        MarkedLine { hash, day, ..MarkedLine::default() },
+                    );
                 }
-                let Some(order) = event.order.as_ref() else { continue };
-                let order = trim_number(order.as_str());
-                let item = event.item.as_str();
-                let repeat = repeats.entry((order, item)).or_default();
-                let hash = self.users.shards.secret.order_line(order, item, *repeat).into();
-                *repeat += 1;
-                let day = u32::try_from(event.at.0 / DAY_MS).unwrap_or_default();
-                lines.insert(event.id.clone(), MarkedLine { hash, day, ..MarkedLine::default() });
             }
             all.push(lines);
         }
         all
+    }
+
+    /// Returns the claims of a browser's new purchases. A user weighs once for an item, and so claims it in one order.
+    /// Otherwise one guest could take the weight from a thousand orders.
+    fn list_claims(&self, stored: &StoredEvents) -> Vec<MarkedLine> {
+        let purchases = stored.linked_purchases.iter().chain(&stored.counted_purchases);
+        let first = purchases.clone().filter(|it| stored.find_line(it) == Some(LineOutcome::First));
+        let first = BTreeSet::from_iter(first.map(|it| (&it.order, &it.item)));
+        let claimed = purchases.filter(|it| first.contains(&(&it.order, &it.item))).collect();
+        let lines = self.name_marks(&[claimed]).into_iter().flat_map(BTreeMap::into_values);
+        let state = LineState::Claimed.into();
+        lines.map(|line| MarkedLine { state, day: self.today(), ..line }).collect()
     }
 
     /// Returns the lines of each user. A domain that is not upgraded yet keeps none.
@@ -68,7 +123,7 @@ impl EventService {
         &self,
         users: &[Vec<&UserEvent>],
     ) -> Result<Vec<OrderLines>, Failure> {
-        let mut all = self.name_lines(users);
+        let mut all = self.name_marks(users);
         let lines = Vec::from_iter(all.iter().flat_map(BTreeMap::values));
         if lines.is_empty() {
             return Ok(all);
@@ -129,7 +184,9 @@ impl EventService {
         for (lines, buyers) in Vec::from_iter(lines.chain(buyers)) {
             let shard = self.users.shards.first();
             shard.group.open().await?;
-            if shard.group.require_log_version(LogVersion::SALES).is_ok() {
+            let has_claims = lines.iter().any(|line| line.state() == LineState::Claimed);
+            let version = if has_claims { LogVersion::ORDER_CLAIMS } else { LogVersion::SALES };
+            if shard.group.require_log_version(version).is_ok() {
                 let change = Change::Orders(OrdersChange { lines, buyers });
                 self.users.commit_plain(&shard, change).await?;
             }
@@ -137,16 +194,26 @@ impl EventService {
         Ok(())
     }
 
-    /// Stores the events of an app. They don't wait for the group with the deduplication hashes: while it is down, a
-    /// repeated order is known only by its events' ids.
+    /// Stores the events of an app. They don't wait for the group with the marks: while it is down, only the user's
+    /// own group knows a repeated order.
     pub(super) async fn store_once(
         &self,
         pending: &PendingEvents,
         decision: &Decision,
     ) -> Result<StoredEvents, RecordError> {
-        let events = [Vec::from_iter(&pending.events)];
-        let lines = self.read_orders(&events).await.ok().and_then(|mut all| all.pop());
-        let stored = self.store_as_decided(pending, decision, &lines.unwrap_or_default()).await?;
+        // Before log version 14, only the marks keep an import from storing a page's order again.
+        let is_claim = pending.sender == EventSender::Browser && pending.has_order_lines();
+        let lines = if is_claim {
+            None
+        } else {
+            let events = [Vec::from_iter(&pending.events)];
+            self.read_orders(&events).await.ok().and_then(|mut all| all.pop())
+        };
+        let mut stored =
+            self.store_as_decided(pending, decision, &lines.unwrap_or_default()).await?;
+        if is_claim {
+            stored.lines = self.list_claims(&stored);
+        }
         let marked = timeout(pending.timeout, self.mark_orders(&stored.lines, &[])).await;
         if !matches!(marked, Ok(Ok(()))) {
             tracing::warn!("an order is not marked, so an import may count it again");

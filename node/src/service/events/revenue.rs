@@ -7,6 +7,7 @@ use bailiwick_node_users::{decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{EventRow, RevenueChange};
 use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
 
 use super::from_abroad::error_to_failure;
 use super::{EventService, PendingEvents};
@@ -28,13 +29,22 @@ impl EventService {
             let Some((id, label)) = opened else {
                 continue;
             };
-            by_group.entry(self.choose_group(&id, &label)).or_default().push(RevenueChange {
-                label: Some(label),
+            let line = event.order_line.filter(|_| !is_refund).map(u64::to_be_bytes);
+            let mut change = RevenueChange {
+                label: Some(label.clone()),
                 sale: event.sale.clone(),
                 is_refund,
-                buyer: user.last_chunk().copied().map_or(0, u32::from_le_bytes),
-                mark: [user, &[is_refund.into()][..], event.id.as_bytes()].concat(),
+                ..RevenueChange::default()
+            };
+            // The mark has the cell and the price. So whoever sets it first adds the very amount that it keeps out later.
+            let secret = &self.users.shards.secret;
+            change.sale_mark = line.map(|line| {
+                secret.hash_sale(&[&line[..], &id[..1], &change.encode_to_vec()].concat()).into()
             });
+            change.buyer = user.last_chunk().copied().map_or(0, u32::from_le_bytes);
+            let name = line.as_ref().map_or(event.id.as_bytes(), |line| line);
+            change.mark = [user, &[is_refund.into()][..], name].concat();
+            by_group.entry(self.choose_group(&id, &label)).or_default().push(change);
         }
         for (group, changes) in by_group {
             for part in changes.chunks(limits::EVENTS_MAX) {

@@ -6,8 +6,8 @@ use bailiwick_node_users::{EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 
-use super::orders::OrderLines;
-use super::{EventService, PendingEvents};
+use super::orders::{OrderLines, hash_lines};
+use super::{EventSender, EventService, PendingEvents};
 
 /// The events of one user. Those that may not be stored are in no list.
 #[derive(Default)]
@@ -16,11 +16,23 @@ pub(super) struct SortedEvents {
     /// The purchases that are linked now, and were counted when they first came.
     pub(super) linked_late: Vec<UserEvent>,
     pub(super) instructions: Vec<UserEvent>,
+    /// The aggregate events that the shop states first.
     pub(super) counted: Vec<UserEvent>,
+    /// The aggregate purchases that the shop states after a browser.
+    pub(super) confirmed: Vec<UserEvent>,
+    /// The other aggregate events.
+    pub(super) unconfirmed: Vec<UserEvent>,
     /// The number of purchases that have come as far before.
     pub(super) repeats: u32,
-    /// The lines of orders that move on, each with its new state.
-    pub(super) lines: Vec<MarkedLine>,
+    /// The lines of orders that move on.
+    pub(super) lines: Vec<PlannedMark>,
+}
+
+/// The new state of a line.
+pub(super) struct PlannedMark {
+    pub(super) mark: MarkedLine,
+    /// The `order_line` that the user's group must have first. A refund waits for none.
+    pub(super) awaited_line: Option<u64>,
 }
 
 impl EventService {
@@ -30,27 +42,45 @@ impl EventService {
         decision: &Decision,
         lines: &OrderLines,
     ) -> Result<SortedEvents, Failure> {
-        // The group drops an event from before an erasure, and says so.
+        // The group drops an event from before an erasure or a reset, and says so.
         let erased_at = if lines.values().any(|line| line.state() != LineState::New) {
-            self.users.read_known(&pending.user())?.erased_at
+            let known = self.users.read_known(&pending.user())?;
+            known.forgotten_at.max(known.erased_at)
         } else {
             None
         };
         let mut sorted = SortedEvents::default();
+        let has_order_lines = pending.has_order_lines();
+        let hashes = hash_lines(if has_order_lines { &pending.events } else { &[] });
         for mut event in pending.events.iter().cloned() {
+            event.order_line = hashes.get(&event.id).copied();
             let line = if Some(event.at) > erased_at { lines.get(&event.id) } else { None };
-            let before = line.map_or(LineState::New, MarkedLine::state);
+            let marked = line.map_or(LineState::New, MarkedLine::state);
+            let before = if marked == LineState::Claimed { LineState::New } else { marked };
+            let is_claimed = marked == LineState::Claimed && event.undo.is_none();
+            let is_stated = match pending.sender {
+                EventSender::Browser => false,
+                EventSender::Backend => event.kind == EventKind::Purchase,
+                EventSender::Import => true,
+            };
             event.is_by_order = event.undo.is_some() && before == LineState::Linked;
             self.describe_purchase(&mut event);
             let (list, state) = match self.place_by_age(decision, &event, pending.linked_from) {
                 EventPlacement::Linked(domain) if domain == *self.context.domain() => {
-                    let is_late = before == LineState::Counted && event.undo.is_none();
+                    let is_late =
+                        is_claimed || before == LineState::Counted && event.undo.is_none();
                     (
                         if is_late { &mut sorted.linked_late } else { &mut sorted.linked },
                         LineState::Linked,
                     )
                 }
                 _ if event.kind.is_instruction() => (&mut sorted.instructions, LineState::New),
+                EventPlacement::Aggregate if !is_stated => {
+                    (&mut sorted.unconfirmed, LineState::Counted)
+                }
+                EventPlacement::Aggregate if is_claimed && has_order_lines => {
+                    (&mut sorted.confirmed, LineState::Counted)
+                }
                 EventPlacement::Aggregate => (&mut sorted.counted, LineState::Counted),
                 _ => continue,
             };
@@ -63,11 +93,13 @@ impl EventService {
                 }
                 None => state,
             };
+            let awaited_line = event.order_line.filter(|_| event.undo.is_none());
             list.push(event);
             if let Some(line) = line
                 && state > before
             {
-                sorted.lines.push(MarkedLine { state: state.into(), ..line.clone() });
+                let mark = MarkedLine { state: state.into(), ..line.clone() };
+                sorted.lines.push(PlannedMark { mark, awaited_line });
             }
         }
         Ok(sorted)
@@ -89,7 +121,7 @@ impl EventService {
         }
     }
 
-    /// Adds the kind and the sensitivity of a purchase's item, and the day whose revenue gets it.
+    /// Adds the kind and the sensitivity of a purchase's item, and the day of its list, whose revenue gets it.
     fn describe_purchase(&self, event: &mut UserEvent) {
         if event.kind != EventKind::Purchase {
             return;
@@ -100,7 +132,8 @@ impl EventService {
         event.is_sensitive = catalog.is_sensitive(row);
         let label = event.log_id.as_deref().and_then(|log_id| self.open_list(log_id).ok());
         if let Some(sale) = &mut event.sale {
-            sale.booked_day = label.filter(|(_, label)| !label.is_uncounted).map(|_| self.today());
+            sale.booked_day =
+                label.filter(|(_, label)| !label.is_uncounted).map(|(_, label)| label.day);
         }
     }
 }

@@ -12,7 +12,7 @@ use bailiwick_node_users::{
     UserEvent, decode_anonymous_outcome, retry_time,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::MarkedLine;
+use bailiwick_proto::store::{LineOutcome, LineState, MarkedLine};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use futures::future::poll_immediate;
 use tokio::time::timeout;
 
 use super::orders::OrderLines;
-use super::sorting::SortedEvents;
+use super::sorting::{PlannedMark, SortedEvents};
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::UserShard;
 use crate::service::user::access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
@@ -34,7 +34,7 @@ pub(super) struct StoredEvents {
     pub(super) has_lost_instructions: bool,
     /// The lines of orders that are to be marked.
     pub(super) lines: Vec<MarkedLine>,
-    /// The purchases that have added to the counts, with and without a link.
+    /// The new purchases that count, with and without a link.
     pub(super) linked_purchases: Vec<UserEvent>,
     pub(super) counted_purchases: Vec<UserEvent>,
 }
@@ -44,6 +44,25 @@ impl StoredEvents {
         let mut total = self.linked.clone();
         add_outcome(&mut total, &self.counted);
         total
+    }
+
+    /// Returns the effect on the line of a purchase, if its group has that line.
+    pub(super) fn find_line(&self, event: &UserEvent) -> Option<LineOutcome> {
+        self.find_hash(event.order_line?)
+    }
+
+    fn find_hash(&self, line: u64) -> Option<LineOutcome> {
+        self.linked.0.lines.get(&line).or(self.counted.0.lines.get(&line)).copied()
+    }
+
+    /// Keeps the marks of the lines that are stored. Before log version 14, a group does not name those that it drops.
+    fn keep_marks(&mut self, planned: Vec<PlannedMark>) {
+        let is_whole = self.linked.0.erased == 0 && self.counted.0.erased == 0;
+        for PlannedMark { mark, awaited_line } in planned {
+            if awaited_line.map_or(is_whole, |line| self.find_hash(line).is_some()) {
+                self.lines.push(mark);
+            }
+        }
     }
 }
 
@@ -99,9 +118,17 @@ impl EventService {
     ) -> Result<StoredEvents, RecordError> {
         let counting = CountingPolicy::from_decision(decision);
         let here = self.context.domain();
-        let SortedEvents { mut linked, linked_late, instructions, mut counted, repeats, lines } =
-            self.sort_events(pending, decision, lines)?;
-        let mut stored = StoredEvents { lines, ..StoredEvents::default() };
+        let SortedEvents {
+            linked,
+            linked_late,
+            instructions,
+            counted,
+            confirmed,
+            unconfirmed,
+            repeats,
+            lines: planned,
+        } = self.sort_events(pending, decision, lines)?;
+        let mut stored = StoredEvents::default();
         let has_links = !linked.is_empty() || !linked_late.is_empty();
         if has_links {
             let user = pending.user();
@@ -128,18 +155,25 @@ impl EventService {
             let noted = self.users.note_facts(&user, &pending.facts, pending.asked_at, is_stored);
             finish_in_time(pending, noted).await?;
         }
-        stored.counted = self.store_aggregate(pending, &counted, counting).await?;
-        stored.counted.0.duplicates += repeats;
-        for (events, (outcome, _)) in
-            [(&mut linked, &stored.linked), (&mut counted, &stored.counted)]
-        {
-            let is_new =
-                counting == CountingPolicy::Counted && outcome.accepted > 0 && outcome.erased == 0;
-            events.retain(|event| is_new && event.kind == EventKind::Purchase);
+        let is_counted = counting == CountingPolicy::Counted;
+        for (events, policy) in [
+            (confirmed, CountingPolicy::Confirming),
+            (counted, CountingPolicy::Counted),
+            (unconfirmed, CountingPolicy::Unconfirmed),
+        ] {
+            let policy = if is_counted { policy } else { counting };
+            let part = self.store_aggregate(pending, &events, policy).await?;
+            add_outcome(&mut stored.counted, &part);
+            stored.counted_purchases.extend(
+                events.into_iter().filter(|event| is_counted && is_new_purchase(event, &part.0)),
+            );
         }
-        stored.linked_purchases = linked;
-        stored.counted_purchases = counted;
-        self.report_revenue(pending, &stored).await;
+        stored.counted.0.duplicates += repeats;
+        let linked = linked_late.into_iter().chain(linked);
+        stored.linked_purchases =
+            linked.filter(|event| is_counted && is_new_purchase(event, &stored.linked.0)).collect();
+        stored.keep_marks(planned);
+        self.report_revenue(pending, &stored, lines).await;
         Ok(stored)
     }
 
@@ -150,20 +184,35 @@ impl EventService {
         decision: &Decision,
         lines: &OrderLines,
     ) -> Result<StoredEvents, RecordError> {
-        let counting = match CountingPolicy::from_decision(decision) {
-            CountingPolicy::Counted => CountingPolicy::WeightOnly,
-            other => other,
-        };
-        let SortedEvents { counted, repeats, lines, .. } =
+        let is_counted = CountingPolicy::from_decision(decision) == CountingPolicy::Counted;
+        let SortedEvents { counted, confirmed, repeats, lines, .. } =
             self.sort_events(pending, decision, lines)?;
-        let mut counted = self.store_aggregate(pending, &counted, counting).await?;
-        counted.0.duplicates += repeats;
-        Ok(StoredEvents { counted, lines, ..StoredEvents::default() })
+        let mut stored = StoredEvents::default();
+        for (events, policy) in
+            [(confirmed, CountingPolicy::ConfirmingWeight), (counted, CountingPolicy::WeightOnly)]
+        {
+            let policy = if is_counted { policy } else { CountingPolicy::Uncounted };
+            add_outcome(
+                &mut stored.counted,
+                &self.store_aggregate(pending, &events, policy).await?,
+            );
+        }
+        stored.counted.0.duplicates += repeats;
+        stored.keep_marks(lines);
+        Ok(stored)
     }
 
     /// The events are safe by now, so a failure only costs the report some revenue.
-    async fn report_revenue(&self, pending: &PendingEvents, stored: &StoredEvents) {
+    async fn report_revenue(
+        &self,
+        pending: &PendingEvents,
+        stored: &StoredEvents,
+        lines: &OrderLines,
+    ) {
         let purchases = stored.linked_purchases.iter().chain(&stored.counted_purchases);
+        // A purchase that is linked late was booked when the shop first stated it.
+        let purchases = purchases
+            .filter(|it| lines.get(&it.id).is_none_or(|line| line.state() != LineState::Counted));
         let booked =
             purchases.filter(|it| it.sale.as_ref().is_some_and(|it| it.booked_day.is_some()));
         let booked = Vec::from_iter(booked.map(UserEvent::to_row));
@@ -311,6 +360,15 @@ impl EventService {
     }
 }
 
+/// Of a purchase without an order, a group tells only whether its command had something new.
+fn is_new_purchase(event: &UserEvent, outcome: &CommandOutcome) -> bool {
+    let is_new = match event.order_line {
+        Some(line) => outcome.lines.get(&line).is_some_and(|it| *it != LineOutcome::Repeated),
+        None => outcome.accepted > 0 && outcome.erased == 0,
+    };
+    is_new && event.kind == EventKind::Purchase
+}
+
 /// Runs a write that the events depend on. If it fails, they may wait in the buffer.
 async fn finish_in_time(
     pending: &PendingEvents,
@@ -330,5 +388,6 @@ pub(super) fn add_outcome(total: &mut (CommandOutcome, u64), part: &(CommandOutc
     total.0.undone = total.0.undone.saturating_add(part.0.undone);
     total.0.unmatched = total.0.unmatched.saturating_add(part.0.unmatched);
     total.0.refunds.extend_from_slice(&part.0.refunds);
+    total.0.lines.extend(&part.0.lines);
     total.1 = total.1.max(part.1);
 }

@@ -79,7 +79,8 @@ impl UserService {
             _ => failure,
         };
         let guest_caller = self.context.caller_from_token(&request.token).map_err(invalid)?;
-        guest_caller.require_scope(TokenScope::Person).map_err(invalid)?;
+        let token = guest_caller.require_scope(TokenScope::Person).map_err(invalid)?;
+        self.context.token_verifier.check_guest(token).map_err(invalid)?;
         let guest =
             self.users.require_local_user(&guest_caller).await.map_err(
                 |failure| match failure.kind {

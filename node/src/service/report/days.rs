@@ -3,18 +3,12 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::policy::{AlgorithmVariant, ClosedEnum as _, ListPurpose};
-use bailiwick_core::report::{
-    CensusPeriod, FlooredCell as _, NamedCells, OTHER, RevenueTally, Tally, add_arms, day_to_month,
-    fold_small_cells,
-};
+use bailiwick_core::report::{NamedCells, OTHER, Tally, TallyKind, fold_small_cells};
 use bailiwick_node_users::StoredTally;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
 
-use super::revenue::{
-    CurrencyAmounts, ShownRevenue, StoredRevenue, amounts_to_proto, release_cells,
-};
-use super::{ReportTerms, format_day, tally_to_line};
+use super::{ReportTerms, StoredRevenue, format_day, tally_to_line};
 
 /// The purpose, the row, the variant and the place.
 type CellNames = [String; 4];
@@ -24,28 +18,6 @@ fn name_cell(label: &ListLabel) -> CellNames {
     let variant =
         AlgorithmVariant::ALL.get(label.variant as usize).map_or(OTHER, |own| own.as_str());
     [purpose, &label.row, variant, &label.place].map(str::to_owned)
-}
-
-/// The figures of one line.
-#[derive(Default)]
-struct LineSums {
-    tally: Tally,
-    amounts: CurrencyAmounts,
-}
-
-impl LineSums {
-    fn add_amount(&mut self, currency: &str, revenue: &RevenueTally) {
-        self.amounts.entry(currency.to_owned()).or_default().add_cell(revenue);
-    }
-
-    fn add_sums(&mut self, other: &Self) {
-        self.tally.add_tally(&other.tally);
-        other.amounts.iter().for_each(|(currency, revenue)| self.add_amount(currency, revenue));
-    }
-
-    fn to_line(&self) -> v1::ReportLine {
-        v1::ReportLine { revenue: amounts_to_proto(&self.amounts), ..tally_to_line(&self.tally) }
-    }
 }
 
 /// The names that a line of sums keeps.
@@ -59,71 +31,66 @@ struct LineNames {
 
 pub(super) struct DaySums<'a> {
     terms: &'a ReportTerms<'a>,
-    cells: BTreeMap<CellNames, LineSums>,
-    periods: BTreeMap<CensusPeriod, LineSums>,
+    cells: BTreeMap<CellNames, Tally>,
+    days: BTreeMap<u32, Tally>,
     incomplete_days: u32,
 }
 
 impl<'a> DaySums<'a> {
     pub(super) fn new(terms: &'a ReportTerms<'a>) -> Self {
-        Self { terms, cells: BTreeMap::new(), periods: BTreeMap::new(), incomplete_days: 0 }
+        Self { terms, cells: BTreeMap::new(), days: BTreeMap::new(), incomplete_days: 0 }
     }
 
-    fn add_cell(&mut self, period: CensusPeriod, names: CellNames, sums: &LineSums) {
+    fn add_cell(&mut self, day: u32, names: CellNames, sums: &Tally) {
         let [_, row, ..] = &names;
         if self.terms.only_row.is_none_or(|only| only == row) {
-            self.periods.entry(period).or_default().add_sums(sums);
-            self.cells.entry(names).or_default().add_sums(sums);
+            self.days.entry(day).or_default().add_tally(sums);
+            self.cells.entry(names).or_default().add_tally(sums);
         }
     }
 
-    pub(super) fn add_day(&mut self, day: u32, stored: Vec<(ListLabel, StoredTally)>) {
-        let mut cells = NamedCells::new();
+    pub(super) fn add_day(
+        &mut self,
+        day: u32,
+        stored: Vec<(ListLabel, StoredTally)>,
+        revenue: &StoredRevenue,
+    ) {
+        let mut cells = NamedCells::<4, 1>::new();
         for (label, StoredTally { tally, .. }) in stored {
-            add_arms(&mut cells, name_cell(&label), &[tally]);
+            let [cell] = cells.entry(name_cell(&label)).or_default();
+            cell.add_tally(&tally);
         }
-        let (cells, has_gaps) = fold_small_cells(cells, self.terms.k_min);
-        self.incomplete_days += u32::from(has_gaps);
-        for (names, [tally]) in cells {
-            self.add_cell(
-                CensusPeriod::Day(day),
-                names,
-                &LineSums { tally, ..LineSums::default() },
-            );
-        }
-    }
-
-    pub(super) fn add_revenue(&mut self, stored: &StoredRevenue) {
-        let ReportTerms { first, today, k_min, .. } = *self.terms;
-        let place_cell = |label: &ListLabel| (label.experiment == 0).then(|| (name_cell(label), 0));
-        for ShownRevenue { currency, period, cells } in
-            release_cells(stored, place_cell, today, k_min)
+        for (label, amounts) in revenue.iter().filter(|(it, _)| it.day == day && it.experiment == 0)
         {
-            let last_day = match period {
-                CensusPeriod::Day(day) => day,
-                CensusPeriod::Month(day) => *day_to_month(day).end(),
-            };
-            if last_day >= first {
-                for (names, [revenue]) in cells {
-                    let amounts = [(currency.clone(), revenue)].into();
-                    self.add_cell(period, names, &LineSums { amounts, ..LineSums::default() });
-                }
-            }
+            let [cell] = cells.entry(name_cell(label)).or_default();
+            cell.add_revenue(&label.currency, amounts);
+        }
+        let (cells, rest) = fold_small_cells(cells, self.terms.k_min);
+        for (names, [tally]) in cells {
+            self.add_cell(day, names, &tally);
+        }
+        let Some([rest]) = rest else { return };
+        self.incomplete_days += u32::from(!rest.buckets.is_empty());
+        // The shop has its orders anyway. So the rest hides only what its people saw and opened.
+        if !rest.revenue.is_empty() {
+            let purchases = TallyKind::Purchase.to_counts(rest.sum_kind(TallyKind::Purchase));
+            let names = [OTHER; 4].map(str::to_owned);
+            self.add_cell(day, names, &Tally { buckets: vec![purchases], ..rest });
         }
     }
 
     /// Returns the sums by the names that `keep` leaves, the most lists first. It may leave a cell out.
     fn sum_by(&self, keep: fn(LineNames) -> Option<LineNames>) -> Vec<v1::ReportLine> {
-        let mut sums = BTreeMap::<LineNames, LineSums>::new();
+        let mut sums = BTreeMap::<LineNames, Tally>::new();
         for (names, cell) in &self.cells {
             let [purpose, row, variant, place] = names.clone().map(Some);
             let purpose = purpose.filter(|name| name != ListPurpose::Feed.as_str());
             if let Some(names) = keep(LineNames { purpose, row, variant, place }) {
-                sums.entry(names).or_default().add_sums(cell);
+                sums.entry(names).or_default().add_tally(cell);
             }
         }
-        let to_line = |(LineNames { purpose, row, variant, place }, sums): (_, LineSums)| {
-            v1::ReportLine { purpose, row, variant, place, ..sums.to_line() }
+        let to_line = |(LineNames { purpose, row, variant, place }, sums): (_, Tally)| {
+            v1::ReportLine { purpose, row, variant, place, ..tally_to_line(&sums) }
         };
         let mut lines = Vec::from_iter(sums.into_iter().map(to_line));
         lines.sort_by_key(|line| std::cmp::Reverse(line.lists));
@@ -132,32 +99,24 @@ impl<'a> DaySums<'a> {
 
     pub(super) fn into_report(self) -> v1::Report {
         let mut days = Vec::new();
-        let mut months = Vec::new();
-        let mut total = LineSums::default();
-        for (period, sums) in &self.periods {
-            total.add_sums(sums);
-            match *period {
-                CensusPeriod::Day(day) => {
-                    days.push(v1::ReportLine { day: Some(format_day(day)), ..sums.to_line() });
-                }
-                CensusPeriod::Month(day) => {
-                    let month = format_day(day).rsplit_once('-').map(|(month, _)| month.to_owned());
-                    months.push(v1::ReportLine { month, ..sums.to_line() });
-                }
-            }
+
+        let mut total = Tally::default();
+        for (day, sums) in &self.days {
+            total.add_tally(sums);
+            days.push(v1::ReportLine { day: Some(format_day(*day)), ..tally_to_line(sums) });
         }
         v1::Report {
             cells: self.sum_by(Some),
             rows: self.sum_by(|all| Some(LineNames { variant: None, place: None, ..all })),
             variants: self.sum_by(|all| {
+                // Joined cells may have mails too. They stay, so that the variants of a shop without mails add up.
                 all.purpose
-                    .is_none()
+                    .is_none_or(|purpose| purpose == OTHER)
                     .then(|| LineNames { variant: all.variant, ..LineNames::default() })
             }),
             places: self.sum_by(|all| Some(LineNames { place: all.place, ..LineNames::default() })),
             days,
-            months,
-            revenue: amounts_to_proto(&total.amounts),
+            revenue: tally_to_line(&total).revenue,
             incomplete_days: self.incomplete_days,
             ..v1::Report::default()
         }

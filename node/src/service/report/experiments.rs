@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::policy::{AgeBand, ClosedEnum as _};
 use bailiwick_core::report::{
-    LiftInterval, OTHER, RevenueCells, Tally, TallyKind, add_arms, estimate_lift,
-    estimate_revenue_lift, fold_small_cells,
+    LiftInterval, OTHER, Tally, TallyKind, estimate_lift, estimate_revenue_lift, fold_small_cells,
 };
 use bailiwick_node_users::StoredTally;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::RowKind;
 
-use super::revenue::{StoredRevenue, release_cells};
-use super::{ReportTerms, format_day, tally_to_line};
+use super::{ReportTerms, StoredRevenue, format_day, tally_to_line};
 
 /// The kinds of the main and the control arm, by the row's name and the experiment's id.
 pub(super) type RunningExperiments = BTreeMap<(String, u32), [RowKind; 2]>;
@@ -44,7 +42,8 @@ pub(super) fn report_experiments(
         let (cells, _) = fold_small_cells(cells, k_min);
         let (row, id) = &name;
         let kinds = running.get(&name);
-        let amounts = sum_revenue(revenue, row, *id, terms);
+        let result = (!cells.is_empty())
+            .then(|| compare_arms(None, &sum_arms(&cells, revenue, row, *id), 1));
         v1::ExperimentReport {
             is_running: kinds.is_some(),
             main_kind: kinds.map(|[main, _]| main.as_str().to_owned()),
@@ -52,11 +51,9 @@ pub(super) fn report_experiments(
             row: name.0,
             from: days.first().copied().map(format_day),
             until: days.last().copied().map(format_day),
-            result: compare_groups(&cells, |_| None)
-                .pop()
-                .map(|result| add_revenue(result, &cells, &amounts)),
-            places: compare_groups(&cells, |[place, _]| Some(place)),
-            age_bands: compare_groups(&cells, |[_, age]| Some(age)),
+            result,
+            places: compare_groups(&cells, |[place, _]| place),
+            age_bands: compare_groups(&cells, |[_, age]| age),
         }
     }));
     reports
@@ -64,47 +61,22 @@ pub(super) fn report_experiments(
     reports
 }
 
-/// Returns the revenue of both arms by currency, over the days and months on which both had enough buyers.
-fn sum_revenue(
-    stored: &StoredRevenue,
-    row: &str,
-    id: u32,
-    terms: &ReportTerms<'_>,
-) -> RevenueCells<1, 2> {
-    let place_cell = |label: &ListLabel| {
-        (label.row == row && label.experiment == id).then_some(([], usize::from(label.is_control)))
-    };
-    let mut sums = RevenueCells::new();
-    for shown in release_cells(stored, place_cell, terms.today, terms.k_min) {
-        shown.cells.values().for_each(|arms| add_arms(&mut sums, [shown.currency.clone()], arms));
+/// Returns both arms of an experiment, with their revenue.
+fn sum_arms(cells: &ArmCells, revenue: &StoredRevenue, row: &str, id: u32) -> [Tally; 2] {
+    let mut sums = <[Tally; 2]>::default();
+    for arms in cells.values() {
+        sums.iter_mut().zip(arms).for_each(|(sum, arm)| sum.add_tally(arm));
+    }
+    for (label, amounts) in revenue.iter().filter(|(it, _)| it.row == row && it.experiment == id) {
+        let [main, control] = &mut sums;
+        if label.is_control { control } else { main }.add_revenue(&label.currency, amounts);
     }
     sums
 }
 
-fn add_revenue(
-    mut result: v1::ExperimentResult,
-    cells: &ArmCells,
-    revenue: &RevenueCells<1, 2>,
-) -> v1::ExperimentResult {
-    let mut lists = <[Tally; 2]>::default();
-    for arms in cells.values() {
-        lists.iter_mut().zip(arms).for_each(|(sum, arm)| sum.add_tally(arm));
-    }
-    for ([currency], arms) in revenue {
-        for (line, arm) in result.main.iter_mut().chain(&mut result.control).zip(arms) {
-            line.revenue.insert(currency.clone(), arm.sum_amounts());
-        }
-        let lift = estimate_revenue_lift(&lists, arms, revenue.len()).map(lift_to_proto);
-        result
-            .revenue
-            .extend(lift.map(|lift| v1::Lift { currency: Some(currency.clone()), ..lift }));
-    }
-    result
-}
-
 fn compare_groups(
     cells: &ArmCells,
-    name_group: fn(&[String; 2]) -> Option<&String>,
+    name_group: fn(&[String; 2]) -> &String,
 ) -> Vec<v1::ExperimentResult> {
     let mut groups = BTreeMap::<_, [Tally; 2]>::new();
     for (names, arms) in cells {
@@ -115,20 +87,25 @@ fn compare_groups(
             .zip(arms)
             .for_each(|(sum, arm)| sum.add_tally(arm));
     }
-    let compare = |(group, arms): (&Option<&String>, &[Tally; 2])| {
-        let [main, control] = arms.each_ref().map(|arm| Some(tally_to_line(arm)));
-        let [clicks, purchases] = [TallyKind::Click, TallyKind::Purchase]
-            .map(|kind| estimate_lift(arms, kind, groups.len()).map(lift_to_proto));
-        v1::ExperimentResult {
-            group: group.cloned(),
-            main,
-            control,
-            clicks,
-            purchases,
-            revenue: Vec::new(),
-        }
+    groups.iter().map(|(group, arms)| compare_arms(Some(group), arms, groups.len())).collect()
+}
+
+/// Compares the arms of one among several `groups`.
+fn compare_arms(group: Option<&String>, arms: &[Tally; 2], groups: usize) -> v1::ExperimentResult {
+    let [main, control] = arms;
+    let compare_counts = |kind| estimate_lift(arms, kind, groups).map(lift_to_proto);
+    let compare_revenue = |currency: &String| {
+        let lift = estimate_revenue_lift(arms, currency, main.revenue.len())?;
+        Some(v1::Lift { currency: Some(currency.clone()), ..lift_to_proto(lift) })
     };
-    groups.iter().map(compare).collect()
+    v1::ExperimentResult {
+        group: group.cloned(),
+        main: Some(tally_to_line(main)),
+        control: Some(tally_to_line(control)),
+        clicks: compare_counts(TallyKind::Click),
+        purchases: compare_counts(TallyKind::Purchase),
+        revenue: main.revenue.keys().filter_map(compare_revenue).collect(),
+    }
 }
 
 fn lift_to_proto(LiftInterval { estimate, low, high }: LiftInterval) -> v1::Lift {

@@ -111,7 +111,7 @@ impl ShopCells {
             cells.of_experiment.map(|cell| (cell, bucket)).into_iter().chain([(cells.of_day, 0)])
         {
             let revenue = find_cell(&mut self.revenue, ListLabel { day, ..cell });
-            revenue.add_purchase(bucket, price, person as u32, day);
+            revenue.add_purchase(bucket, price);
         }
         Some(price)
     }
@@ -134,10 +134,9 @@ pub(super) fn simulate_shop(terms: &ReportTerms<'_>) -> (v1::Report, f64) {
         days.entry(label.day).or_default().push((label, StoredTally { days: span, tally }));
     }
     let arms = days.remove(&0).unwrap_or_default();
-    let revenue = cells.revenue.into_values().collect();
+    let revenue = Vec::from_iter(cells.revenue.into_values());
     let mut sums = DaySums::new(terms);
-    days.into_iter().for_each(|(day, stored)| sums.add_day(day, stored));
-    sums.add_revenue(&revenue);
+    days.into_iter().for_each(|(day, stored)| sums.add_day(day, stored, &revenue));
     let running = [((TESTED_ROW.to_owned(), EXPERIMENT_ID), [RowKind::ForYou, RowKind::Popular])];
     let experiments = report_experiments(arms, &revenue, &running.into(), terms);
     (v1::Report { experiments, is_made_up: true, ..sums.into_report() }, paid)
@@ -161,7 +160,7 @@ mod tests {
             lines.iter().flat_map(|line| line.revenue.values()).sum::<f64>()
         };
         for total in
-            [report.revenue[CURRENCY], sum(&report.rows), sum(&report.days) + sum(&report.months)]
+            [report.revenue[CURRENCY], sum(&report.rows), sum(&report.places), sum(&report.days)]
         {
             assert!((total - paid).abs() < 0.01, "{total} {paid}");
         }
@@ -185,10 +184,16 @@ mod tests {
     }
 
     #[test]
-    fn days_with_too_few_buyers_show_only_as_their_month() {
-        let (report, paid) = simulate(200);
-        assert!(report.days.iter().all(|day| day.revenue.is_empty()));
-        assert_eq!(report.months[0].month(), "2027-01");
-        assert!((0.9 * paid..paid + 0.01).contains(&report.months[0].revenue[CURRENCY]));
+    fn under_any_floor_all_revenue_stands_beside_its_purchases() {
+        for k_min in [20, 200, 2000] {
+            let (report, paid) = simulate(k_min);
+            assert!((report.revenue[CURRENCY] - paid).abs() < 0.01, "{k_min}");
+            for line in report.cells.iter().chain(&report.days) {
+                let amount: f64 = line.revenue.values().sum();
+                let purchases = line.purchases as f64;
+                assert!((9.0 * purchases..=120.0 * purchases).contains(&amount), "{line:?}");
+                assert!(line.lists >= k_min.into() || line.lists + line.clicks == 0, "{line:?}");
+            }
+        }
     }
 }

@@ -5,9 +5,8 @@ mod counting;
 mod days;
 mod experiments;
 mod made_up;
-mod revenue;
 
-use bailiwick_core::report::{Tally, TallyKind};
+use bailiwick_core::report::{RevenueTally, Tally, TallyKind};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::{read_revenue, read_tallies};
 use bailiwick_node_users::{StoredTally, TallyPeriod};
@@ -30,6 +29,9 @@ use crate::service::grpc_service::grpc_service;
 
 const DAYS_DEFAULT: u32 = 30;
 
+/// The stored revenue of all days and groups.
+type StoredRevenue = [(ListLabel, RevenueTally)];
+
 /// The days, the floor and the row of one report.
 struct ReportTerms<'a> {
     first: u32,
@@ -51,6 +53,11 @@ fn tally_to_line(tally: &Tally) -> v1::ReportLine {
         impressions: tally.sum_kind(TallyKind::Impression),
         clicks: tally.sum_kind(TallyKind::Click),
         purchases: tally.sum_kind(TallyKind::Purchase),
+        revenue: tally
+            .revenue
+            .iter()
+            .map(|(currency, revenue)| (currency.clone(), revenue.sum_amounts()))
+            .collect(),
         ..v1::ReportLine::default()
     }
 }
@@ -97,14 +104,13 @@ impl EventService {
     ) -> Result<v1::Report, Failure> {
         let mut sums = DaySums::new(terms);
         let mut revenue = Vec::new();
-        for day in terms.first..=terms.today {
-            sums.add_day(day, read_cells(shards, TallyPeriod::Day(day)).await?);
-            tokio::task::yield_now().await;
-        }
         for shard in shards {
             revenue.extend(shard.group.scan(|rows| async move { Ok(read_revenue(&rows)?) }).await?);
         }
-        sums.add_revenue(&revenue);
+        for day in terms.first..=terms.today {
+            sums.add_day(day, read_cells(shards, TallyPeriod::Day(day)).await?, &revenue);
+            tokio::task::yield_now().await;
+        }
         let arms = read_cells(shards, TallyPeriod::Experiment).await?;
         let catalog = self.item_catalog.view();
         let running = catalog.named_rows().iter().filter_map(|(name, row)| {

@@ -86,6 +86,7 @@ impl Life<'_> {
             item_kind: None,
             is_sensitive: false,
             is_by_order: false,
+            order_line: None,
         };
         let request_facts = StoredRequestFacts {
             home: call.home.1.parse().unwrap(),
@@ -101,6 +102,7 @@ impl Life<'_> {
         let events = vec![event];
         let issued_by = Some(call.at);
         let batch = BufferedBatch {
+            is_from_backend: false,
             user_key: key,
             received_at,
             asked_at,

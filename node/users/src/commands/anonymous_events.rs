@@ -11,6 +11,7 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::baskets::BasketWriter;
+use super::orders::note_counted_line;
 use super::tallies::{add_revenue, add_tally, add_to_census};
 use crate::crypto::{DataKey, UserKey};
 use crate::rows::command_batch::CommandBatch;
@@ -51,6 +52,7 @@ pub(crate) fn apply(
     let mut purchases = Vec::new();
     for (event, item) in &events {
         let news = witness_hash(batch, dedup_hash_key(day, &event.event_mark), witness)?;
+        note_counted_line(batch, day, event, news.is_some(), &mut outcome)?;
         if news == Some(witness) {
             outcome.accepted += 1;
         } else {
@@ -270,7 +272,7 @@ fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
 }
 
 /// Sets a deduplication hash. Returns whether it is new.
-fn insert_dedup_hash(
+pub(super) fn insert_dedup_hash(
     batch: &mut CommandBatch<'_, '_>,
     day: u32,
     dedup_hash: &[u8],
@@ -314,6 +316,7 @@ pub(super) fn anonymize_event(
     counting: CountingPolicy,
 ) -> AggregateEvent {
     let dedup_hash = |what, part: &[u8]| salt.keyed_hash(what, &[user.as_bytes(), part]).to_vec();
+    let order_line = event.order_line.filter(|_| event.undo.is_none());
     AggregateEvent {
         item: event.item.to_string(),
         weight: if event.is_positive() && counting != CountingPolicy::Uncounted {
@@ -322,7 +325,13 @@ pub(super) fn anonymize_event(
             0.0
         },
         person_mark: dedup_hash("person", event.item.as_str().as_bytes()),
-        event_mark: dedup_hash("event", event.id.as_str().as_bytes()),
+        event_mark: match order_line {
+            Some(line) => dedup_hash("line", &line.to_be_bytes()),
+            None => dedup_hash("event", event.id.as_str().as_bytes()),
+        },
+        order_line,
+        claim_mark: (order_line.is_some() && counting == CountingPolicy::Unconfirmed)
+            .then(|| dedup_hash("claim", event.item.as_str().as_bytes())),
         day: day_of(event.at).unwrap_or_default(),
         order_mark: match (event.kind, &event.order) {
             _ if event.is_sensitive => Vec::new(),

@@ -21,4 +21,5 @@ mod tallies;
 mod transfer;
 mod undo;
 pub(super) mod user_events;
+mod user_orders;
 pub(crate) mod user_writer;

@@ -7,8 +7,13 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::ORDER_LINES_MAX;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{CounterRow, JointBuyers, OrderMarkRow, OrderSpanRow, OrdersChange};
+use bailiwick_proto::store::{
+    AggregateEvent, CounterRow, JointBuyers, LineOutcome, LineState, OrderMarkRow, OrderSpanRow,
+    OrdersChange,
+};
+use bailiwick_raft::types::LogVersion;
 
+use super::anonymous_events::insert_dedup_hash;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::counters::{counter_key, day_of, locate_counter};
 use crate::rows::event::UserEvent;
@@ -24,8 +29,14 @@ pub(super) fn apply(
     for line in &change.lines {
         let key = UsersRowKind::OrderHash.named_key(&line.hash);
         let new = OrderMarkRow { format: FORMAT, day: line.day, state: line.state, marked_day };
-        let row = batch.get_plain(&key)?.unwrap_or(new);
-        batch.put_plain(key, &OrderMarkRow { state: row.state.max(line.state), ..row })?;
+        let row = match batch.get_plain::<OrderMarkRow>(&key)? {
+            Some(_) if new.state() == LineState::Claimed => continue,
+            Some(row) if row.state() != LineState::Claimed => {
+                OrderMarkRow { state: row.state.max(line.state), ..row }
+            }
+            _ => new,
+        };
+        batch.put_plain(key, &row)?;
     }
     for JointBuyers { key, people } in &change.buyers {
         let counters = [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter];
@@ -45,12 +56,51 @@ pub(super) fn apply(
     Ok(CommandOutcome::default())
 }
 
+/// Tells `outcome` of the line of an aggregate purchase.
+pub(super) fn note_counted_line(
+    batch: &mut CommandBatch<'_, '_>,
+    day: u32,
+    event: &AggregateEvent,
+    is_new: bool,
+    outcome: &mut CommandOutcome,
+) -> Result<(), ApplyError> {
+    if let Some(line) = event.order_line
+        && batch.log_version() >= LogVersion::ORDER_CLAIMS
+    {
+        let effect = match &event.claim_mark {
+            _ if !is_new => LineOutcome::Repeated,
+            Some(mark) if insert_dedup_hash(batch, day, mark)? => LineOutcome::First,
+            _ => LineOutcome::New,
+        };
+        outcome.lines.entry(line).or_insert(effect);
+    }
+    Ok(())
+}
+
+/// Marks a sale in the revenue of a day. Returns whether it is new.
+pub(super) fn mark_sale(
+    batch: &mut CommandBatch<'_, '_>,
+    mark: &[u8],
+    day: u32,
+) -> Result<bool, ApplyError> {
+    let key = UsersRowKind::OrderHash.named_key(mark);
+    if batch.contains_key(&key) {
+        return Ok(false);
+    }
+    let state = LineState::Claimed.into();
+    batch.put_plain(key, &OrderMarkRow { format: FORMAT, day, state, marked_day: day })?;
+    Ok(true)
+}
+
 /// Widens the span of expired deduplication hashes by one that is about to go. An order of these days counts as seen.
 pub(super) fn note_expired_hash(
     batch: &mut CommandBatch<'_, '_>,
     key: &[u8],
 ) -> Result<(), ApplyError> {
-    let Some(OrderMarkRow { day, .. }) = batch.get_plain(key)? else { return Ok(()) };
+    // A browser's claim says nothing about the shop's other orders of that day.
+    let stated =
+        batch.get_plain::<OrderMarkRow>(key)?.filter(|row| row.state() != LineState::Claimed);
+    let Some(OrderMarkRow { day, .. }) = stated else { return Ok(()) };
     let at = UsersRowKind::OrderSpan.prefix();
     let first = OrderSpanRow { format: FORMAT, first_day: day, last_day: day };
     let span = batch.get_plain(&at)?.unwrap_or(first);

@@ -1,11 +1,14 @@
 //! Adds lists and reactions to the cells of the reports.
 
-use bailiwick_core::report::TallyCounts;
+use bailiwick_core::report::{PeopleSketch, TallyCounts, day_to_month};
 use bailiwick_core::rng::CounterRng;
-use bailiwick_proto::store::{CensusRow, ListLabel, RevenueChange, TallyChange, TallyRow};
+use bailiwick_proto::store::{
+    CensusRow, ListLabel, RevenueChange, RevenueRow, TallyChange, TallyRow,
+};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::orders::mark_sale;
 use crate::crypto::DataKey;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
@@ -57,6 +60,13 @@ pub(super) fn add_revenue(
     let malformed = || CommandRefusal::malformed("revenue needs a label, a price and a day");
     let (label, sale) = change.label.as_ref().zip(change.sale.as_ref()).ok_or_else(malformed)?;
     let day = sale.booked_day.ok_or_else(malformed)?;
+    let has_claims = batch.log_version() >= LogVersion::ORDER_CLAIMS;
+    if let Some(mark) = &change.sale_mark
+        && has_claims
+        && !mark_sale(batch, mark, day)?
+    {
+        return Ok(());
+    }
     let amount = sale.price * f64::from(sale.quantity);
     let ListCells { of_day, of_experiment } = label_to_revenue_cells(label, &sale.currency);
     let of_experiment = of_experiment.map(|cell| (cell, label.bucket as usize));
@@ -66,15 +76,27 @@ pub(super) fn add_revenue(
         if change.is_refund && stored.is_none() {
             continue;
         }
-        let mut tally = stored.map(row_to_revenue).unwrap_or_default();
+        let stored: RevenueRow = stored.unwrap_or_default();
+        let buyers = if has_claims { Vec::new() } else { add_buyer(&stored.buyers, change, day) };
+        let mut tally = row_to_revenue(stored);
         if change.is_refund {
             tally.refund_purchase(bucket, amount);
         } else {
-            tally.add_purchase(bucket, amount, change.buyer, day);
+            tally.add_purchase(bucket, amount);
         }
-        batch.put_plain(key, &revenue_to_row(tally))?;
+        batch.put_plain(key, &RevenueRow { buyers, ..revenue_to_row(tally) })?;
     }
     Ok(())
+}
+
+/// Returns the bits of a cell's buyers after a change. Only release 0.4 reads them.
+fn add_buyer(stored: &[u64], change: &RevenueChange, day: u32) -> Vec<u64> {
+    let mut buyers = PeopleSketch(stored.try_into().unwrap_or_default());
+    if !change.is_refund {
+        let month = CounterRng::new((*day_to_month(day).start()).into());
+        buyers.add_person(month.draw_u64(change.buyer.into()));
+    }
+    buyers.0.into()
 }
 
 /// Adds a node's counts to the cells of the census.

@@ -132,7 +132,7 @@ impl<'a> UndoableEvents<'a> {
         let UndoRequest { undo, target } = request;
         writer.record.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
         let is_stored = target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()?;
-        if is_stored == Some(false) && !undo.is_by_order {
+        if is_stored == Some(false) && !undo.is_by_order && undo.order_line.is_none() {
             return Ok(None);
         }
         if self.events.is_none() {
@@ -145,8 +145,13 @@ impl<'a> UndoableEvents<'a> {
         let mut meant_id = target.event.clone();
         if is_stored == Some(false) {
             let gap_ms = |event: &&UserEvent| event.at.0.abs_diff(undo.at.0);
-            let nearest = events.iter().filter(|event| is_of_kind(event)).min_by_key(gap_ms);
-            let nearest = nearest.filter(|event| gap_ms(event) <= DAY_MS.unsigned_abs());
+            // A purchase from before log version 14 is known only by its time.
+            let is_same_line = |event: &&UserEvent| match event.order_line.zip(undo.order_line) {
+                Some((own, meant)) => own == meant,
+                None => undo.is_by_order && gap_ms(event) <= DAY_MS.unsigned_abs(),
+            };
+            let found = events.iter().filter(|event| is_of_kind(event)).filter(is_same_line);
+            let nearest = found.min_by_key(|event| (event.order_line.is_none(), gap_ms(event)));
             meant_id = nearest.map(|event| event.id.clone()).or(meant_id);
         }
         let is_meant = |event: &mut UserEvent| {
@@ -159,9 +164,12 @@ impl<'a> UndoableEvents<'a> {
             && profile.has_entry(undo.item.as_str(), target.kind, undo.at.0);
         let oldest = undone.iter().map(|event| event.at).min();
         let Some(oldest) = oldest.or(has_entry.then_some(undo.at)) else { return Ok(None) };
-        for UserEvent { id, at, .. } in undone.iter().cloned() {
+        for UserEvent { id, at, order_line, .. } in undone.iter().cloned() {
             let target = Some(UndoTarget { kind: target.kind, event: Some(id.clone()) });
-            writer.replace_event(batch, UserEvent { id, at, undo: target, ..undo.clone() })?;
+            writer.replace_event(
+                batch,
+                UserEvent { id, at, order_line, undo: target, ..undo.clone() },
+            )?;
         }
         let left = Vec::from_iter(events.iter().filter(|event| event.item == undo.item).cloned());
         if let Some(record) = writer.record.as_mut()

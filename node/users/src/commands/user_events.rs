@@ -6,6 +6,7 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::undo::{StoredUndos, UndoRequest, UndoableEvents, is_moved_undo};
+use super::user_orders::UserOrders;
 use super::user_writer::UserWriter;
 use crate::rows::blocks::BlockedItemsBuilder;
 use crate::rows::command_batch::CommandBatch;
@@ -27,6 +28,7 @@ pub(super) fn parse_events(
         at: event.at.min(now),
         sale: if has_sales { event.sale } else { None },
         is_by_order: event.is_by_order && has_sales,
+        order_line: event.order_line.filter(|_| log_version >= LogVersion::ORDER_CLAIMS),
         ..event
     };
     events.events.iter().map(|row| UserEvent::from_row(row).map(clamped)).collect()
@@ -48,7 +50,7 @@ pub(super) fn without_erased(
     Ok(remaining)
 }
 
-/// Records events. An event whose id is already stored counts as a duplicate and changes nothing.
+/// Records events. An event whose id or order's line is already stored counts as a duplicate and changes nothing.
 pub(super) fn apply(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
@@ -74,12 +76,13 @@ pub(super) fn apply(
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     let undos = StoredUndos::read_for_events(batch, writer, events)?;
+    let mut orders = UserOrders::from_rows(batch, writer, events)?;
     for event in events {
         let is_stored = writer.has_event(batch, &event.id)?;
         let is_moved_undo = is_moved_undo(batch, writer.origin, event);
-        if is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice)
-            || undos.covers_event(event)
-        {
+        let is_repeat = is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice)
+            || undos.covers_event(event);
+        if !orders.admit_event(event, !is_repeat, &mut outcome) {
             outcome.duplicates += 1;
             continue;
         }

@@ -124,6 +124,11 @@ impl DomainSecret {
         ])
     }
 
+    /// Returns the hash by which the revenue has a sale once.
+    pub fn hash_sale(&self, sale: &[u8]) -> [u8; 16] {
+        self.order_key.compute_mac_128(&[b"\0sale", sale])
+    }
+
     /// Returns the key that stands for the unknown buyer of an order. It chooses a group, and no row stands under it.
     pub fn unknown_buyer_key(&self, order: &str) -> UserKey {
         UserKey(self.order_key.compute_mac(&[b"buyer", order.as_bytes()]))

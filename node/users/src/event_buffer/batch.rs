@@ -26,6 +26,8 @@ pub struct BufferedBatch {
     pub asked_at: UnixMillis,
     /// The time by which their token was issued, if it says so.
     pub issued_by: Option<UnixMillis>,
+    /// True if they came with a server key.
+    pub is_from_backend: bool,
     /// The facts that the decision was based on.
     pub request_facts: StoredRequestFacts,
     pub events: Vec<UserEvent>,
@@ -44,6 +46,7 @@ pub(super) fn encode_batch(
         events: batch.events.iter().map(UserEvent::to_row).collect(),
         facts: Some(batch.request_facts.to_proto()),
         asked_ms: batch.asked_at.0,
+        is_from_backend: batch.is_from_backend,
         issued_ms: batch.issued_by.map(|at| at.0),
         orders: (0..)
             .zip(&batch.events)
@@ -101,6 +104,7 @@ pub(super) fn unseal_batch(
         user_key,
         received_at: UnixMillis(file.received_ms),
         asked_at: UnixMillis(if body.asked_ms == 0 { file.received_ms } else { body.asked_ms }),
+        is_from_backend: body.is_from_backend,
         issued_by: body.issued_ms.map(UnixMillis),
         request_facts: StoredRequestFacts::from_proto::<BufferError>(
             &body.facts.unwrap_or_default(),

@@ -21,10 +21,10 @@ pub fn read_line_states(
     let mut states = Vec::new();
     for (line, dedup_hash) in lines.iter().zip(dedup_hashes) {
         let is_expired = span.is_some_and(|it| (it.first_day..=it.last_day).contains(&line.day));
-        states.push(match dedup_hash? {
-            Some(row) => decode_row::<OrderMarkRow>(&row)?.state(),
-            None if is_expired => LineState::Counted,
-            None => LineState::New,
+        let row = dedup_hash?.map(|row| decode_row::<OrderMarkRow>(&row)).transpose()?;
+        states.push(match row.unwrap_or_default().state() {
+            LineState::New | LineState::Claimed if is_expired => LineState::Counted,
+            state => state,
         });
     }
     Ok(states)

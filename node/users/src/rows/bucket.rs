@@ -74,8 +74,10 @@ fn pack(events: &[UserEvent]) -> BucketRow {
     events.sort_by_key(|event| (event.at, event.id.as_str()));
     let times = times_to_steps(events.iter().map(|event| event.at.0));
     let mut row = BucketRow { format: FORMAT, times, ..BucketRow::default() };
-    for (place, UserEvent { id, item, kind, value, log_id, position, undo, sale, .. }) in
-        (0..).zip(events)
+    for (
+        place,
+        UserEvent { id, item, kind, value, log_id, position, undo, sale, order_line, .. },
+    ) in (0..).zip(events)
     {
         let target = undo
             .iter()
@@ -92,6 +94,8 @@ fn pack(events: &[UserEvent]) -> BucketRow {
         row.values.extend(value);
         row.positions.extend(position);
         row.sales.extend(sale.clone().map(|sale| (place, sale)));
+        row.order_places.extend(order_line.map(|_| place));
+        row.order_lines.extend(order_line);
     }
     row
 }
@@ -100,6 +104,7 @@ fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
     let texts = &mut &row.texts[..];
     let mut values = row.values.iter();
     let mut positions = row.positions.iter();
+    let mut lines = row.order_places.iter().zip(&row.order_lines).peekable();
     let unpack_event = |(place, (flags, at_ms)): (u32, (&u8, i64))| {
         let has = |flag: u8| flags & flag != 0;
         let mut event = UserEvent {
@@ -116,6 +121,7 @@ fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
             item_kind: None,
             is_sensitive: false,
             is_by_order: false,
+            order_line: lines.next_if(|(own, _)| **own == place).map(|(_, line)| *line),
         };
         if has(HAS_TARGET) {
             let kind = take_text(texts)?.parse().ok()?;
@@ -134,10 +140,11 @@ mod tests {
     #[test]
     fn every_field_of_every_kind_survives_its_bucket() {
         let events =
-            Vec::from_iter((0..).zip(EventKind::ALL).map(|(number, kind)| UserEvent {
+            Vec::from_iter((0_i64..).zip(EventKind::ALL).map(|(number, kind)| UserEvent {
                 at: NOW.plus_ms(number),
                 value: (number % 2 == 0).then_some(4.5),
                 position: (number % 3 == 0).then_some(7),
+                order_line: (number % 5 == 1).then_some(number.cast_unsigned()),
                 sale: (number == 5).then(Default::default),
                 log_id: (number % 4 == 0).then(|| "IeLtYk1CaFJZFmJKuFi1xg".into()),
                 undo: (number > 8).then(|| UndoTarget {

@@ -66,6 +66,8 @@ pub struct UserEvent {
     pub is_sensitive: bool,
     /// True for an undo whose purchase may have another id, since its order came by another way. No row keeps it.
     pub is_by_order: bool,
+    /// A hash of the order's number and the line. It has no key, so it holds after a move or a merge.
+    pub order_line: Option<u64>,
 }
 
 impl UserEvent {
@@ -96,6 +98,7 @@ impl UserEvent {
             item_kind: None,
             is_sensitive: false,
             is_by_order: row.is_by_order,
+            order_line: row.order_line,
         };
         event.validate().map(|()| event)
     }
@@ -114,6 +117,7 @@ impl UserEvent {
             counted_day: None,
             sale: self.sale.clone(),
             is_by_order: self.is_by_order,
+            order_line: self.order_line,
             of: self.undo.as_ref().map_or("", |target| target.kind.as_str()).to_owned(),
             event: self
                 .undo
@@ -258,6 +262,7 @@ mod tests {
                 item_kind: None,
                 is_sensitive: false,
                 is_by_order: true,
+                order_line: Some(7),
             };
             assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);
         }

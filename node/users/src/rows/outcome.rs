@@ -1,9 +1,11 @@
 //! The outcome of a command to a users group.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::failure::FailureCode;
-use bailiwick_proto::store::{EventRow, UsersOutcome, UsersRefusal};
+use bailiwick_proto::store::{EventRow, LineOutcome, UsersOutcome, UsersRefusal};
 use prost::Message as _;
 
 use super::consent::ConsentState;
@@ -162,6 +164,8 @@ pub struct CommandOutcome {
     pub damaged: u32,
     /// The purchases that were taken back, as far as a day's revenue has them.
     pub refunds: Vec<EventRow>,
+    /// The purchases that are stored or counted, by their `order_line`.
+    pub lines: BTreeMap<u64, LineOutcome>,
     /// The consent after a command that changes it.
     pub consent: Option<ConsentState>,
 }
@@ -193,6 +197,11 @@ impl CommandOutcome {
             is_unfinished: outcome.is_unfinished,
             damaged: outcome.damaged,
             refunds: outcome.refunds,
+            lines: outcome
+                .lines
+                .into_iter()
+                .filter_map(|(line, code)| Some((line, code.try_into().ok()?)))
+                .collect(),
             consent: consent.map_err(|e| CommandRefusal::malformed(e.to_string()))?,
         })
     }

@@ -302,6 +302,7 @@ mod tests {
             item_kind: None,
             is_sensitive: false,
             is_by_order: false,
+            order_line: None,
         }
     }
 

@@ -6,7 +6,7 @@ use bailiwick_core::report::day_to_month;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
     CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, OrderMarkRow, OutboxRow,
-    TallyRow, TombstoneRow,
+    RevenueRow, TallyRow, TombstoneRow,
 };
 
 use super::row_cipher::decode_row;
@@ -23,7 +23,7 @@ pub const BLOCK_PARTS: u8 = 32;
 /// The first byte of a sealed id in a counter's key. No plain id has it, so sealed counters sort first.
 pub(crate) const SEALED_NAME_MARK: u8 = 0;
 /// The deduplication hash of an old order stays this long, so that an import that broke off can go on.
-const ORDER_HASH_DAYS_MIN: i64 = 7;
+pub const ORDER_HASH_DAYS_MIN: u32 = 7;
 
 /// The kinds of row, identified by the first byte of the key. The tenant follows (4 bytes). In a user's rows,
 /// the user's key comes next (32 bytes).
@@ -103,7 +103,7 @@ pub enum UsersRowKind {
     /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
     KindCounter = b'K',
     /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
-    /// group has them.
+    /// group has those of lines. Those of sales stand beside their revenue.
     OrderHash = b'O',
     /// -> `OrderSpanRow`, in plain text. Only a domain's first group has it.
     OrderSpan = b'S',
@@ -382,12 +382,15 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
             i64::from(last_day) * DAY_MS < limits.traces_before_ms
         }),
         Some(kind @ UsersRowKind::Revenue) => kind.read_day_part(key).is_some_and(|(day, _)| {
-            i64::from(*day_to_month(day).end()) * DAY_MS < limits.counters_before_ms
+            // A row with buyers is from log version 13, whose months expire whole.
+            let is_daily = decode_row(value).is_ok_and(|row: RevenueRow| row.buyers.is_empty());
+            let last_day = if is_daily { day } else { *day_to_month(day).end() };
+            i64::from(last_day) * DAY_MS < limits.counters_before_ms
         }),
         // `heads_before_ms` is the time of the scan.
         Some(UsersRowKind::OrderHash) => decode_row(value).is_ok_and(|row: OrderMarkRow| {
             (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
-                && (i64::from(row.marked_day) + ORDER_HASH_DAYS_MIN) * DAY_MS
+                && (i64::from(row.marked_day) + i64::from(ORDER_HASH_DAYS_MIN)) * DAY_MS
                     < limits.heads_before_ms
         }),
         _ => false,

@@ -20,7 +20,8 @@ pub struct StoredTally {
 impl From<TallyRow> for StoredTally {
     fn from(row: TallyRow) -> Self {
         let people = PeopleSketch(row.people.try_into().unwrap_or_default());
-        let tally = Tally { buckets: row.counts.as_chunks().0.to_vec(), people };
+        let tally =
+            Tally { buckets: row.counts.as_chunks().0.to_vec(), people, ..Tally::default() };
         Self { days: [row.first_day, row.last_day], tally }
     }
 }
@@ -28,7 +29,7 @@ impl From<TallyRow> for StoredTally {
 impl StoredTally {
     pub(crate) fn into_row(self) -> TallyRow {
         let [first_day, last_day] = self.days;
-        let Tally { buckets, people } = self.tally;
+        let Tally { buckets, people, .. } = self.tally;
         TallyRow {
             format: FORMAT,
             first_day,
@@ -91,13 +92,12 @@ pub fn label_to_revenue_cells(label: &ListLabel, currency: &str) -> ListCells {
 }
 
 pub(crate) fn row_to_revenue(row: RevenueRow) -> RevenueTally {
-    let buyers = PeopleSketch(row.buyers.try_into().unwrap_or_default());
-    RevenueTally { amounts: row.amounts, purchases: row.purchases, buyers }
+    RevenueTally { amounts: row.amounts, purchases: row.purchases }
 }
 
 pub(crate) fn revenue_to_row(tally: RevenueTally) -> RevenueRow {
-    let RevenueTally { amounts, purchases, buyers } = tally;
-    RevenueRow { format: FORMAT, amounts, purchases, buyers: buyers.0.into() }
+    let RevenueTally { amounts, purchases } = tally;
+    RevenueRow { format: FORMAT, amounts, purchases, buyers: Vec::new() }
 }
 
 /// Returns the key of a cell. With an empty label, it is the start of a day's keys.

@@ -2,7 +2,9 @@
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{Expire, LineState, MarkedLine, OrdersChange, StoredSale};
+use bailiwick_proto::store::{
+    Expire, LineOutcome, LineState, MarkedLine, OrdersChange, StoredSale,
+};
 use bailiwick_proto::validate::UndoTarget;
 
 use super::*;
@@ -83,4 +85,64 @@ fn a_refund_from_a_file_finds_the_purchase_that_an_app_has_sent() {
     assert!(send(&[refund(false)]).is_empty());
     assert_eq!(send(&[refund(true)]), ["first"]);
     assert!(send(&[refund(true)]).is_empty(), "the other order is two days later");
+}
+
+#[test]
+fn a_claim_gives_way_to_the_shop_and_expires_without_a_trace() {
+    let mut replica = UsersReplica::new();
+    let claim = |number| MarkedLine { state: LineState::Claimed.into(), ..line(number, 300) };
+    let lines = vec![claim(1), line(1, 0), line(2, 0), claim(2), claim(3)];
+    let change = Change::Orders(OrdersChange { lines, buyers: Vec::new() });
+    replica.apply(replica.builder.encode_command(change, NOW)).unwrap();
+    assert_eq!(expire(&mut replica, 8), 2);
+    let states = read::read_line_states(&replica.reader(), &[1, 2, 3].map(claim).each_ref());
+    assert_eq!(states.unwrap(), [LineState::Counted, LineState::Counted, LineState::New]);
+}
+
+fn buy_line(id: &str, line: u64) -> UserEvent {
+    UserEvent { order_line: Some(line), ..test_event(id, "tent", "purchase") }
+}
+
+#[test]
+fn a_user_stores_a_line_once_under_any_id_and_also_after_its_refund() {
+    let mut replica = UsersReplica::new();
+    let user = test_user_key("ann");
+    let mut send = |event: UserEvent| {
+        let counting = CountingPolicy::Counted;
+        let command = replica.builder.record_linked_events(
+            &replica.reader(),
+            &user,
+            &[event],
+            None,
+            counting,
+            NOW,
+        );
+        replica.apply(command.unwrap()).unwrap()
+    };
+    assert_eq!(send(buy_line("page", 1)).lines[&1], LineOutcome::First);
+    assert_eq!(send(buy_line("file", 1)).lines[&1], LineOutcome::Repeated);
+    assert!(send(buy_line("page", 2)).lines.is_empty(), "its id is taken, so it is not stored");
+    assert_eq!(send(buy_line("next", 2)).lines[&2], LineOutcome::New);
+    let undo = Some(UndoTarget { kind: EventKind::Purchase, event: "file".parse().ok() });
+    let refund = UserEvent { kind: EventKind::Undo, undo, ..buy_line("refund", 1) };
+    assert_eq!([send(refund.clone()).undone, send(refund).undone], [1, 0]);
+    assert_eq!(send(buy_line("later file", 1)).accepted, 0);
+}
+
+#[test]
+fn a_browser_without_consent_claims_an_item_in_one_order_a_day() {
+    let mut replica = UsersReplica::new();
+    let user = test_user_key("ann");
+    let outcomes = [buy_line("a", 1), buy_line("b", 1), buy_line("c", 2)].map(|event| {
+        let counting = CountingPolicy::Unconfirmed;
+        let command = replica.builder.record_anonymous_events(
+            &replica.reader(),
+            &user,
+            &[event],
+            counting,
+            NOW,
+        );
+        replica.apply(command.unwrap()).unwrap().lines.into_values().next().unwrap()
+    });
+    assert_eq!(outcomes, [LineOutcome::First, LineOutcome::Repeated, LineOutcome::New]);
 }

@@ -9,7 +9,7 @@ use maud::{Markup, html};
 
 use self::experiments::render_experiment;
 use self::numbers::{format_count, render_revenue};
-use self::plots::{render_bar, render_days};
+use self::plots::{render_bar, render_days, render_revenue_days};
 use super::parts::{render_intro, render_named_variant, render_panel, render_table};
 use super::text::reveal_controls;
 use super::{PageQuery, StaffView};
@@ -27,7 +27,7 @@ fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Mark
     let best = lines.iter().map(click_rate).fold(0.0, f64::max);
     let rows = html! { @for line in lines { tr {
         th scope="row" { (name(line)) }
-        td { (render_revenue(&line.revenue)) }
+        td { (render_revenue(line)) }
         td { (render_bar(click_rate(line), best)) (format!("{:.1}", click_rate(line))) }
         @for count in [line.purchases, line.clicks, line.impressions, line.lists] { td { (format_count(count)) } }
     } } };
@@ -43,29 +43,18 @@ fn name_place(line: &ReportLine) -> Markup {
     html! { @if line.place() == "EU" { "Rest of the EU" } @else { (line.place()) } }
 }
 
-fn render_months(months: &[ReportLine]) -> Markup {
-    let rows = html! { @for line in months { tr {
-        th scope="row" { (line.month()) } td { (render_revenue(&line.revenue)) }
-    } } };
-    render_panel(
-        "Revenue of the days with few buyers",
-        render_table("Months", &["Month", "Revenue"], rows),
-    )
-}
-
 fn render_figures(report: &Report, query: &PageQuery) -> Markup {
     let name_variant = |line: &ReportLine| render_named_variant(line.variant());
     html! {
         .thirds {
-            @for currency in report.revenue.keys().filter(|own| report.days.iter().any(|line| line.revenue.contains_key(*own))) {
-                (render_days(&format!("Revenue, {currency}"), report, |line| line.revenue.get(currency).map_or(0, |amount| amount.round() as u64)))
+            @for currency in report.revenue.keys() {
+                (render_revenue_days(report, currency))
             }
             (render_days("Purchases", report, |line| line.purchases))
             (render_days("Clicks", report, |line| line.clicks))
             @if report.revenue.is_empty() { (render_days("Impressions", report, |line| line.impressions)) }
         }
         @for experiment in &report.experiments { (render_experiment(experiment)) }
-        @if !report.months.is_empty() { (render_months(&report.months)) }
         @if query.get("row").is_none_or(String::is_empty) {
             (render_panel("By row", render_lines("Row", &report.rows, name_row)))
         }
@@ -87,8 +76,8 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
     view.render_page("Report", "Report", &html! {
         (render_intro(
             html! { "Do the lists " em { "pay?" } },
-            html! { "Domain " (report.domain) ", " (report.from) " to " (report.until) ". No figure rests on fewer than "
-                (report.k_min) " people. Smaller groups are joined as (other)." },
+            html! { "Domain " (report.domain) ", " (report.from) " to " (report.until) ". Groups of fewer than "
+                (report.k_min) " people are joined as (other)." },
         ))
         #report {
             @if report.is_made_up {
@@ -101,9 +90,9 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
                 @if !report.is_made_up { a href="?made_up=true" { "See a made-up month" } }
             }
             @if report.incomplete_days > 0 {
-                p.alert.calm { "On " (report.incomplete_days) " of these days, some lists had too few people to be shown." }
+                p.alert.calm { "On " (report.incomplete_days) " of these days, some lists had too few people to be shown. Their revenue stands under (other)." }
             }
-            @if report.days.is_empty() && report.months.is_empty() {
+            @if report.days.is_empty() {
                 p.alert.calm {
                     "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list."
                 }

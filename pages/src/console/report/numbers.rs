@@ -1,7 +1,6 @@
 //! Numbers as the report writes them.
 
-use std::collections::BTreeMap;
-
+use bailiwick_proto::v1::ReportLine;
 use maud::{Markup, html};
 
 /// Writes 27047 as `27,047`.
@@ -18,10 +17,10 @@ pub(super) fn format_amount(amount: f64) -> String {
 }
 
 /// Renders each currency on a line of its own, since they never add up.
-pub(super) fn render_revenue(revenue: &BTreeMap<String, f64>) -> Markup {
+pub(super) fn render_revenue(ReportLine { revenue, purchases, .. }: &ReportLine) -> Markup {
     html! {
         @for (currency, amount) in revenue { div { (format_amount(*amount)) " " (currency) } }
-        @if revenue.is_empty() { span.muted { "–" } }
+        @if revenue.is_empty() { span.muted { @if *purchases == 0 { "no purchases" } @else { "no prices" } } }
     }
 }
 

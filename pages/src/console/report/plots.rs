@@ -19,6 +19,17 @@ pub(super) fn render_days(
     render_columns(title, [&report.from, &report.until], &days)
 }
 
+/// Rounds the running sum, so that the days add up to the report's total.
+pub(super) fn render_revenue_days(report: &Report, currency: &str) -> Markup {
+    let mut sum = 0.0_f64;
+    let days = Vec::from_iter(report.days.iter().map(|line| {
+        let before = sum.round();
+        sum += line.revenue.get(currency).unwrap_or(&0.0);
+        (line.day(), (sum.round() - before) as u64)
+    }));
+    render_columns(&format!("Revenue, {currency}"), [&report.from, &report.until], &days)
+}
+
 /// Renders one column a day. A day without figures stays empty.
 pub(in crate::console) fn render_columns(
     title: &str,
