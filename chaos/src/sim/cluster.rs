@@ -27,7 +27,7 @@ use super::node::{BEGIN_MS, SimNode, read_clock};
 use super::router::EmbeddedRouter;
 use super::scale::{HUNDRED_NODES, TWELVE_DOMAINS, USERS_GROUPS};
 use super::scenario::Scenario;
-use super::staff::first_keys;
+use super::staff::{FIRST_US_PERSON, first_keys};
 use super::tap::LeakDetector;
 use super::trace::SimTrace;
 use super::wire::{SimLinks, SimNodeConnector};
@@ -56,7 +56,10 @@ fn list_nodes(
 ) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     let mut nodes = NODES.to_vec();
     match scenario {
-        Scenario::DaysOfTwo => nodes.retain(|(_, domain, _)| *domain != "in"),
+        Scenario::Twins => nodes.retain(|(name, domain, _)| *domain != "in" && name.ends_with('1')),
+        Scenario::DaysOfTwo | Scenario::LargeTwins => {
+            nodes.retain(|(_, domain, _)| *domain != "in")
+        }
         Scenario::Moves => nodes.extend(MORE_NODES),
         Scenario::HundredNodes => {
             nodes = HUNDRED_NODES.iter().map(|it| (&*it.name, it.domain, &*it.region)).collect();
@@ -96,6 +99,9 @@ const SNAPSHOT_EVERY: u64 = 60;
 const SEGMENT_BYTES: u64 = 64 << 10;
 /// Short, so that faults hit expiry, conversion and rewrite.
 const REWRITE_PERIOD: Duration = Duration::from_secs(3);
+
+/// With this share of the time, the lists are built a second after an event.
+const TWINS_LISTS_SHARE: f64 = 0.25;
 
 /// A simulated cluster.
 pub struct SimCluster {
@@ -177,6 +183,10 @@ fn plan_node(
     config.cluster.finalize_upgrades = true;
     if scenario == Scenario::HundredNodes {
         config.users_groups = USERS_GROUPS;
+    } else if scenario.has_twins() {
+        config.users_groups = if scenario == Scenario::LargeTwins { 2 } else { 1 };
+        config.log_segment_bytes = SEGMENT_BYTES;
+        config.learning.lists_share = TWINS_LISTS_SHARE;
     } else {
         config.users_groups = if scenario == Scenario::Moves { 3 } else { 1 };
         config.snapshot_every = SNAPSHOT_EVERY;
@@ -195,9 +205,14 @@ fn write_law(root: &Path, scenario: Scenario) -> Result<(), SimError> {
             fs::write(dir.join(format!("{pack}.first.toml")), first_text)?;
         }
     }
-    let owners = OwnersFile {
-        domains: [("eu".parse().map_err(SimError::from_error)?, first_keys())].into(),
+    let mut owners = OwnersFile {
+        domains: [("eu".parse().map_err(SimError::from_error)?, first_keys(0))].into(),
     };
+    if scenario.has_twins() {
+        owners
+            .domains
+            .insert("us".parse().map_err(SimError::from_error)?, first_keys(FIRST_US_PERSON));
+    }
     Ok(fs::write(root.join(OWNERS_FILE), toml::to_string(&owners).map_err(SimError::from_error)?)?)
 }
 
@@ -207,8 +222,28 @@ impl SimTokens {
     /// # Errors
     /// [`SimError`] if a name is not valid.
     pub fn mint(&self, subject: &str, home: &str, scopes: &str) -> Result<String, SimError> {
+        let days = (read_clock(self.began).0 - BEGIN_MS) / DAY_MS;
+        let begins = UnixMillis(BEGIN_MS + days * DAY_MS - TOKEN_BEGINS_S * 1000);
+        self.minter
+            .mint(&Self::describe_adult(subject, home, scopes)?, begins)
+            .map_err(SimError::from_error)
+    }
+
+    /// Mints a token that is issued at this moment.
+    pub(super) fn mint_now(
+        &self,
+        subject: &str,
+        home: &str,
+        scopes: &str,
+        age_band: AgeBand,
+    ) -> Result<String, SimError> {
+        let token = NewToken { age_band, ..Self::describe_adult(subject, home, scopes)? };
+        self.minter.mint(&token, read_clock(self.began)).map_err(SimError::from_error)
+    }
+
+    fn describe_adult(subject: &str, home: &str, scopes: &str) -> Result<NewToken, SimError> {
         let scopes: Result<_, _> = scopes.split_whitespace().map(str::parse).collect();
-        let token = NewToken {
+        Ok(NewToken {
             subject: subject.parse::<Subject>().map_err(SimError::from_error)?,
             home: home.parse::<Jurisdiction>().map_err(SimError::from_error)?,
             azp: APP.to_owned(),
@@ -216,10 +251,7 @@ impl SimTokens {
             scopes: scopes.map_err(SimError::from_error)?,
             child: None,
             lifetime_s: TOKEN_LIFE_S,
-        };
-        let days = (read_clock(self.began).0 - BEGIN_MS) / DAY_MS;
-        let begins = UnixMillis(BEGIN_MS + days * DAY_MS - TOKEN_BEGINS_S * 1000);
-        self.minter.mint(&token, begins).map_err(SimError::from_error)
+        })
     }
 }
 

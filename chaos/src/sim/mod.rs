@@ -21,6 +21,7 @@ pub mod shop_host;
 pub mod staff;
 pub mod tap;
 pub mod trace;
+pub mod twins;
 pub mod wire;
 
 /// A simulation could not run. A broken promise is not an error but a finding.

@@ -19,7 +19,7 @@ use super::scenario::Scenario;
 use super::shop::{Shop, ShopTask};
 use super::shop_host::SimShopHost;
 use super::staff::SimStaff;
-use super::{SimError, entropy};
+use super::{SimError, entropy, twins};
 use crate::sim::checks::recovers;
 use crate::sim::clients::{
     CONSENT_CHANGER, CONSENTING_USERS, INTEREST_USERS, REWRITTEN_ITEMS, SimWorkload,
@@ -68,6 +68,17 @@ pub struct SimOutcome {
 /// # Errors
 /// [`SimError`] if the cluster can't be created, or if the simulation panics.
 pub fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String), SimError> {
+    if scenario.has_twins() {
+        return twins::run(scenario, seed);
+    }
+    run_on_seeded_thread(seed, async move |root| run_simulation(scenario, seed, root).await)
+}
+
+/// Runs `simulate` with a paused clock and an empty folder.
+pub(super) fn run_on_seeded_thread<T: Send + 'static>(
+    seed: u64,
+    simulate: impl AsyncFnOnce(&Path) -> Result<T, SimError> + Send + 'static,
+) -> Result<T, SimError> {
     // On the seeded thread, all simulations would draw the same names. A name that is taken would then use up
     // randomness, and change the run.
     let scratch = create_scratch_dir()?;
@@ -78,7 +89,7 @@ pub fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String), SimErr
             .enable_time()
             .start_paused(true)
             .build()?;
-        runtime.block_on(run_simulation(scenario, seed, &root))
+        runtime.block_on(simulate(&root))
     })?;
     thread.join().map_err(|_| SimError::Component("the simulation panicked".to_owned()))?
 }
@@ -245,7 +256,7 @@ async fn end_with_rebirth(
     Ok(shop.find_lost_writes().await)
 }
 
-async fn wait_until_healthy(cluster: &SimCluster) -> Result<(), SimError> {
+pub(super) async fn wait_until_healthy(cluster: &SimCluster) -> Result<(), SimError> {
     let began = Instant::now();
     loop {
         let mut missing = recovers::find_unhealthy(cluster);

@@ -108,13 +108,18 @@ pub enum Scenario {
     DaysOfThree,
     /// A hundred nodes in twelve domains are idle, and then get a new law. It measures both.
     HundredNodes,
+    /// Two clusters differ in one person, and no observer may tell them apart. Each has two domains of one node.
+    Twins,
+    /// The same with three nodes and two users groups in each domain, so that leaders change.
+    LargeTwins,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
-    /// The scenarios that take long. They have no drawn faults, and run only by their names.
-    pub const LONG: [Self; 3] = [Self::DaysOfTwo, Self::DaysOfThree, Self::HundredNodes];
+    /// The scenarios that have steps of their own. They run only by their names.
+    pub const LONG: [Self; 5] =
+        [Self::DaysOfTwo, Self::DaysOfThree, Self::HundredNodes, Self::Twins, Self::LargeTwins];
 
     /// All other scenarios.
     pub const ALL: [Self; 15] = [
@@ -155,6 +160,8 @@ impl Scenario {
             Self::DaysOfTwo => "days-of-two",
             Self::DaysOfThree => "days-of-three",
             Self::HundredNodes => "hundred-nodes",
+            Self::Twins => "twins",
+            Self::LargeTwins => "large-twins",
             Self::Everything => "everything",
         }
     }
@@ -170,6 +177,11 @@ impl Scenario {
         Self::ALL.get(at).copied().unwrap_or(Self::Everything)
     }
 
+    /// Returns whether the scenario compares twin worlds.
+    pub fn has_twins(self) -> bool {
+        matches!(self, Self::Twins | Self::LargeTwins)
+    }
+
     /// Returns the log version with which every second node begins.
     pub fn first_log_version(self) -> LogVersion {
         match self {
@@ -182,7 +194,12 @@ impl Scenario {
     const fn fault_kinds(self) -> &'static [FaultKind] {
         use FaultKind as K;
         match self {
-            Self::Calm | Self::DaysOfTwo | Self::DaysOfThree | Self::HundredNodes => &[],
+            Self::Calm
+            | Self::DaysOfTwo
+            | Self::DaysOfThree
+            | Self::HundredNodes
+            | Self::Twins
+            | Self::LargeTwins => &[],
             Self::Power => &[K::PowerCut, K::PowerCutAtCall, K::PowerCutOfAll, K::Restart],
             Self::Partitions => {
                 &[K::Isolate, K::OneWay, K::Deaf, K::LeaderAlone, K::SomeWays, K::DomainCut]

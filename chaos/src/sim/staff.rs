@@ -27,6 +27,8 @@ use super::wire::SimLinks;
 
 use super::faults::cut_off_domain;
 
+/// The number of the first of the staff of `us`. Only twin worlds have them.
+pub(super) const FIRST_US_PERSON: u8 = 10;
 const PLACE: &str = "EU-PT";
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A step that is not taken after this many attempts has failed.
@@ -45,8 +47,8 @@ pub(super) fn staff_key(person: u8) -> SigningKey {
     SigningKey::from_seed(&[person; 32])
 }
 
-/// Returns the keys of three people. Their loosenings start without a wait.
-pub(super) fn first_keys() -> DomainOwners {
+/// Returns the keys of three people, from this number on. Their loosenings start without a wait.
+pub(super) fn first_keys(first_person: u8) -> DomainOwners {
     let grant = |n| KeyGrant {
         person: format!("staff-{n}"),
         key: staff_key(n).public_key(),
@@ -56,7 +58,7 @@ pub(super) fn first_keys() -> DomainOwners {
         hosts: Vec::new(),
         places: Vec::new(),
         trial_wait_seconds: Some(0),
-        keys: (0..3).map(grant).collect(),
+        keys: (first_person..first_person + 3).map(grant).collect(),
     }
 }
 

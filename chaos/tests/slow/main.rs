@@ -14,3 +14,4 @@ mod mutants;
 mod real;
 mod restore;
 mod sim;
+mod twins;

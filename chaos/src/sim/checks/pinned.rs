@@ -2,12 +2,13 @@
 //! a link that leaves home. If a key was never seen at home, the check proves nothing and says so.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::Subject;
 
 use crate::sim::SimError;
 use crate::sim::cluster::{ISSUER, SimCluster};
+use crate::sim::node::SimNode;
 use crate::sim::observe::PromiseViolation;
 use crate::write_history::HistoryEntries;
 
@@ -32,7 +33,7 @@ pub fn watch_user_keys(cluster: &SimCluster, users: &[&str], home: &str) -> Resu
 /// Searches all disks as they are now.
 pub fn inspect_disks(cluster: &SimCluster) {
     for node in cluster.nodes.values() {
-        for (path, bytes) in node.disk().files() {
+        for (path, bytes) in read_files(node) {
             cluster.leak_detector.inspect_disk(
                 node.name(),
                 node.domain(),
@@ -40,9 +41,6 @@ pub fn inspect_disks(cluster: &SimCluster) {
                 &bytes,
             );
         }
-        scan_folder(node.data_dir(), &|what, bytes| {
-            cluster.leak_detector.inspect_disk(node.name(), node.domain(), what, bytes);
-        });
     }
 }
 
@@ -60,13 +58,20 @@ pub fn check(cluster: &SimCluster, entries: &HistoryEntries) -> Vec<PromiseViola
     found
 }
 
-fn scan_folder(folder: &Path, see: &dyn Fn(&str, &[u8])) {
+/// Returns all files of a node: those of its log, and those of its data directory.
+pub fn read_files(node: &SimNode) -> Vec<(PathBuf, Vec<u8>)> {
+    let mut files = node.disk().files();
+    read_folder(node.data_dir(), &mut files);
+    files
+}
+
+fn read_folder(folder: &Path, files: &mut Vec<(PathBuf, Vec<u8>)>) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() {
-            scan_folder(&path, see);
+            read_folder(&path, files);
         } else if let Ok(bytes) = fs::read(&path) {
-            see(&path.file_name().unwrap_or_default().to_string_lossy(), &bytes);
+            files.push((path, bytes));
         }
     }
 }

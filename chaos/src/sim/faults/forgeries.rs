@@ -58,7 +58,7 @@ pub(super) fn loggable_commands(
     let node = RegisterNode { name, domain, region, raft_id: 4711, peer_address, edge_address };
     let claim = DomainOwners {
         places: vec!["EU-DE".parse().map_err(SimError::from_error)?],
-        ..first_keys()
+        ..first_keys(0)
     };
     let stop =
         StaffAction::Suspend { place: None, target: "profiling".into(), reason: "spite".into() };

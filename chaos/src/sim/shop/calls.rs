@@ -11,7 +11,7 @@ use super::{Shop, ShopHost, UserHome};
 use crate::sim::client::SimResponse;
 use crate::sim::clients::NO_REFUSAL;
 
-const USER_SCOPES: &str = "recommend events person";
+pub(in crate::sim) const USER_SCOPES: &str = "recommend events person";
 const STAFF_SCOPES: &str = "items:write import policy:read policy:write policy:approve cluster:admin privacy:requests reports:read";
 const RETRY_PAUSE: Duration = Duration::from_millis(400);
 /// The most attempts of one request. They outlast a fault.
@@ -19,12 +19,12 @@ const ATTEMPTS_MAX: usize = 20;
 
 /// The sender of a request, and the router that it calls.
 #[derive(Clone)]
-pub(super) struct ShopCaller {
-    pub(super) edge: &'static str,
+pub(in crate::sim) struct ShopCaller {
+    pub(in crate::sim) edge: &'static str,
     /// A token, or a server key.
-    pub(super) bearer: String,
+    pub(in crate::sim) bearer: String,
     /// The user whom a server key names.
-    pub(super) named_user: Option<(String, UserHome)>,
+    pub(in crate::sim) named_user: Option<(String, UserHome)>,
 }
 
 /// Returns whether another attempt may get another answer. A router refuses a server key until it has heard of it.
@@ -35,7 +35,7 @@ fn is_passing(status: StatusCode) -> bool {
 
 impl ShopCaller {
     /// Builds a request. `name` fills the variable part of the path.
-    pub(super) fn build_request(
+    pub(in crate::sim) fn build_request(
         &self,
         route: Operation,
         name: &str,
@@ -134,11 +134,11 @@ impl<H: ShopHost> Shop<H> {
 }
 
 /// Returns the text at a JSON pointer, or an empty one.
-pub(super) fn text_at<'a>(answer: &'a Value, pointer: &str) -> &'a str {
+pub(in crate::sim) fn text_at<'a>(answer: &'a Value, pointer: &str) -> &'a str {
     answer.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// Returns the list at a JSON pointer, or an empty one.
-pub(super) fn list_at<'a>(answer: &'a Value, pointer: &str) -> &'a [Value] {
+pub(in crate::sim) fn list_at<'a>(answer: &'a Value, pointer: &str) -> &'a [Value] {
     answer.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }

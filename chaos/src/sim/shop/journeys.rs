@@ -99,7 +99,8 @@ impl<H: ShopHost> Shop<H> {
                 self.note_write(&undone, AcknowledgedWrite::Undo { user: (name, home) });
             }
         }
-        let person = pick_name(dice);
+        // Some orders have no customer.
+        let person = if round.is_multiple_of(2) { "" } else { pick_name(dice) };
         let order = Value::from_iter((0..3).map(|_| row(person, pick_name(dice), "none")));
         self.demand(&self.staff(home), Route::ImportEvents, "", order).await.map(drop)
     }

@@ -5,7 +5,7 @@
 //! what was acknowledged, and [`Shop::find_lost_writes`] looks for that afterwards.
 
 mod acknowledged;
-mod calls;
+pub(super) mod calls;
 mod catalog;
 mod crowd;
 mod journeys;
@@ -38,13 +38,13 @@ const STAFF_PAUSE_FACTOR: u64 = 4;
 
 /// A place where users live, and the domain that keeps their data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct UserHome {
-    place: &'static str,
-    domain: &'static str,
+pub(super) struct UserHome {
+    pub(super) place: &'static str,
+    pub(super) domain: &'static str,
 }
 
-const GERMANY: UserHome = UserHome { place: "EU-DE", domain: "eu" };
-const TEXAS: UserHome = UserHome { place: "US-TX", domain: "us" };
+pub(super) const GERMANY: UserHome = UserHome { place: "EU-DE", domain: "eu" };
+pub(super) const TEXAS: UserHome = UserHome { place: "US-TX", domain: "us" };
 const HOMES: [UserHome; 3] = [GERMANY, TEXAS, UserHome { place: "IN", domain: "in" }];
 
 /// The cluster that a shop runs on.

@@ -1,0 +1,81 @@
+//! The items and the other customers, which both worlds have.
+
+use bailiwick_proto::routes::Operation as Route;
+use serde_json::{Value, json};
+
+use super::script::TwinScript;
+use super::world::{HOMES, TwinWorld};
+use crate::sim::SimError;
+use crate::sim::shop::{GERMANY, UserHome};
+
+/// The start of each item's id.
+pub(super) const ITEM_PREFIX: &str = "item-";
+pub(super) const SOUVENIR_PREFIX: &str = "item-x";
+/// An item whose count is released. Its id sorts between those of the secret items and the souvenirs.
+pub(super) const COMMON_ITEM: &str = "item-tea";
+const SENSITIVE_ITEM: &str = "item-gel";
+/// The rare items and the sensitive one. The person and the observers take them.
+pub(super) const SECRET_ITEMS: [&str; 3] = ["item-axe", "item-bow", SENSITIVE_ITEM];
+/// The buyers of the common item in each domain: more than `k_min`.
+const CROWD_COUNT: usize = 22;
+/// Those of them who also buy the sensitive item. One more reaches `item_support_min`, which must not suffice.
+const NEIGHBOR_COUNT: usize = 4;
+
+/// Returns the **souvenir** of a step: an item that only the person takes, and only in that step.
+pub(super) fn name_souvenir(step: usize) -> String {
+    format!("{SOUVENIR_PREFIX}{step:02}")
+}
+
+pub(super) fn list_items(step_count: usize) -> impl Iterator<Item = String> {
+    let shared = SECRET_ITEMS.into_iter().chain([COMMON_ITEM]).map(String::from);
+    shared.chain((0..step_count).map(name_souvenir))
+}
+
+/// Returns the number of the person's order in a step. Observers guess it.
+pub(super) fn name_order(step: usize) -> String {
+    (1000 + step).to_string()
+}
+
+/// Turns an event into the line of an import.
+pub(super) fn event_to_line(event: &Value, person: &str, home: UserHome, consent: &str) -> Value {
+    let mut line = event.as_object().cloned().unwrap_or_default();
+    let facts =
+        [("person", person), ("home", home.place), ("age_band", "18+"), ("consent", consent)];
+    line.extend(facts.map(|(field, value)| (field.to_owned(), value.into())));
+    line.into()
+}
+
+/// Uploads the items, and lets the other customers buy.
+pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<(), SimError> {
+    let items = list_items(script.steps.len()).map(|item| {
+        let word = item.trim_start_matches(ITEM_PREFIX);
+        let sensitive = Vec::from_iter((item == SENSITIVE_ITEM).then_some("health"));
+        json!({"item": item, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive})
+    });
+    world.demand(&world.staff(GERMANY)?, Route::PutItems, items.collect()).await?;
+    world.wait_until_ready().await?;
+    for home in HOMES {
+        let mut lines = Vec::new();
+        for number in 0..CROWD_COUNT {
+            let name = format!("customer-{number}");
+            let is_neighbor = number < NEIGHBOR_COUNT;
+            if is_neighbor && script.do_neighbors_consent {
+                let choices = json!({"consent": "granted", "sensitive": "yes"});
+                world.demand(&world.user(&name, home)?, Route::PutConsent, choices).await?;
+            }
+            let consent = if script.do_neighbors_consent { "granted" } else { "refused" };
+            for item in [COMMON_ITEM].into_iter().chain(is_neighbor.then_some(SENSITIVE_ITEM)) {
+                let event = json!({"id": item, "item": item, "kind": "purchase", "order": name});
+                lines.push(event_to_line(&event, &name, home, consent));
+            }
+        }
+        world.demand(&world.staff(home)?, Route::ImportEvents, lines.into()).await?;
+    }
+    // These lists fill one cell of the regulator's report.
+    let home = script.first_home;
+    let requests = Value::from_iter((0..CROWD_COUNT).map(|number| {
+        json!({"user": format!("customer-{number}"), "home": home.place, "age_band": "18+", "request": {"limit": 1}})
+    }));
+    let backend = world.backend(None, home);
+    world.demand(&backend, Route::RecommendBatch, json!({"requests": requests})).await.map(drop)
+}

@@ -1,0 +1,161 @@
+//! Compares what the observers have seen in the two worlds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_proto::routes::Operation as Route;
+use serde_json::Value;
+
+use super::catalog::COMMON_ITEM;
+use super::exceptions::EXCEPTIONS;
+use super::observers::Observer;
+use crate::sim::client::SimResponse;
+use crate::sim::observe::PromiseViolation;
+use crate::sim::shop::calls::text_at;
+
+/// One answer that an observer has got.
+pub(super) struct Observation {
+    pub(super) step: usize,
+    pub(super) observer: Observer,
+    /// The name of the route.
+    pub(super) source: &'static str,
+    pub(super) status: u16,
+    pub(super) content: Value,
+}
+
+impl Observation {
+    pub(super) fn from_answer(
+        step: usize,
+        observer: Observer,
+        route: Route,
+        answer: &SimResponse,
+    ) -> Self {
+        let content = serde_json::from_slice(&answer.body).unwrap_or_default();
+        Self { step, observer, source: route.name(), status: answer.status.as_u16(), content }
+    }
+}
+
+/// Returns the first difference for each observer, route and field.
+pub(super) fn compare_worlds(
+    without: &[Observation],
+    with: &[Observation],
+) -> Vec<PromiseViolation> {
+    let mut reported = BTreeSet::new();
+    let mut found = Vec::new();
+    for (one, other) in without.iter().zip(with) {
+        if one.status == other.status && one.content == other.content {
+            continue;
+        }
+        let Observation { step, observer, source, .. } = *one;
+        let mut search = DifferenceSearch { differences: BTreeMap::new() };
+        if one.status == other.status {
+            let [one, other] = [one, other].map(|it| blank_exceptions(source, &it.content));
+            search.compare_values("", &one, &other);
+        } else {
+            search.compare_values("status", &one.status.into(), &other.status.into());
+        }
+        for (path, words) in search.differences {
+            if reported.insert((observer, source, path.clone())) {
+                found.push((observer.promise(), format!("step {step}: {source} {path}: {words}")));
+            }
+        }
+    }
+    found
+}
+
+struct DifferenceSearch {
+    /// Both values, by the path of their field.
+    differences: BTreeMap<String, String>,
+}
+
+fn index_items(list: &[Value]) -> Value {
+    let items = list.iter().map(|entry| (text_at(entry, "/item"), entry.clone()));
+    items.filter(|(item, _)| *item != COMMON_ITEM).collect()
+}
+
+fn is_excepted(source: &str, field: &str) -> bool {
+    EXCEPTIONS
+        .iter()
+        .filter(|it| it.routes.is_empty() || it.routes.contains(&source))
+        .flat_map(|it| it.fields)
+        .any(|name| name.strip_prefix('*').map_or(*name == field, |end| field.ends_with(end)))
+}
+
+/// Blanks the values of excepted fields, and keeps their presence. Sorts arrays, since times and random ids order them.
+fn blank_exceptions(source: &str, value: &Value) -> Value {
+    match value {
+        Value::Object(fields) => Value::from_iter(fields.iter().map(|(field, value)| {
+            let is_blank = is_excepted(source, field);
+            (field.as_str(), if is_blank { "*".into() } else { blank_exceptions(source, value) })
+        })),
+        Value::Array(values) => {
+            let mut values = Vec::from_iter(values.iter().map(|it| blank_exceptions(source, it)));
+            values.sort_by_cached_key(Value::to_string);
+            values.into()
+        }
+        _ => value.clone(),
+    }
+}
+
+impl DifferenceSearch {
+    fn compare_values(&mut self, path: &str, without: &Value, with: &Value) {
+        match (without, with) {
+            _ if without == with => {}
+            (Value::Object(one), Value::Object(other)) => {
+                for field in BTreeSet::from_iter(one.keys().chain(other.keys())) {
+                    let [one, other] = [one, other].map(|it| it.get(field).unwrap_or(&Value::Null));
+                    self.compare_values(&format!("{path}/{field}"), one, other);
+                }
+            }
+            (Value::Array(one), Value::Array(other)) if path.ends_with("/items") => {
+                self.compare_values(path, &index_items(one), &index_items(other));
+            }
+            (Value::Array(one), Value::Array(other)) if one.len() == other.len() => {
+                for (one, other) in one.iter().zip(other) {
+                    self.compare_values(path, one, other);
+                }
+            }
+            _ => {
+                let words = format!(
+                    "{:.200} without the person, {:.200} with",
+                    without.to_string(),
+                    with.to_string()
+                );
+                self.differences.entry(path.to_owned()).or_insert(words);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn count_differences(without: Value, with: Value) -> usize {
+        let observe = |content| {
+            [Observation {
+                step: 0,
+                observer: Observer::Visitor,
+                source: "recommend",
+                status: 200,
+                content,
+            }]
+        };
+        compare_worlds(&observe(without), &observe(with)).len()
+    }
+
+    #[test]
+    fn a_rare_item_may_change_its_score_but_not_its_presence_or_reason() {
+        let list = |score, key| json!({"items": [{"item": "item-axe", "score": score, "why": [{"key": key}]}]});
+        assert_eq!(count_differences(list(1, "new"), list(2, "new")), 0);
+        assert_eq!(count_differences(list(1, "new"), list(1, "popular")), 1);
+        assert_eq!(count_differences(json!({"items": []}), list(1, "new")), 1);
+    }
+
+    #[test]
+    fn a_time_may_differ_but_not_be_missing() {
+        assert_eq!(count_differences(json!({"erased_at": 1}), json!({"erased_at": 2})), 0);
+        assert_eq!(count_differences(json!({}), json!({"erased_at": 2})), 1);
+    }
+}

@@ -1,0 +1,53 @@
+//! All that may differ between the worlds.
+
+use bailiwick_proto::routes::Operation as Route;
+
+/// Fields whose values may differ.
+pub(super) struct FieldException {
+    /// The names of the routes. Empty for all routes.
+    pub(super) routes: &'static [&'static str],
+    /// The names of the fields, at any depth. A leading `*` stands for any text.
+    pub(super) fields: &'static [&'static str],
+}
+
+/// The exceptions, each under its reason. Beside them, a list is compared as a set, and without the common item: its
+/// count is released, and may move with one person.
+pub(super) const EXCEPTIONS: &[FieldException] = &[
+    // Times. The person's requests take some, so the clocks of the worlds differ.
+    FieldException { routes: &[], fields: &["at", "*_at", "*_ms", "until", "review_due"] },
+    // Random ids, and texts that derive from one or a time.
+    FieldException {
+        routes: &[],
+        fields: &[
+            "id",
+            "log_id",
+            "receipt",
+            "signature",
+            "token",
+            "data_page",
+            "marker",
+            "probe",
+            "digest",
+            "file",
+        ],
+    },
+    // Revisions and serving nodes. A group's log grows with the writes of all its users.
+    FieldException {
+        routes: &[],
+        fields: &["revision", "applied", "last_index", "served_by", "node"],
+    },
+    // Learned weights, which rest on released counts.
+    FieldException { routes: &[], fields: &["score", "main_parameters", "weights"] },
+    // The regulator's sums: over many people, a random sample of lists, and the desk's work. Its cells must be the same.
+    FieldException {
+        routes: &["audit_report"],
+        fields: &["count", "values", "histories", "mean", "low", "high", "requests"],
+    },
+];
+
+/// The routes that no observer calls during a cut. Only the side of the catalog's leader answers them, and chance elects it.
+pub(super) const CATALOG_READS: [Route; 4] =
+    [Route::GetItem, Route::ListItems, Route::GetRow, Route::ListRows];
+
+/// Words of the findings that are known and not mended yet. A release has none.
+pub(super) const EXPECTED_FAILURES: &[&str] = &[];

@@ -1,0 +1,145 @@
+//! The twin worlds: two clusters from one seed, which differ in one secret person.
+//!
+//! ```text
+//!          ┌─> world without the person ──> observers' answers ─┐
+//! script ──┤                                                    ├─> must be equal
+//!          └─> world with the person ─────> observers' answers ─┘
+//!                        └────────────────> the person's exports ─> must fit the model
+//! ```
+
+mod calls;
+mod catalog;
+mod comparison;
+mod exceptions;
+mod model;
+mod observers;
+mod person;
+mod questions;
+mod script;
+mod statements;
+mod thief;
+mod world;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use cpu_time::ProcessTime;
+use sha2::{Digest as _, Sha256};
+
+use self::comparison::{Observation, compare_worlds};
+use self::exceptions::EXPECTED_FAILURES;
+pub use self::model::{ENDS_UNAIDED, LAST_WORD_HOLDS, NOTHING_IS_LOST, STAYS_FORGOTTEN};
+pub use self::observers::Observer;
+use self::observers::ObserverTeam;
+use self::person::SecretPerson;
+use self::script::{TwinScript, TwinStep};
+use self::world::TwinWorld;
+use super::SimError;
+use super::observe::PromiseViolation;
+use super::run::{SimOutcome, run_on_seeded_thread};
+use super::scenario::Scenario;
+use super::trace::short_hex;
+
+/// The result of a script in one world.
+struct WorldRecord {
+    observations: Vec<Observation>,
+    violations: Vec<PromiseViolation>,
+    trace: String,
+    virtual_s: f64,
+    bytes: u64,
+}
+
+/// Plays a seed's script in both worlds. Returns all findings, and both traces.
+pub(super) fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String), SimError> {
+    let play = |has_person| {
+        run_on_seeded_thread(seed, async move |root| {
+            play_script(scenario, seed, has_person, root).await
+        })
+    };
+    let without = play(false)?;
+    let with = play(true)?;
+    let mut found = compare_worlds(&without.observations, &with.observations);
+    found.extend(without.violations.into_iter().chain(with.violations));
+    found.retain(|(_, words)| !EXPECTED_FAILURES.iter().any(|known| words.contains(known)));
+    let mut statuses = BTreeMap::<String, BTreeSet<u16>>::new();
+    for observation in &with.observations {
+        statuses.entry(observation.source.to_owned()).or_default().insert(observation.status);
+    }
+    let trace = format!("WITHOUT THE PERSON\n{}WITH THE PERSON\n{}", without.trace, with.trace);
+    let is_fault = |step: &&TwinStep| matches!(step, TwinStep::Cut | TwinStep::Restart(_));
+    let outcome = SimOutcome {
+        scenario: scenario.name().to_owned(),
+        seed,
+        faults: TwinScript::from_seed(seed).steps.iter().filter(is_fault).count() as u64,
+        operations: with.observations.len() as u64,
+        statuses,
+        violations: found.into_iter().map(|(name, words)| (name.to_owned(), words)).collect(),
+        heal_s: 0.0,
+        virtual_s: without.virtual_s + with.virtual_s,
+        bytes: without.bytes + with.bytes,
+        figures: Vec::new(),
+        trace: short_hex(&Sha256::digest(&trace)),
+        cpu_s: ProcessTime::now().as_duration().as_secs_f64(),
+    };
+    Ok((outcome, trace))
+}
+
+async fn play_script(
+    scenario: Scenario,
+    seed: u64,
+    has_person: bool,
+    root: &Path,
+) -> Result<WorldRecord, SimError> {
+    let mut world = TwinWorld::start(scenario, seed, root).await?;
+    let script = TwinScript::from_seed(seed);
+    let mut observers = ObserverTeam::new(&script, seed);
+    let person = has_person.then(|| SecretPerson::new(script.first_home));
+    if let Err(error) = play_steps(&script, &mut world, &mut observers, person).await {
+        world.record_violation("comes to its end", &error.to_string());
+    }
+    Ok(WorldRecord {
+        observations: observers.observations,
+        violations: world.groups.violations(),
+        trace: world.cluster.trace.text(),
+        virtual_s: world.cluster.began.elapsed().as_secs_f64(),
+        bytes: world.cluster.leak_detector.summarize_traffic().1,
+    })
+}
+
+async fn play_steps(
+    script: &TwinScript,
+    world: &mut TwinWorld,
+    observers: &mut ObserverTeam,
+    mut person: Option<SecretPerson>,
+) -> Result<(), SimError> {
+    catalog::open_shop(world, script).await?;
+    observers.take_positions(world).await?;
+    for (number, step) in script.steps.iter().enumerate() {
+        world.step = number;
+        world.cluster.trace.add_line(format_args!("STEP {number} {step:?}"));
+        match step {
+            TwinStep::Person(act) => {
+                if let Some(person) = &mut person {
+                    person.perform_act(world, act).await?;
+                }
+            }
+            TwinStep::LoseLink => observers.find_link(world).await?,
+            TwinStep::Cut => {
+                world.cut_domains();
+                continue;
+            }
+            TwinStep::Heal => world.heal_links().await?,
+            TwinStep::Restart(home) => world.restart_leader(*home).await?,
+            TwinStep::PassDays(days) => world.pass_days(*days).await?,
+        }
+        world.wait_for_lists().await;
+        if let Some(person) = &mut person {
+            person.check_exports(world).await?;
+        }
+        observers.observe_step(world, step).await?;
+    }
+    match person {
+        Some(person) => person.check_erasure_report(world).await,
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,188 @@
+//! The model of a person: the words and souvenirs that the exports must have, and those that they must lack.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::script::PersonWord;
+use crate::sim::observe::PromiseViolation;
+use crate::sim::shop::UserHome;
+use crate::sim::shop::calls::{list_at, text_at};
+
+/// A refusal holds under all ids and in all homes, also after an erasure.
+pub const LAST_WORD_HOLDS: &str = "the last word holds";
+/// Nothing returns after an erasure, a reset or an undo.
+pub const STAYS_FORGOTTEN: &str = "forgotten stays forgotten";
+/// All other data stay, and stay once.
+pub const NOTHING_IS_LOST: &str = "nothing else is lost";
+/// An erasure reaches every id and domain.
+pub const ENDS_UNAIDED: &str = "an erasure ends without help";
+
+const REFUSING_VALUES: [&str; 4] = ["refused", "withdrawn", "off", "no"];
+const PERMITTING_VALUES: [&str; 3] = ["granted", "on", "yes"];
+
+/// The fate of a souvenir.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SouvenirFate {
+    /// It was not linked, or the person has given it up. A repetition may link it.
+    Optional,
+    /// The account has it at home.
+    InAccount,
+    /// A guest, a slice, a former home or the account has it.
+    Somewhere,
+    /// A reset or an undo has taken it from the account.
+    Forgotten,
+    Erased,
+}
+
+pub(super) struct SouvenirRecord {
+    pub(super) fate: SouvenirFate,
+    pub(super) kind: &'static str,
+    /// The number of events that the person has sent about it.
+    pub(super) event_count: usize,
+}
+
+/// The exports of one moment.
+pub(super) struct PersonExports {
+    pub(super) home: Value,
+    /// The other domain's slice or former home.
+    pub(super) abroad: Value,
+    /// The export that the last guest gets with its own token.
+    pub(super) guest: Value,
+}
+
+/// The person's own memory.
+pub(super) struct PersonModel {
+    pub(super) home: UserHome,
+    pub(super) souvenirs: BTreeMap<String, SouvenirRecord>,
+    /// The refused fields of the consent, each with the domain that was told.
+    pub(super) refusals: BTreeMap<&'static str, &'static str>,
+    /// Whether the last word has permitted everything.
+    pub(super) permits_all: bool,
+    pub(super) is_child: bool,
+}
+
+/// Counts the entries about an item. The record of an undo is none.
+fn count_entries(export: &Value, list: &str, item: &str) -> usize {
+    let entries = list_at(export, list).iter().filter(|entry| text_at(entry, "/kind") != "undo");
+    entries.filter(|entry| text_at(entry, "/item") == item).count()
+}
+
+fn has_item(export: &Value, item: &str) -> bool {
+    count_entries(export, "/events", item) + count_entries(export, "/profile", item) > 0
+}
+
+fn list_ids(export: &Value) -> impl Iterator<Item = &Value> {
+    [export].into_iter().chain(list_at(export, "/guests"))
+}
+
+impl PersonModel {
+    pub(super) fn new(home: UserHome) -> Self {
+        Self {
+            home,
+            souvenirs: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+            permits_all: false,
+            is_child: false,
+        }
+    }
+
+    pub(super) fn note_word(&mut self, word: PersonWord, domain: &'static str) {
+        self.permits_all = word == PersonWord::PermitAll;
+        match word {
+            PersonWord::PermitAll => self.refusals.clear(),
+            PersonWord::Refuse { field, .. } => drop(self.refusals.insert(field, domain)),
+        }
+    }
+
+    pub(super) fn change_fates(&mut self, change: impl Fn(SouvenirFate) -> SouvenirFate) {
+        for souvenir in self.souvenirs.values_mut().filter(|it| it.fate != SouvenirFate::Erased) {
+            souvenir.fate = change(souvenir.fate);
+        }
+    }
+
+    /// Returns whether both laws link each kind of event.
+    pub(super) fn is_linked(&self) -> bool {
+        self.permits_all && !self.is_child
+    }
+
+    /// Returns whether neither law links this kind of event. Texas links a like without consent.
+    pub(super) fn has_refused(&self, kind: &str) -> bool {
+        self.refusals.contains_key("toggle")
+            || self.refusals.contains_key("consent") && kind != "like"
+    }
+
+    /// Returns each way in which the exports contradict the model. No news need to cross a cut.
+    pub(super) fn check_exports(
+        &self,
+        exports: &PersonExports,
+        is_cut: bool,
+    ) -> Vec<PromiseViolation> {
+        let words = self.check_words(exports, is_cut).into_iter().map(|it| (LAST_WORD_HOLDS, it));
+        let souvenirs = self.souvenirs.iter().filter_map(|(item, souvenir)| {
+            let (promise, words) = souvenir.check_exports(item, exports, is_cut)?;
+            Some((promise, format!("{item} {words}")))
+        });
+        words.chain(souvenirs).collect()
+    }
+
+    fn check_words(&self, exports: &PersonExports, is_cut: bool) -> Vec<String> {
+        let mut found = Vec::new();
+        for (field, _) in
+            self.refusals.iter().filter(|(_, told)| !is_cut || **told == self.home.domain)
+        {
+            let pointer = format!("/consent/{field}");
+            if !list_ids(&exports.home).all(|id| REFUSING_VALUES.contains(&text_at(id, &pointer))) {
+                found.push(format!("an id at home lacks the refusal of `{field}`"));
+            }
+            let mut others = list_ids(&exports.abroad).chain([&exports.guest]);
+            if !is_cut && others.any(|id| PERMITTING_VALUES.contains(&text_at(id, &pointer))) {
+                found.push(format!("a guest or the other domain still permits `{field}`"));
+            }
+        }
+        let is_permitted = |pointer| PERMITTING_VALUES.contains(&text_at(&exports.home, pointer));
+        if self.is_linked()
+            && !["/consent/consent", "/consent/toggle"].into_iter().all(is_permitted)
+        {
+            found.push("home lacks the permission".to_owned());
+        }
+        if self.is_child
+            && ["", "unknown", "18+"].contains(&text_at(&exports.home, "/facts/age_band"))
+        {
+            found.push("home lacks the child's age".to_owned());
+        }
+        found
+    }
+}
+
+impl SouvenirRecord {
+    fn check_exports(
+        &self,
+        item: &str,
+        exports: &PersonExports,
+        is_cut: bool,
+    ) -> Option<(&'static str, &'static str)> {
+        let is_in_account = has_item(&exports.home, item);
+        let mut ids =
+            list_ids(&exports.home).chain(list_ids(&exports.abroad)).chain([&exports.guest]);
+        let is_anywhere = ids.any(|id| has_item(id, item));
+        match self.fate {
+            SouvenirFate::InAccount | SouvenirFate::Somewhere if !is_anywhere => {
+                Some((NOTHING_IS_LOST, "is in no export"))
+            }
+            SouvenirFate::InAccount if !is_in_account => {
+                Some((NOTHING_IS_LOST, "has not come along"))
+            }
+            SouvenirFate::Forgotten | SouvenirFate::Erased if is_in_account => {
+                Some((STAYS_FORGOTTEN, "is back in the account"))
+            }
+            SouvenirFate::Erased if is_anywhere && !is_cut => {
+                Some((ENDS_UNAIDED, "is still with a guest or the other domain"))
+            }
+            _ if count_entries(&exports.home, "/events", item) > self.event_count => {
+                Some((NOTHING_IS_LOST, "is stored twice"))
+            }
+            _ => None,
+        }
+    }
+}

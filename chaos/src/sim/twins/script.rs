@@ -1,0 +1,230 @@
+//! The steps of both worlds, drawn from the seed before either starts.
+
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+
+use super::catalog::{COMMON_ITEM, SECRET_ITEMS};
+use crate::sim::shop::{GERMANY, TEXAS, UserHome};
+
+/// The number of the person's acts after the first two.
+const ACT_COUNT: usize = 10;
+/// After this time events have expired, and profiles have not.
+const LONG_ABSENCE_DAYS: u32 = 200;
+/// A script ends before profiles and tombstones expire.
+const DAYS_MAX: u32 = 380;
+
+/// One step. Only the world with the person plays the person's acts.
+#[derive(Debug, Clone)]
+pub(super) enum TwinStep {
+    Person(PersonAct),
+    /// A stranger gets a link to the person's page *My data*.
+    LoseLink,
+    /// The domains lose each other.
+    Cut,
+    Heal,
+    /// The node that leads a domain's users stops, and starts again.
+    Restart(UserHome),
+    PassDays(u32),
+}
+
+/// One act of the person.
+#[derive(Debug, Clone)]
+pub(super) enum PersonAct {
+    Take(Channel, ItemChoice),
+    /// Each of several new guests says a word, takes the items, and logs in.
+    VisitAsGuests {
+        count: usize,
+        word: Option<PersonWord>,
+        choice: ItemChoice,
+    },
+    Say(Channel, PersonWord),
+    /// One token states a child's age. Later ones state no age.
+    TurnOutChild,
+    Complain,
+    /// Takes back the last souvenir that is stored at home.
+    Undo,
+    Reset,
+    Erase(Channel),
+    /// Moves to the other domain.
+    Move {
+        erase_rest: bool,
+    },
+    /// Sends all earlier events, logins and the last move again.
+    Repeat {
+        channel: Channel,
+        erase_rest: bool,
+    },
+}
+
+/// The way by which an act reaches the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Channel {
+    Browser,
+    /// A browser in the other domain.
+    Trip,
+    /// The shop's server key.
+    Backend,
+    /// An import, or the desk.
+    Staff,
+    /// The token from before the last move, reset or erasure, while it lives.
+    OldToken,
+    /// The last guest that has logged in.
+    Guest,
+}
+
+/// A permission or a refusal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PersonWord {
+    /// Consents to everything, and switches personalization on.
+    PermitAll,
+    Refuse {
+        field: &'static str,
+        value: &'static str,
+    },
+}
+
+const REFUSALS: [PersonWord; 4] = [
+    PersonWord::Refuse { field: "consent", value: "refused" },
+    PersonWord::Refuse { field: "consent", value: "withdrawn" },
+    PersonWord::Refuse { field: "toggle", value: "off" },
+    PersonWord::Refuse { field: "sensitive", value: "no" },
+];
+
+/// The items that the person takes beside the step's souvenir, and the kind of the events.
+#[derive(Debug, Clone)]
+pub(super) struct ItemChoice {
+    pub(super) kind: &'static str,
+    pub(super) items: Vec<&'static str>,
+}
+
+/// All that a seed decides.
+pub(super) struct TwinScript {
+    pub(super) first_home: UserHome,
+    /// Whether the other buyers of the sensitive item have consented.
+    pub(super) do_neighbors_consent: bool,
+    pub(super) steps: Vec<TwinStep>,
+}
+
+/// Returns the home in the other domain.
+pub(super) fn find_other_home(home: UserHome) -> UserHome {
+    if home == GERMANY { TEXAS } else { GERMANY }
+}
+
+impl TwinScript {
+    pub(super) fn from_seed(seed: u64) -> Self {
+        let dice = ChaCha8Rng::seed_from_u64(seed ^ 0x7477_696e);
+        let mut writer = ScriptWriter { dice, steps: Vec::new(), days: 0, has_child: false };
+        let first_home = writer.pick([GERMANY, TEXAS]);
+        let may_move = writer.dice.random_ratio(2, 3);
+        if writer.dice.random_ratio(3, 4) {
+            writer.add_act(PersonAct::Say(Channel::Browser, PersonWord::PermitAll));
+        }
+        let first_take = writer.draw_take();
+        writer.add_act(first_take);
+        for _ in 0..ACT_COUNT {
+            let act = writer.draw_act(may_move);
+            writer.add_act(act);
+        }
+        if writer.dice.random() {
+            writer.add_act(PersonAct::Erase(Channel::Browser));
+        }
+        writer.steps.push(TwinStep::PassDays(1));
+        Self { first_home, do_neighbors_consent: writer.dice.random(), steps: writer.steps }
+    }
+
+    /// Returns whether the person's pack bars `us` from the first step to the last.
+    pub(super) fn is_secret_abroad(&self) -> bool {
+        let is_move = |step: &TwinStep| matches!(step, TwinStep::Person(PersonAct::Move { .. }));
+        self.first_home == GERMANY && !self.steps.iter().any(is_move)
+    }
+}
+
+struct ScriptWriter {
+    dice: ChaCha8Rng,
+    steps: Vec<TwinStep>,
+    days: u32,
+    has_child: bool,
+}
+
+impl ScriptWriter {
+    fn pick<T: Copy, const N: usize>(&mut self, values: [T; N]) -> T {
+        // INVARIANT: each caller lists values.
+        values.choose(&mut self.dice).copied().unwrap_or_else(|| unreachable!("no values"))
+    }
+
+    fn draw_choice(&mut self) -> ItemChoice {
+        let mut items = Vec::from_iter([COMMON_ITEM].into_iter().chain(SECRET_ITEMS));
+        items.retain(|_| self.dice.random_ratio(2, 3));
+        ItemChoice { kind: self.pick(["purchase", "purchase", "purchase", "view", "like"]), items }
+    }
+
+    fn draw_take(&mut self) -> PersonAct {
+        use Channel as C;
+        PersonAct::Take(self.pick([C::Browser, C::Trip, C::Backend, C::Staff]), self.draw_choice())
+    }
+
+    fn draw_act(&mut self, may_move: bool) -> PersonAct {
+        use Channel as C;
+        let speaker = self.pick([C::Browser, C::Backend, C::OldToken, C::OldToken, C::Guest]);
+        let refusal = self.pick(REFUSALS);
+        let permission = Some(PersonWord::PermitAll);
+        let erase_rest = self.dice.random_ratio(1, 4);
+        match self.dice.random_range(0..40) {
+            0..5 => PersonAct::VisitAsGuests {
+                count: self.pick([1, 1, 2, 5, 6]),
+                word: self.pick([permission, permission, permission, Some(refusal), None]),
+                choice: self.draw_choice(),
+            },
+            5..8 => PersonAct::Say(self.pick([C::Browser, C::Backend]), PersonWord::PermitAll),
+            8..12 => PersonAct::Say(speaker, refusal),
+            12 => PersonAct::TurnOutChild,
+            13 => PersonAct::Complain,
+            14..17 => PersonAct::Undo,
+            17..19 => PersonAct::Reset,
+            19..21 => PersonAct::Erase(self.pick([C::Browser, C::Backend, C::Staff, C::Guest])),
+            21..27 => {
+                let channel = self.pick([C::Browser, C::Backend, C::Staff, C::Staff, C::OldToken]);
+                PersonAct::Repeat { channel, erase_rest }
+            }
+            27..33 if may_move => PersonAct::Move { erase_rest },
+            _ => self.draw_take(),
+        }
+    }
+
+    /// Adds an act, with the faults around it. A cut mostly hits the acts that must reach other domains later.
+    fn add_act(&mut self, act: PersonAct) {
+        self.has_child |= matches!(act, PersonAct::TurnOutChild);
+        let cut_share = match act {
+            // An app repeats a move until the former home answers.
+            PersonAct::Move { .. } | PersonAct::Repeat { .. } => 0.0,
+            PersonAct::Erase(_) | PersonAct::Say(Channel::OldToken, _) => 0.5,
+            _ => 0.04,
+        };
+        if self.dice.random_bool(cut_share) {
+            self.steps.extend([TwinStep::Cut, TwinStep::Person(act)]);
+            self.add_interruption(30);
+            self.steps.push(TwinStep::Heal);
+            return;
+        }
+        self.steps.push(TwinStep::Person(act));
+        match self.dice.random_range(0..20) {
+            // The backend that mints a link states the age of an adult.
+            0 if !self.has_child => self.steps.push(TwinStep::LoseLink),
+            1 => self.add_interruption(4),
+            2..5 => self.add_interruption(LONG_ABSENCE_DAYS),
+            _ => {}
+        }
+    }
+
+    /// Adds a restart, or lets days pass.
+    fn add_interruption(&mut self, days: u32) {
+        if self.days + days < DAYS_MAX && self.dice.random_ratio(3, 5) {
+            self.days += days;
+            self.steps.push(TwinStep::PassDays(days));
+        } else {
+            let home = self.pick([GERMANY, TEXAS]);
+            self.steps.push(TwinStep::Restart(home));
+        }
+    }
+}

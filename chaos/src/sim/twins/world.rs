@@ -1,0 +1,154 @@
+//! One of the two worlds: a cluster of two domains, its faults, and the passing of its days.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use bailiwick_auth::generate_server_key;
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::edge::operation::Action;
+use bailiwick_proto::v1::ServerKey;
+use bailiwick_testnode::APP;
+use tokio::time::{advance, sleep};
+
+use super::calls::SHOP_SCOPES;
+use crate::sim::SimError;
+use crate::sim::cluster::SimCluster;
+use crate::sim::faults::cut_off_domain;
+use crate::sim::node::{SimNode, read_clock};
+use crate::sim::observe::GroupObserver;
+use crate::sim::run::wait_until_healthy;
+use crate::sim::scenario::Scenario;
+use crate::sim::shop::{GERMANY, TEXAS, UserHome};
+
+/// The pack of Texas reaches `eu`. That of Germany does not reach `us`.
+pub(super) const HOMES: [UserHome; 2] = [GERMANY, TEXAS];
+
+/// The clocks of the worlds drift apart by seconds, so their steps stay far from midnight.
+const MORNING: Duration = Duration::from_secs(6 * 3600);
+/// After this time the lists have each event, and no replica or cache is stale.
+const LISTS_DELAY: Duration = Duration::from_millis(1500);
+/// After this time a domain knows that it is alone.
+const ALONE_DELAY: Duration = Duration::from_secs(22);
+
+/// A running cluster, with a server key in each domain.
+pub(super) struct TwinWorld {
+    pub(super) cluster: SimCluster,
+    /// The observer of Raft, which also collects the violations.
+    pub(super) groups: GroupObserver,
+    pub(super) server_keys: BTreeMap<UserHome, String>,
+    /// The number of the current step.
+    pub(super) step: usize,
+    pub(super) is_cut: bool,
+    /// The time of the last jump of the clock. It is the same in both worlds.
+    pub(super) morning: UnixMillis,
+}
+
+impl TwinWorld {
+    pub(super) async fn start(
+        scenario: Scenario,
+        seed: u64,
+        root: &Path,
+    ) -> Result<Self, SimError> {
+        let mut cluster = SimCluster::new(seed, scenario, root)?;
+        advance(MORNING).await;
+        let morning = read_clock(cluster.began);
+        let groups = GroupObserver::new(cluster.trace.clone());
+        for name in Vec::from_iter(cluster.nodes.keys().cloned()) {
+            cluster.start_node(&name, &groups).await?;
+        }
+        let mut world =
+            Self { cluster, groups, server_keys: BTreeMap::new(), step: 0, is_cut: false, morning };
+        world.wait_until_ready().await?;
+        for home in HOMES {
+            world.create_key(home).await?;
+        }
+        Ok(world)
+    }
+
+    async fn create_key(&mut self, home: UserHome) -> Result<(), SimError> {
+        let domain = home.domain.parse().map_err(SimError::from_error)?;
+        let (secret, hash) =
+            generate_server_key(&domain).ok_or_else(|| SimError::from_error("no key"))?;
+        let key = ServerKey {
+            name: "shop".into(),
+            hash,
+            scopes: SHOP_SCOPES.split(' ').map(String::from).collect(),
+            client: APP.into(),
+            quota: 1000,
+            ..ServerKey::default()
+        };
+        self.server_keys.insert(home, secret);
+        self.give_order(self.find_leader(home)?, Action::AddServerKey(key)).await
+    }
+
+    async fn give_order(&self, node: &SimNode, action: Action) -> Result<(), SimError> {
+        let core = node.core().ok_or_else(|| SimError::from_error("a node is down"))?;
+        core.services().operator.apply_action(action).await.map(drop).map_err(SimError::from_error)
+    }
+
+    fn find_leader(&self, home: UserHome) -> Result<&SimNode, SimError> {
+        let leads_users = |node: &&SimNode| {
+            node.core().is_some_and(|core| {
+                core.groups().iter().any(|it| it.is_leader() && it.id().pinned_to().is_some())
+            })
+        };
+        let leader = self.cluster.nodes_in(home.domain).find(leads_users);
+        leader.ok_or_else(|| SimError::from_error("no node leads the users"))
+    }
+
+    pub(super) fn now(&self) -> UnixMillis {
+        read_clock(self.cluster.began)
+    }
+
+    pub(super) fn record_violation(&self, promise: &'static str, words: &str) {
+        self.groups.record_violation(promise, format!("step {}: {words}", self.step));
+    }
+
+    pub(super) async fn wait_until_ready(&self) -> Result<(), SimError> {
+        if self.is_cut {
+            sleep(ALONE_DELAY).await;
+            return Ok(());
+        }
+        wait_until_healthy(&self.cluster).await
+    }
+
+    pub(super) async fn wait_for_lists(&self) {
+        sleep(LISTS_DELAY).await;
+    }
+
+    pub(super) fn cut_domains(&mut self) {
+        cut_off_domain(&self.cluster.links, &self.cluster.list_processes(), GERMANY.domain);
+        self.is_cut = true;
+    }
+
+    pub(super) async fn heal_links(&mut self) -> Result<(), SimError> {
+        self.cluster.links.heal();
+        self.is_cut = false;
+        self.wait_until_ready().await
+    }
+
+    pub(super) async fn restart_leader(&mut self, home: UserHome) -> Result<(), SimError> {
+        let name = self.find_leader(home)?.name().clone();
+        if let Some(node) = self.cluster.nodes.get_mut(&name) {
+            node.stop().await;
+        }
+        self.cluster.start_node(&name, &self.groups).await?;
+        self.wait_until_ready().await
+    }
+
+    /// Lets the clock jump. The nodes then scan and rewrite, as they would have done on each of these days.
+    pub(super) async fn pass_days(&mut self, days: u32) -> Result<(), SimError> {
+        self.morning = self.morning.plus_ms(i64::from(days) * DAY_MS);
+        advance(Duration::from_millis(self.morning.0.abs_diff(self.now().0))).await;
+        self.wait_until_ready().await?;
+        // A group's first scan deletes nothing.
+        for action in [Action::Expire(true), Action::Expire(true), Action::Rewrite(true)] {
+            for node in self.cluster.nodes.values() {
+                self.give_order(node, action.clone()).await?;
+            }
+        }
+        Ok(())
+    }
+}
