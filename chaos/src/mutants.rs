@@ -10,12 +10,15 @@ use crate::sim::checks::{
 };
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
+use crate::sim::twins::{ENDS_UNAIDED, LAST_WORD_HOLDS, Observer};
 use crate::{ChaosError, power_loss, process_faults};
 
 /// After this many power cuts or faults, a bug counts as not found.
 const FAULTS_MAX: u64 = 5;
 /// After this many simulated seeds, a bug counts as not found.
 const SEEDS_MAX: u64 = 60;
+/// The same for the twin worlds.
+const TWIN_SEEDS_MAX: u64 = 10;
 
 /// The kind of cluster in which a bug is looked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -83,7 +86,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::SkipSync => (Scenario::Power, "comes to its end"),
         Mutant::AcknowledgeEarly => (Scenario::Partitions, "acknowledged survives"),
         Mutant::StaleConsent => (Scenario::Calm, "consent is fresh"),
-        Mutant::CountTwice | Mutant::BrowserIsShop => (Scenario::Calm, "counted once"),
+        Mutant::CountTwice => (Scenario::Calm, "counted once"),
         Mutant::WidenPack => (Scenario::Calm, "lawful"),
         Mutant::TellAbroad => (Scenario::Calm, "pinned stays home"),
         Mutant::ResumeTerm => (Scenario::Power, "replicas agree"),
@@ -93,10 +96,13 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::StaleRead => (Scenario::Partitions, "histories are linearizable"),
         Mutant::GiveUp => (Scenario::Partitions, "heals"),
         Mutant::ShowExcluded => (Scenario::Calm, "filters hold"),
-        Mutant::ForgetFloors | Mutant::NoCountRelease => (Scenario::Calm, "floors hold"),
+        Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
-        Mutant::ReviveErased | Mutant::NoOutbox | Mutant::NoWordRecord => {
-            (Scenario::Calm, "erased stays erased")
+        Mutant::ReviveErased => (Scenario::Calm, "erased stays erased"),
+        Mutant::NoWordRecord => (Scenario::Twins, LAST_WORD_HOLDS),
+        Mutant::NoOutbox => (Scenario::Twins, ENDS_UNAIDED),
+        Mutant::NoCountRelease | Mutant::BrowserIsShop => {
+            (Scenario::Twins, Observer::Visitor.promise())
         }
         Mutant::NewRulesEarly => (Scenario::Upgrade, "replicas agree"),
         Mutant::BelieveSender | Mutant::BelieveLeader | Mutant::BelieveSnapshot => {
@@ -120,7 +126,8 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
 fn find_bug_in_simulation(mutant: Mutant, from: u64) -> ScenarioReport {
     let (scenario, promise) = detecting_scenario(mutant);
     let mut run = ScenarioReport::new(&format!("sim {}", mutant.name()), from);
-    for seed in from..from.saturating_add(SEEDS_MAX) {
+    let seeds_max = if scenario.has_twins() { TWIN_SEEDS_MAX } else { SEEDS_MAX };
+    for seed in from..from.saturating_add(seeds_max) {
         // A bug may also stop a run altogether. That does not count as finding it.
         let Ok(mut outcome) = command::run_in_child(scenario, seed, None, Some(mutant.name()))
         else {
@@ -135,7 +142,7 @@ fn find_bug_in_simulation(mutant: Mutant, from: u64) -> ScenarioReport {
             return run;
         }
     }
-    run.violations.push((SEEDS_MAX, format!("the planted bug was not found: {promise}")));
+    run.violations.push((seeds_max, format!("the planted bug was not found: {promise}")));
     run
 }
 

@@ -56,7 +56,7 @@ impl TwinWorld {
     /// Returns a guest, whose token the shop has minted.
     pub(super) async fn guest(&self, name: &str, home: UserHome) -> Result<ShopCaller, SimError> {
         let backend = self.backend(Some(name), home);
-        let minted = self.demand(&backend, Route::CreateToken, json!({})).await?;
+        let minted = self.demand(&backend, Route::CreateToken, json!({"guest": true})).await?;
         Ok(token_to_caller(text_at(&minted, "/token"), home))
     }
 

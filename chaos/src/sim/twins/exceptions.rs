@@ -15,6 +15,8 @@ pub(super) struct FieldException {
 pub(super) const EXCEPTIONS: &[FieldException] = &[
     // Times. The person's requests take some, so the clocks of the worlds differ.
     FieldException { routes: &[], fields: &["at", "*_at", "*_ms", "until", "review_due"] },
+    // The size of a decision log, which depends on its times. The number of its records must be the same.
+    FieldException { routes: &["verify_log", "replay_log"], fields: &["length"] },
     // Random ids, and texts that derive from one or a time.
     FieldException {
         routes: &[],
