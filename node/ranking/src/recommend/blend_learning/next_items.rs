@@ -29,6 +29,8 @@ const OCCASIONS: [Occasion; 4] =
     [Occasion::NoSeeds, Occasion::Profile, Occasion::Session, Occasion::InView];
 /// The last items of a history that stand for a session.
 const SESSION_ITEMS: usize = 5;
+/// The newest cases that count where items are short-lived. The lists know too much of an older case's future.
+const SHORT_LIVED_CASES_MAX: usize = 400;
 /// Cases within this time share their trends. Served trends are a few minutes old too.
 const TREND_AGE_MS: i64 = 5 * 60 * 1000;
 
@@ -110,6 +112,10 @@ impl BlendLesson<'_> {
             return Blends::default();
         }
         self.cases.sort_by_key(|case| case.times.last());
+        let has_short_lives = has_short_lives(self.timeline, &self.cases);
+        if has_short_lives {
+            self.cases.drain(..self.cases.len().saturating_sub(SHORT_LIVED_CASES_MAX));
+        }
         let lists = catalog.view().bind_lists(Arc::clone(&self.lists));
         let mut trials = OCCASIONS.map(|_| BlendTrial::default());
         let mut trends = ItemTrends::default();
@@ -135,7 +141,6 @@ impl BlendLesson<'_> {
         let catalog = catalog.view();
         let model = catalog.served_model().map(|model| model.embeddings().score_weights());
         drop(catalog);
-        let has_short_lives = has_short_lives(self.timeline, &self.cases);
         let mut blends = Blends::default();
         for (occasion, trial) in OCCASIONS.into_iter().zip(trials) {
             let prior = if has_short_lives {
@@ -144,7 +149,11 @@ impl BlendLesson<'_> {
                 Blend::prior(occasion)
             };
             let taste = if occasion == Occasion::Profile { model } else { None };
-            let learned = trial.search_blend(prior, taste.map(Blend::for_taste));
+            let mut learned = trial.search_blend(prior, taste.map(Blend::for_taste));
+            if has_short_lives {
+                // Cases end a visit, while most requests begin one. The neighbors of their seeds are long past.
+                learned.stale = learned.stale.min(prior.stale);
+            }
             blends.set(occasion, learned.with_minimums(&prior));
         }
         blends
