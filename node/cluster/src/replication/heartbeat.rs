@@ -11,6 +11,7 @@ use std::time::Duration;
 use bailiwick_core::ids::GroupId;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::raft_id_to_node;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::RaftGroup;
@@ -24,6 +25,8 @@ const GLOBAL_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1200);
 const IDLE_AGE_MAX: Duration = Duration::from_secs(2);
 /// No replica of a healthy group is older.
 pub(crate) const HEALTHY_AGE_MAX: Duration = Duration::from_secs(4);
+/// Learners get one of this many heartbeats.
+const LEARNER_BEATS: usize = 4;
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn heartbeat_interval(group: &GroupId) -> Duration {
@@ -43,7 +46,30 @@ pub async fn run_heartbeat(group: Arc<RaftGroup>, started_at: Instant) {
         beats
     };
     // A confirmation can wait for a dead leader. That must not hold up the election.
-    tokio::join!(switch_ticks(&group, beats()), confirm_state(&group, beats()));
+    tokio::join!(
+        switch_ticks(&group, beats()),
+        confirm_state(&group, beats()),
+        inform_learners(&group, beats())
+    );
+}
+
+/// Tells learners what is committed. Confirmations reach only voters, and a learner can forget its last commit in a
+/// power cut. In an idle group it would stay behind until the next write.
+async fn inform_learners(group: &RaftGroup, mut beats: Interval) {
+    let has_learners = || {
+        let metrics = group.raft().metrics();
+        let members = Arc::clone(&metrics.borrow_watched().membership_config);
+        members.membership().learner_ids().next().is_some()
+    };
+    loop {
+        for _ in 0..LEARNER_BEATS {
+            beats.tick().await;
+        }
+        if has_learners() && group.is_leader() && group.raft().trigger().heartbeat().await.is_err()
+        {
+            return;
+        }
+    }
 }
 
 async fn switch_ticks(group: &RaftGroup, mut beats: Interval) {
