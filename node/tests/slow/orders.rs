@@ -6,6 +6,7 @@ use bailiwick_node_users::read::{GroupCounts, read_counts};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::imports_client::ImportsClient;
+use bailiwick_proto::v1::person_server::Person as _;
 use bailiwick_proto::v1::reports_server::Reports as _;
 
 use crate::retention::pass_days;
@@ -97,7 +98,39 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
         "a later consent links what was counted"
     );
     assert!(list_counts(&world) == counts);
+    confirm_page_order(&world).await;
     world.stop().await;
+}
+
+/// A page sends the order of a customer who has refused, and the shop's file has it a day later.
+async fn confirm_page_order(world: &TestCluster) {
+    put_items(world, 2..3).await;
+    let refusal = v1::PutConsentRequest { consent: Some("refused".into()), ..Default::default() };
+    let call = request(world.caller("c9", "US-CA", "person"), refusal);
+    world.services(NODE).users.put_consent(call).await.unwrap();
+    let [mut line, _] = build_order(world, 9, 0);
+    line.item = item(2);
+    let event = v1::Event {
+        id: "page".into(),
+        item: item(2),
+        kind: line.kind.clone(),
+        order: line.order.clone(),
+        ..Default::default()
+    };
+    assert_eq!(send(world, "c9", event).await.stored, "aggregate");
+    let count_confirmed = || -> u32 {
+        let items = list_counts(world).into_iter().flat_map(|group| group.confirmed_items);
+        items.filter(|(id, _)| id.as_str() == item(2)).map(|(_, it)| it.users).sum()
+    };
+    assert_eq!(count_confirmed(), 0);
+    pass_days(world, 1).await;
+    let file = [line];
+    assert_eq!(import(world, &file).await, [0, 1, 0]);
+    assert_eq!(import(world, &file).await, [0, 0, 1]);
+    assert_eq!(count_confirmed(), 1);
+    let items = list_counts(world).into_iter().flat_map(|group| group.items);
+    let weight: f32 = items.filter(|(id, _)| id.as_str() == item(2)).map(|(_, it)| it.weight).sum();
+    assert!((0.9..=1.0).contains(&weight), "{weight}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -65,6 +65,9 @@ impl<'a> DaySums<'a> {
             let [cell] = cells.entry(name_cell(label)).or_default();
             cell.add_revenue(&label.currency, amounts);
         }
+        let feed = ListPurpose::Feed.as_str();
+        let rest_purpose =
+            if cells.keys().all(|[purpose, ..]| purpose == feed) { feed } else { OTHER };
         let (cells, rest) = fold_small_cells(cells, self.terms.k_min);
         for (names, [tally]) in cells {
             self.add_cell(day, names, &tally);
@@ -74,7 +77,7 @@ impl<'a> DaySums<'a> {
         // The shop has its orders anyway. So the rest hides only what its people saw and opened.
         if !rest.revenue.is_empty() {
             let purchases = TallyKind::Purchase.to_counts(rest.sum_kind(TallyKind::Purchase));
-            let names = [OTHER; 4].map(str::to_owned);
+            let names = [rest_purpose, OTHER, OTHER, OTHER].map(str::to_owned);
             self.add_cell(day, names, &Tally { buckets: vec![purchases], ..rest });
         }
     }
@@ -109,9 +112,8 @@ impl<'a> DaySums<'a> {
             cells: self.sum_by(Some),
             rows: self.sum_by(|all| Some(LineNames { variant: None, place: None, ..all })),
             variants: self.sum_by(|all| {
-                // Joined cells may have mails too. They stay, so that the variants of a shop without mails add up.
                 all.purpose
-                    .is_none_or(|purpose| purpose == OTHER)
+                    .is_none()
                     .then(|| LineNames { variant: all.variant, ..LineNames::default() })
             }),
             places: self.sum_by(|all| Some(LineNames { place: all.place, ..LineNames::default() })),
@@ -119,6 +121,30 @@ impl<'a> DaySums<'a> {
             revenue: tally_to_line(&total).revenue,
             incomplete_days: self.incomplete_days,
             ..v1::Report::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bailiwick_core::report::RevenueTally;
+
+    use super::*;
+
+    #[test]
+    fn an_amount_that_release_0_4_booked_on_a_day_without_lists_shows_in_all_sums() {
+        let terms = ReportTerms { first: 9, today: 9, k_min: 20, only_row: None };
+        let label = ListLabel { day: 9, currency: "EUR".into(), ..ListLabel::default() };
+        let mut sums = DaySums::new(&terms);
+        sums.add_day(
+            9,
+            Vec::new(),
+            &[(label, RevenueTally { amounts: vec![12_500], purchases: 1 })],
+        );
+        let report = sums.into_report();
+        assert_eq!(report.revenue["EUR"], 12.5);
+        for lines in [report.cells, report.days, report.rows, report.variants, report.places] {
+            assert_eq!(lines[0].revenue, report.revenue);
         }
     }
 }
