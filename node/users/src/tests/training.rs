@@ -212,7 +212,8 @@ fn a_reset_a_child_s_age_and_an_expiry_are_departures_too() {
         let counts = [left_at.plus_ms(-1), left_at].map(|at| {
             let departed =
                 DepartedUsers { model_learned_at: Some(at), run: b"run", missing_users_min: 10 };
-            read_by(replica, packs(), None, Some(departed)).user_count()
+            let people = read_by(replica, packs(), None, Some(departed));
+            people.rows().filter(|items| !items.is_empty()).count()
         });
         assert_eq!(counts, [remaining - 10, remaining]);
     };
