@@ -6,11 +6,11 @@ use bailiwick_proto::routes::Operation as Route;
 use serde_json::Value;
 
 use super::catalog::COMMON_ITEM;
-use super::exceptions::EXCEPTIONS;
+use super::exceptions::{EXCEPTIONS, LEASE_WARNING};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
-use crate::sim::shop::calls::text_at;
+use crate::sim::shop::calls::{list_at, text_at};
 
 /// One answer that an observer has got.
 pub(super) struct Observation {
@@ -67,6 +67,10 @@ struct DifferenceSearch {
     differences: BTreeMap<String, String>,
 }
 
+fn has_common_item(list: &Value) -> bool {
+    list_at(list, "/items").iter().any(|entry| text_at(entry, "/item") == COMMON_ITEM)
+}
+
 fn index_items(list: &[Value]) -> Value {
     let items = list.iter().map(|entry| (text_at(entry, "/item"), entry.clone()));
     items.filter(|(item, _)| *item != COMMON_ITEM).collect()
@@ -89,6 +93,7 @@ fn blank_exceptions(source: &str, value: &Value) -> Value {
         })),
         Value::Array(values) => {
             let mut values = Vec::from_iter(values.iter().map(|it| blank_exceptions(source, it)));
+            values.retain(|it| !it.as_str().is_some_and(|text| text.contains(LEASE_WARNING)));
             values.sort_by_cached_key(Value::to_string);
             values.into()
         }
@@ -102,6 +107,9 @@ impl DifferenceSearch {
             _ if without == with => {}
             (Value::Object(one), Value::Object(other)) => {
                 for field in BTreeSet::from_iter(one.keys().chain(other.keys())) {
+                    if field == "notices" && has_common_item(without) != has_common_item(with) {
+                        continue;
+                    }
                     let [one, other] = [one, other].map(|it| it.get(field).unwrap_or(&Value::Null));
                     self.compare_values(&format!("{path}/{field}"), one, other);
                 }

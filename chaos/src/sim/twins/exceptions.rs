@@ -11,7 +11,8 @@ pub(super) struct FieldException {
 }
 
 /// The exceptions, each under its reason. Beside them, a list is compared as a set, and without the common item: its
-/// count is released, and may move with one person.
+/// count is released, and may move with one person. If only one of two lists has it,
+/// their notices of missing data differ too.
 pub(super) const EXCEPTIONS: &[FieldException] = &[
     // Times. The person's requests take some, so the clocks of the worlds differ.
     FieldException { routes: &[], fields: &["at", "*_at", "*_ms", "until", "review_due"] },
@@ -50,6 +51,9 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
 /// The routes that no observer calls during a cut. Only the side of the catalog's leader answers them, and chance elects it.
 pub(super) const CATALOG_READS: [Route; 4] =
     [Route::GetItem, Route::ListItems, Route::GetRow, Route::ListRows];
+
+/// The warning that a lease has ended. During a cut, it tells only the time.
+pub(super) const LEASE_WARNING: &str = "does not confirm its law";
 
 /// Words of the findings that are known and not mended yet. A release has none.
 pub(super) const EXPECTED_FAILURES: &[&str] = &[];

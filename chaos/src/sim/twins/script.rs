@@ -23,7 +23,7 @@ pub(super) enum TwinStep {
     /// The domains lose each other.
     Cut,
     Heal,
-    /// The node that leads a domain's users stops, and starts again.
+    /// The node that leads a domain's users stops or loses its power, and starts again.
     Restart(UserHome),
     PassDays(u32),
 }

@@ -16,7 +16,7 @@ use super::calls::SHOP_SCOPES;
 use crate::sim::SimError;
 use crate::sim::cluster::SimCluster;
 use crate::sim::faults::cut_off_domain;
-use crate::sim::node::{SimNode, read_clock};
+use crate::sim::node::{DataLoss, SimNode, read_clock};
 use crate::sim::observe::GroupObserver;
 use crate::sim::run::wait_until_healthy;
 use crate::sim::scenario::Scenario;
@@ -132,7 +132,12 @@ impl TwinWorld {
     pub(super) async fn restart_leader(&mut self, home: UserHome) -> Result<(), SimError> {
         let name = self.find_leader(home)?.name().clone();
         if let Some(node) = self.cluster.nodes.get_mut(&name) {
-            node.stop().await;
+            // In four seeds of five it loses its power.
+            if self.cluster.seed % 5 == 2 {
+                node.stop().await;
+            } else {
+                node.cut_power(DataLoss::AppliedState, self.cluster.seed).await?;
+            }
         }
         self.cluster.start_node(&name, &self.groups).await?;
         self.wait_until_ready().await
