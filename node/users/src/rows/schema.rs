@@ -233,6 +233,10 @@ impl UsersRowKind {
 
     /// Returns the user of a key of this kind, and the part that follows.
     pub(crate) fn read_user_part(self, key: &[u8]) -> Option<(UserKey, &[u8])> {
+        // A sealed item id is long enough to pass for a user.
+        if self == Self::Counter {
+            return None;
+        }
         let (user, part) = self.strip_prefix(key)?.split_first_chunk()?;
         Some((UserKey::from_bytes(*user), part))
     }
@@ -440,7 +444,7 @@ mod tests {
             for kind in UsersRowKind::ALL {
                 let [of_user, of_day, named] =
                     [kind.user_part_key(&user, part), kind.day_key(day, part), kind.named_key(&text)];
-                prop_assert!(kind.read_user_part(&of_user) == Some((user, part)));
+                prop_assert!(kind.read_user_part(&of_user) == (kind != UsersRowKind::Counter).then_some((user, part)));
                 prop_assert_eq!(kind.read_day_part(&of_day), Some((day, part)));
                 prop_assert_eq!(kind.read_name(&named), Some(text.as_str()));
                 for key in [of_user, of_day, named] {
