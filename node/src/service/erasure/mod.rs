@@ -21,6 +21,7 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::replication::IncarnationStore;
 use bailiwick_node_users as users;
@@ -48,7 +49,7 @@ use crate::learning::FederatedLearning;
 use crate::upkeep::{UpkeepStatus, count_trace_days};
 pub(super) use from_abroad::ErasureTarget;
 pub(super) use merged_users::LocatedErasure;
-use status::{KeptDays, is_member_done, stores_to_proto};
+use status::{KeptDays, MARK_DAYS, is_member_done, stores_to_proto};
 
 /// The id of an erasure receipt.
 pub(super) struct ErasureReceiptId(pub(super) [u8; 16]);
@@ -403,9 +404,11 @@ impl ErasureService {
                     .unwrap_or_default(),
             ),
             waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),
-            unmarked: rows
-                .as_ref()
-                .map_or(Ok(true), |rows| users::read::are_dedup_hashes_expired(rows, erased))?,
+            // Before their time, the hashes would tell whether anybody else in the group has acted.
+            unmarked: self.context.now() >= erased.plus_ms(i64::from(MARK_DAYS + 1) * DAY_MS)
+                && rows
+                    .as_ref()
+                    .map_or(Ok(true), |rows| users::read::are_dedup_hashes_expired(rows, erased))?,
             epoch: shard.cipher.oldest_epoch(),
             clean_index: self.upkeep.clean_index(id, self.incarnations.last_incarnation(id).number),
             rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),

@@ -10,6 +10,9 @@ use bailiwick_proto::v1;
 
 use crate::service::user_controls::time_to_rfc3339;
 
+/// The days for which the ids of erased events are recognized.
+pub(super) const MARK_DAYS: u32 = 2;
+
 /// A store with user data: its contents, the test for a finished erasure, and the reason why data is still there.
 struct UserDataStore {
     name: &'static str,
@@ -68,7 +71,7 @@ const STORES: [UserDataStore; 12] = [
         contents: "hashes that detect repeated events, under keys that name no person",
         waits_for: "they keep erased events from counting when they are sent again",
         is_erased: |member, erasure| has_applied(member, erasure) && member.unmarked,
-        rule: ErasureRule::Retained(|_| 2),
+        rule: ErasureRule::Retained(|_| MARK_DAYS),
     },
     UserDataStore {
         name: "buffer",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_net::{VerifiedPeer, rpc};
-use bailiwick_node_users::read::{has_traces, read_sealed_name};
+use bailiwick_node_users::read::{has_traces, read_last_home, read_sealed_name};
 use bailiwick_node_users::{
     AnswerMeaning, AnswerTimes, ConsentPatch, ConsentState, KnownUser, StoredRequestFacts,
     UserAnswer, UserClaim,
@@ -87,14 +87,19 @@ impl UserAccess {
         Ok(name.await?.map(|name| NoticeSource { user, name, asked_at }))
     }
 
-    /// Without a known new home, all domains hear of the refusals that the user's pack reaches.
+    /// Earlier releases noted no new home. The refusals then go to all domains that the user's pack reaches.
     async fn queue_refusals(
         &self,
         source: &NoticeSource<'_>,
         home: &Jurisdiction,
         refusals: PassedRefusals,
     ) -> Result<(), Failure> {
+        let LocalUser { key, shard } = source.user;
         let new_home = self.read_new_home(source.user)?;
+        // A guest ends with its account's move. Its id went nowhere, and may be somebody else's abroad.
+        if new_home.is_none() && read_last_home(shard.group.reader(), key)?.is_some() {
+            return Ok(());
+        }
         let refusals = PassedRefusals {
             hops: refusals.hops + 1,
             is_to_new_home: new_home.is_some(),
