@@ -166,6 +166,7 @@ impl Upkeep {
         if read_last_scan(shard.group.reader())?.is_some_and(|last| last.has_queued_links) {
             return Ok(true);
         }
+        shard.group.read_barrier(CALL_TIMEOUT).await?;
         let mut users = list_merged_users(shard.group.reader(), None)?;
         while let Some(last) = users.last().copied() {
             self.parts.users.queue_rows(shard, users.iter().map(build_word_row).collect()).await?;
@@ -192,6 +193,8 @@ impl Upkeep {
     }
 
     async fn resume_erasures(self: &Arc<Self>, shard: &UserShard) -> Result<(), Failure> {
+        // A new leader may have yet to apply its log, and no second search follows.
+        shard.group.read_barrier(CALL_TIMEOUT).await?;
         let began = Instant::now();
         let reader = shard.group.reader().clone();
         let erasures = self
