@@ -292,7 +292,7 @@ impl UserAccess {
     ) -> Result<(u64, u32), Failure> {
         let reset = match user.shard.group.require_log_version(LogVersion::WORD_RECORD) {
             Ok(()) => user.shard.builder.plan_reset(&user.key, until)?,
-            Err(error) if until.is_some() => return Err(error.into()),
+            Err(error) if until.is_some() => return Err(error),
             Err(_) => {
                 let due = ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() };
                 Change::Expire(Expire { users: vec![due], is_reset: true, ..Expire::default() })
