@@ -238,7 +238,9 @@ test("text stays text, only web addresses become links, and the page has the wor
   const attributes = { link: "/sea-2", image: `${cluster.shop}/shop/covers/sea-2`, price: 1234.5 };
   const { revision } = await call("PATCH", "/v1/items/sea-2", { attributes });
   const request = JSON.stringify({ candidates: ["sea-1", "sea-2"], revision });
-  const texts = JSON.stringify({ heading: "Für dich", less: "Weniger davon", popular: "beliebt", editors: "beliebt" });
+  // The learned weights decide which of these reasons leads.
+  const reasons = { popular: "beliebt", rising: "beliebt", new: "beliebt", editors: "beliebt" };
+  const texts = JSON.stringify({ heading: "Für dich", less: "Weniger davon", ...reasons });
   const page = await visit(t, "/", { request, texts, lang: "de", link: "", image: "" });
   assert.ok((await readTitles(page)).includes(title));
   assert.deepEqual(await page.getByRole("link").evaluateAll((links) => links.map(({ href }) => href)), [
