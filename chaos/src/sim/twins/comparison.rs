@@ -10,10 +10,10 @@ use super::exceptions::{EXCEPTIONS, LEASE_WARNING};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
-use crate::sim::shop::calls::{list_at, text_at};
+use crate::sim::shop::calls::text_at;
 
 /// One answer that an observer has got.
-pub(super) struct Observation {
+pub(super) struct ObservedAnswer {
     pub(super) step: usize,
     pub(super) observer: Observer,
     /// The name of the route.
@@ -22,7 +22,7 @@ pub(super) struct Observation {
     pub(super) content: Value,
 }
 
-impl Observation {
+impl ObservedAnswer {
     pub(super) fn from_answer(
         step: usize,
         observer: Observer,
@@ -36,8 +36,8 @@ impl Observation {
 
 /// Returns the first difference for each observer, route and field.
 pub(super) fn compare_worlds(
-    without: &[Observation],
-    with: &[Observation],
+    without: &[ObservedAnswer],
+    with: &[ObservedAnswer],
 ) -> Vec<PromiseViolation> {
     let mut reported = BTreeSet::new();
     let mut found = Vec::new();
@@ -45,7 +45,7 @@ pub(super) fn compare_worlds(
         if one.status == other.status && one.content == other.content {
             continue;
         }
-        let Observation { step, observer, source, .. } = *one;
+        let ObservedAnswer { step, observer, source, .. } = *one;
         let mut search = DifferenceSearch { differences: BTreeMap::new() };
         if one.status == other.status {
             let [one, other] = [one, other].map(|it| blank_exceptions(source, &it.content));
@@ -65,10 +65,6 @@ pub(super) fn compare_worlds(
 struct DifferenceSearch {
     /// Both values, by the path of their field.
     differences: BTreeMap<String, String>,
-}
-
-fn has_common_item(list: &Value) -> bool {
-    list_at(list, "/items").iter().any(|entry| text_at(entry, "/item") == COMMON_ITEM)
 }
 
 fn index_items(list: &[Value]) -> Value {
@@ -107,9 +103,6 @@ impl DifferenceSearch {
             _ if without == with => {}
             (Value::Object(one), Value::Object(other)) => {
                 for field in BTreeSet::from_iter(one.keys().chain(other.keys())) {
-                    if field == "notices" && has_common_item(without) != has_common_item(with) {
-                        continue;
-                    }
                     let [one, other] = [one, other].map(|it| it.get(field).unwrap_or(&Value::Null));
                     self.compare_values(&format!("{path}/{field}"), one, other);
                 }
@@ -142,7 +135,7 @@ mod tests {
 
     fn count_differences(without: Value, with: Value) -> usize {
         let observe = |content| {
-            [Observation {
+            [ObservedAnswer {
                 step: 0,
                 observer: Observer::Visitor,
                 source: "recommend",

@@ -26,7 +26,7 @@ use std::path::Path;
 use cpu_time::ProcessTime;
 use sha2::{Digest as _, Sha256};
 
-use self::comparison::{Observation, compare_worlds};
+use self::comparison::{ObservedAnswer, compare_worlds};
 use self::exceptions::EXPECTED_FAILURES;
 pub use self::model::{ENDS_UNAIDED, LAST_WORD_HOLDS, NOTHING_IS_LOST, STAYS_FORGOTTEN};
 pub use self::observers::Observer;
@@ -42,7 +42,7 @@ use super::trace::short_hex;
 
 /// The result of a script in one world.
 struct WorldRecord {
-    observations: Vec<Observation>,
+    observations: Vec<ObservedAnswer>,
     violations: Vec<PromiseViolation>,
     trace: String,
     virtual_s: f64,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::calls::{SHOP_SCOPES, STAFF_SCOPES, token_to_caller};
 use super::catalog::{COMMON_ITEM, list_items};
-use super::comparison::Observation;
+use super::comparison::ObservedAnswer;
 use super::exceptions::CATALOG_READS;
 use super::person::PERSON_ID;
 use super::questions::{ObserverClues, is_shared_write, list_open_routes, list_row_requests};
@@ -71,7 +71,7 @@ pub(super) struct ObserverTeam {
     link: Option<LostLink>,
     /// The results of searches in files and on links.
     findings: Vec<String>,
-    pub(super) observations: Vec<Observation>,
+    pub(super) observations: Vec<ObservedAnswer>,
 }
 
 impl ObserverTeam {
@@ -183,7 +183,7 @@ impl ObserverTeam {
         let anonymous = token_to_caller("", home);
         for request in list_row_requests(world.step) {
             let answer = world.call(&anonymous, Route::Recommend, "", &request).await;
-            self.observations.push(Observation::from_answer(
+            self.observations.push(ObservedAnswer::from_answer(
                 world.step,
                 Observer::Visitor,
                 Route::Recommend,
@@ -269,7 +269,7 @@ impl ObserverTeam {
                     &clues.build_body(route, world.morning),
                 )
                 .await;
-            let observation = Observation::from_answer(world.step, observer, route, &answer);
+            let observation = ObservedAnswer::from_answer(world.step, observer, route, &answer);
             clues.note_answer(route, &observation.content);
             // The erasure's report would race with the next build.
             if matches!(route, Route::Erase | Route::EraseUser) {

@@ -13,7 +13,7 @@ use super::catalog::{COMMON_ITEM, event_to_line, name_order, name_souvenir};
 use super::model::{
     ENDS_UNAIDED, LAST_WORD_HOLDS, PersonExports, PersonModel, SouvenirFate as Fate, SouvenirRecord,
 };
-use super::script::{Channel, ItemChoice, PersonAct, PersonWord, find_other_home};
+use super::script::{ActChannel, ItemChoice, PersonAct, PersonWord, find_other_home};
 use super::world::TwinWorld;
 use crate::sim::SimError;
 use crate::sim::observe::PromiseViolation;
@@ -93,17 +93,19 @@ impl SecretPerson {
     async fn open_channel(
         &self,
         world: &TwinWorld,
-        channel: Channel,
+        channel: ActChannel,
     ) -> Result<ShopCaller, SimError> {
         let home = self.model.home;
         let browser = self.open_browser(world)?;
         Ok(match (channel, self.guests.last()) {
-            (Channel::Trip, _) => ShopCaller { edge: find_other_home(home).domain, ..browser },
+            (ActChannel::Trip, _) => ShopCaller { edge: find_other_home(home).domain, ..browser },
             // The backend would state an adult's age.
-            (Channel::Backend, _) if !self.model.is_child => world.backend(Some(PERSON_ID), home),
-            (Channel::Staff, _) => world.staff(home)?,
-            (Channel::OldToken, _) => self.old_token.clone().unwrap_or(browser),
-            (Channel::Guest, Some(guest)) => self.open_guest(world, guest, home).await?,
+            (ActChannel::Backend, _) if !self.model.is_child => {
+                world.backend(Some(PERSON_ID), home)
+            }
+            (ActChannel::Staff, _) => world.staff(home)?,
+            (ActChannel::OldToken, _) => self.old_token.clone().unwrap_or(browser),
+            (ActChannel::Guest, Some(guest)) => self.open_guest(world, guest, home).await?,
             _ => browser,
         })
     }
@@ -149,12 +151,12 @@ impl SecretPerson {
     async fn send_events(
         &self,
         world: &TwinWorld,
-        channel: Channel,
+        channel: ActChannel,
         events: &[Value],
     ) -> Result<Fate, SimError> {
         let home = self.model.home;
         let mut caller = self.open_channel(world, channel).await?;
-        if channel == Channel::Staff {
+        if channel == ActChannel::Staff {
             let lines = events.iter().map(|event| event_to_line(event, PERSON_ID, home, "granted"));
             let report = world.demand(&caller, Route::ImportEvents, lines.collect()).await?;
             let is_linked = report.get("linked").and_then(Value::as_u64) > Some(0);
@@ -181,7 +183,7 @@ impl SecretPerson {
     async fn take_items(
         &mut self,
         world: &TwinWorld,
-        channel: Channel,
+        channel: ActChannel,
         choice: &ItemChoice,
     ) -> Result<(), SimError> {
         let events = build_events(world, choice, 0);
@@ -189,7 +191,7 @@ impl SecretPerson {
         if fate != Fate::Optional && self.model.has_refused(choice.kind) {
             world.record_violation(LAST_WORD_HOLDS, "an event is linked after a refusal");
         }
-        if self.model.is_linked() && channel != Channel::Trip {
+        if self.model.is_linked() && channel != ActChannel::Trip {
             fate = Fate::InAccount;
         }
         let souvenir = SouvenirRecord { fate, kind: choice.kind, event_count: 1 };
@@ -244,7 +246,7 @@ impl SecretPerson {
     async fn say_word(
         &mut self,
         world: &TwinWorld,
-        channel: Channel,
+        channel: ActChannel,
         word: PersonWord,
     ) -> Result<(), SimError> {
         let mut caller = self.open_channel(world, channel).await?;
@@ -278,13 +280,17 @@ impl SecretPerson {
         world.demand(browser, Route::RecordEvents, json!({"events": [undo]})).await.map(drop)
     }
 
-    async fn erase_person(&mut self, world: &TwinWorld, channel: Channel) -> Result<(), SimError> {
+    async fn erase_person(
+        &mut self,
+        world: &TwinWorld,
+        channel: ActChannel,
+    ) -> Result<(), SimError> {
         let caller = self.open_channel(world, channel).await?;
-        let route = if channel == Channel::Staff { Route::EraseUser } else { Route::Erase };
+        let route = if channel == ActChannel::Staff { Route::EraseUser } else { Route::Erase };
         let request = json!({"user": PERSON_ID, "home": self.model.home.place});
         let receipt = world.demand(&caller, route, request).await?;
         self.last_erasure =
-            (channel == Channel::Browser).then(|| text_at(&receipt, "/id").to_owned());
+            (channel == ActChannel::Browser).then(|| text_at(&receipt, "/id").to_owned());
         self.model.change_fates(|_| Fate::Erased);
         self.model.permits_all = false;
         self.model.is_child = false;
@@ -317,7 +323,7 @@ impl SecretPerson {
     async fn repeat_requests(
         &mut self,
         world: &TwinWorld,
-        channel: Channel,
+        channel: ActChannel,
         erase_rest: bool,
     ) -> Result<(), SimError> {
         self.send_events(world, channel, &self.sent_events).await?;
@@ -334,7 +340,7 @@ impl SecretPerson {
     }
 
     async fn read_exports(&self, world: &TwinWorld) -> Result<PersonExports, SimError> {
-        let traveler = self.open_channel(world, Channel::Trip).await?;
+        let traveler = self.open_channel(world, ActChannel::Trip).await?;
         let mut exports = PersonExports {
             home: world.demand(&self.open_browser(world)?, Route::Export, Value::Null).await?,
             abroad: world.demand(&traveler, Route::ExportLocal, Value::Null).await?,

@@ -31,35 +31,35 @@ pub(super) enum TwinStep {
 /// One act of the person.
 #[derive(Debug, Clone)]
 pub(super) enum PersonAct {
-    Take(Channel, ItemChoice),
+    Take(ActChannel, ItemChoice),
     /// Each of several new guests says a word, takes the items, and logs in.
     VisitAsGuests {
         count: usize,
         word: Option<PersonWord>,
         choice: ItemChoice,
     },
-    Say(Channel, PersonWord),
+    Say(ActChannel, PersonWord),
     /// One token states a child's age. Later ones state no age.
     TurnOutChild,
     Complain,
     /// Takes back the last souvenir that is stored at home.
     Undo,
     Reset,
-    Erase(Channel),
+    Erase(ActChannel),
     /// Moves to the other domain.
     Move {
         erase_rest: bool,
     },
     /// Sends all earlier events, logins and the last move again.
     Repeat {
-        channel: Channel,
+        channel: ActChannel,
         erase_rest: bool,
     },
 }
 
 /// The way by which an act reaches the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Channel {
+pub(super) enum ActChannel {
     Browser,
     /// A browser in the other domain.
     Trip,
@@ -118,7 +118,7 @@ impl TwinScript {
         let first_home = writer.pick([GERMANY, TEXAS]);
         let may_move = writer.dice.random_ratio(2, 3);
         if writer.dice.random_ratio(3, 4) {
-            writer.add_act(PersonAct::Say(Channel::Browser, PersonWord::PermitAll));
+            writer.add_act(PersonAct::Say(ActChannel::Browser, PersonWord::PermitAll));
         }
         let first_take = writer.draw_take();
         writer.add_act(first_take);
@@ -127,7 +127,7 @@ impl TwinScript {
             writer.add_act(act);
         }
         if writer.dice.random() {
-            writer.add_act(PersonAct::Erase(Channel::Browser));
+            writer.add_act(PersonAct::Erase(ActChannel::Browser));
         }
         writer.steps.push(TwinStep::PassDays(1));
         Self { first_home, do_neighbors_consent: writer.dice.random(), steps: writer.steps }
@@ -160,12 +160,12 @@ impl ScriptWriter {
     }
 
     fn draw_take(&mut self) -> PersonAct {
-        use Channel as C;
+        use ActChannel as C;
         PersonAct::Take(self.pick([C::Browser, C::Trip, C::Backend, C::Staff]), self.draw_choice())
     }
 
     fn draw_act(&mut self, may_move: bool) -> PersonAct {
-        use Channel as C;
+        use ActChannel as C;
         let speaker = self.pick([C::Browser, C::Backend, C::OldToken, C::OldToken, C::Guest]);
         let refusal = self.pick(REFUSALS);
         let permission = Some(PersonWord::PermitAll);
@@ -198,7 +198,7 @@ impl ScriptWriter {
         let cut_share = match act {
             // An app repeats a move until the former home answers.
             PersonAct::Move { .. } | PersonAct::Repeat { .. } => 0.0,
-            PersonAct::Erase(_) | PersonAct::Say(Channel::OldToken, _) => 0.5,
+            PersonAct::Erase(_) | PersonAct::Say(ActChannel::OldToken, _) => 0.5,
             _ => 0.04,
         };
         if self.dice.random_bool(cut_share) {

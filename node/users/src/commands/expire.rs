@@ -17,7 +17,7 @@ use crate::crypto::UserKey;
 use crate::rows::bucket::key_to_bound;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
-use crate::rows::counters::day_of;
+use crate::rows::counters::{day_of, drop_expired_users};
 use crate::rows::departures::note_departure;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::rows::record::RetentionLimits;
@@ -59,7 +59,8 @@ pub(super) fn apply(
         })?;
     }
     for key in &change.rows {
-        if batch.get(key).is_some_and(|value| is_row_expired(key, &value, change)) {
+        let Some(value) = batch.get(key) else { continue };
+        if is_row_expired(key, &value, change) {
             match UsersRowKind::from_key(key) {
                 Some(UsersRowKind::Case) => delete_complaint(batch, key),
                 Some(UsersRowKind::LogHead) => note_expired_head(batch, key)?,
@@ -67,6 +68,10 @@ pub(super) fn apply(
                 _ => {}
             }
             batch.delete(key.clone());
+        } else if batch.log_version() >= LogVersion::COUNT_RELEASE
+            && let Some(linked) = drop_expired_users(key, &value, change)
+        {
+            batch.put_plain(key.clone(), &linked)?;
         }
     }
     if change.ends_scan {

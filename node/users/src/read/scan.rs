@@ -12,6 +12,7 @@ use super::{
     EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
 };
 use crate::crypto::{EntropySource, UserKey};
+use crate::rows::counters::drop_expired_users;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{UsersRowKind, is_row_expired};
 use crate::{RetentionLimits, RowCipher, StoredRequestFacts};
@@ -157,7 +158,7 @@ impl ScannedUser<'_> {
     }
 }
 
-/// Lists the keys of the rows of no living user that are past the times of `limits`.
+/// Lists the keys of the rows of no living user that are wholly or partly past the times of `limits`.
 pub fn list_expired_rows(
     reader: &RowReader,
     limits: &Expire,
@@ -182,7 +183,10 @@ pub fn list_expired_rows(
         let rows = scan_all(reader, &kind.prefix())?;
         found.extend(
             rows.iter()
-                .filter(|(key, value)| is_row_expired(key, value, limits))
+                .filter(|(key, value)| {
+                    is_row_expired(key, value, limits)
+                        || drop_expired_users(key, value, limits).is_some()
+                })
                 .map(|(key, _)| key.to_vec()),
         );
     }

@@ -7,12 +7,13 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::Decision;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{CounterRow, EventWitness};
+use bailiwick_proto::store::{CounterRow, EventWitness, Expire};
 use bailiwick_raft::types::LogVersion;
 
 use super::command_batch::CommandBatch;
 use super::event::UserEvent;
 use super::outcome::ApplyError;
+use super::row_cipher::decode_row;
 use super::schema::{FORMAT, UsersRowKind};
 
 /// The number of days after which a weight counts half.
@@ -198,6 +199,20 @@ pub(crate) fn set_users_aside(row: &mut CounterRow, is_first_division: bool) {
     if let Some(confirmed) = &mut row.confirmed {
         set_users_aside(confirmed, is_first_division);
     }
+}
+
+/// Returns the linked users' part of a counter whose aggregate events have all expired. Their profiles outlive events,
+/// and one of them must not keep the count of a past crowd released.
+pub(crate) fn drop_expired_users(key: &[u8], value: &[u8], limits: &Expire) -> Option<CounterRow> {
+    if UsersRowKind::from_key(key) != Some(UsersRowKind::Counter) {
+        return None;
+    }
+    let row: CounterRow = decode_row(value).ok()?;
+    let CounterRow { format, people, weight, at_ms, .. } = row;
+    let has_crowd = row.day_best > 0 || row.former_best > 0 || row.confirmed.is_some();
+    let weight = weight.min(people.into());
+    let linked = CounterRow { format, people, weight, at_ms, ..CounterRow::default() };
+    (has_crowd && at_ms < limits.counters_before_ms).then_some(linked)
 }
 
 /// Removes from an item's counter what a user with linked events added on `day`. A counter without users is

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use bailiwick_core::policy::CountFloors;
 use bailiwick_learning::{DomainLists, ItemNumbering, ItemTrends, Purchase};
+use bailiwick_proto::store::Expire;
 
 use super::anonymous_events::order;
 use super::baskets::{build_command, read_group};
@@ -148,6 +149,19 @@ fn an_erased_user_leaves_the_confirmed_count_too() {
         shop.replica.builder.erase_user(&test_user_key("a"), &UserErasure::default(), NOW);
     shop.replica.apply(erasure.unwrap()).unwrap();
     assert_eq!(shop.list_traces(), "");
+}
+
+#[test]
+fn one_linked_user_does_not_keep_the_count_of_an_expired_crowd() {
+    let mut shop = TentShop::new();
+    shop.sell(0..22, Counted);
+    shop.replica.record_events("anna", &[test_event("1", "gas", "view")]);
+    let limits = Expire { counters_before_ms: NOW.0 + 1, ..Expire::default() };
+    let rows = read::list_expired_rows(&shop.replica.reader(), &limits).unwrap();
+    shop.replica.apply(shop.replica.builder.expire(Expire { rows, ..limits }, NOW)).unwrap();
+    assert_eq!(shop.list_traces(), "");
+    assert_eq!(shop.replica.popularity.top_items(2, 9), []);
+    assert_eq!(shop.replica.popularity.top_items(1, 9).len(), 1, "her own count stays");
 }
 
 #[test]
