@@ -27,11 +27,11 @@ pub(super) fn token_to_caller(token: &str, home: UserHome) -> ShopCaller {
 }
 
 impl TwinWorld {
-    pub(super) fn user(&self, name: &str, home: UserHome) -> Result<ShopCaller, SimError> {
-        self.user_of_age(name, home, AgeBand::Adult)
+    pub(super) fn log_in(&self, name: &str, home: UserHome) -> Result<ShopCaller, SimError> {
+        self.log_in_with_age(name, home, AgeBand::Adult)
     }
 
-    pub(super) fn user_of_age(
+    pub(super) fn log_in_with_age(
         &self,
         name: &str,
         home: UserHome,

@@ -61,7 +61,7 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
             let is_neighbor = number < NEIGHBOR_COUNT;
             if is_neighbor && script.do_neighbors_consent {
                 let choices = json!({"consent": "granted", "sensitive": "yes"});
-                world.demand(&world.user(&name, home)?, Route::PutConsent, choices).await?;
+                world.demand(&world.log_in(&name, home)?, Route::PutConsent, choices).await?;
             }
             let consent = if script.do_neighbors_consent { "granted" } else { "refused" };
             for item in [COMMON_ITEM].into_iter().chain(is_neighbor.then_some(SENSITIVE_ITEM)) {

@@ -55,7 +55,7 @@ pub(super) struct PersonExports {
 pub(super) struct PersonModel {
     pub(super) home: UserHome,
     pub(super) souvenirs: BTreeMap<String, SouvenirRecord>,
-    /// The refused fields of the consent, each with the domain that was told.
+    /// The refused fields of the consent, each with the domain that has received it.
     pub(super) refusals: BTreeMap<&'static str, &'static str>,
     /// Whether the last word has permitted everything.
     pub(super) permits_all: bool,

@@ -99,7 +99,7 @@ impl ObserverTeam {
                     .map(|item| json!({"id": item, "item": item, "kind": "purchase"})),
             );
             for name in REFUSING_VISITORS {
-                let visitor = world.user(name, home)?;
+                let visitor = world.log_in(name, home)?;
                 world.demand(&visitor, Route::PutConsent, json!({"consent": "refused"})).await?;
                 world.demand(&visitor, Route::RecordEvents, json!({"events": events})).await?;
             }
@@ -119,7 +119,7 @@ impl ObserverTeam {
             .demand(&world.backend(Some(PERSON_ID), home), Route::CreateToken, json!({}))
             .await?;
         let token = text_at(&minted, "/data_page").rsplit('#').next().unwrap_or_default();
-        let stranger = world.user("stranger", home)?;
+        let stranger = world.log_in("stranger", home)?;
         let mut routes = list_open_routes(USER_SCOPES);
         let secret_count = self.observations.len();
         let clues = ObserverClues::new(home, world.step, token);
@@ -157,7 +157,7 @@ impl ObserverTeam {
         if let Some(link) = self.link.clone().filter(|link| link.has_ended) {
             let routes = self.draw_routes(world, USER_SCOPES);
             for caller in
-                [token_to_caller(&link.token, link.home), world.user("stranger", link.home)?]
+                [token_to_caller(&link.token, link.home), world.log_in("stranger", link.home)?]
             {
                 let clues = ObserverClues::new(link.home, world.step, &link.token);
                 self.call_routes(world, Observer::LinkHolder, &caller, &routes, clues).await;
@@ -196,13 +196,13 @@ impl ObserverTeam {
             ..ObserverClues::new(home, world.step, &guest.bearer)
         };
         let routes = self.draw_routes(world, USER_SCOPES);
-        let account = world.user(&format!("visitor-in-{}", home.domain), home)?;
+        let account = world.log_in(&format!("visitor-in-{}", home.domain), home)?;
         self.call_routes(world, Observer::Visitor, &account, &routes, guess()).await;
         let [refuser, ..] = REFUSING_VISITORS;
         self.call_routes(
             world,
             Observer::Visitor,
-            &world.user(refuser, home)?,
+            &world.log_in(refuser, home)?,
             &[Route::RecordEvents],
             guess(),
         )

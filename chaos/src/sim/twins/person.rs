@@ -74,7 +74,7 @@ impl SecretPerson {
 
     fn open_browser(&self, world: &TwinWorld) -> Result<ShopCaller, SimError> {
         let age = if self.model.is_child { AgeBand::Unknown } else { AgeBand::Adult };
-        world.user_of_age(PERSON_ID, self.model.home, age)
+        world.log_in_with_age(PERSON_ID, self.model.home, age)
     }
 
     async fn open_guest(
@@ -84,7 +84,7 @@ impl SecretPerson {
         home: UserHome,
     ) -> Result<ShopCaller, SimError> {
         if self.model.is_child {
-            return world.user_of_age(name, home, AgeBand::Unknown);
+            return world.log_in_with_age(name, home, AgeBand::Unknown);
         }
         world.guest(name, home).await
     }
@@ -260,7 +260,7 @@ impl SecretPerson {
 
     async fn turn_out_child(&mut self, world: &TwinWorld) -> Result<(), SimError> {
         let age = "12".parse().map_err(SimError::from_error)?;
-        let child = world.user_of_age(PERSON_ID, self.model.home, age)?;
+        let child = world.log_in_with_age(PERSON_ID, self.model.home, age)?;
         let view = json!({"id": name_order(world.step), "item": COMMON_ITEM, "kind": "view"});
         world.demand(&child, Route::RecordEvents, json!({"events": [view]})).await?;
         self.model.is_child = true;
@@ -371,7 +371,7 @@ impl SecretPerson {
         Ok(())
     }
 
-    /// Checks that the last erasure is done. Nobody has read its report before.
+    /// Checks that the last erasure is done. Its report is unread until then.
     pub(super) async fn check_erasure_report(&self, world: &TwinWorld) -> Result<(), SimError> {
         let Some(id) = &self.last_erasure else { return Ok(()) };
         let answer =
