@@ -251,6 +251,13 @@ impl Ledger {
         self.machines.admitted_keys.get(&process).map(Vec::as_slice)
     }
 
+    /// Returns the hash of the key with which each node and router of a domain last joined, by name.
+    pub fn list_admitted_keys(&self, domain: &DomainId) -> BTreeMap<String, Vec<u8>> {
+        let own =
+            self.machines.admitted_keys.iter().filter(|(process, _)| process.domain == *domain);
+        own.map(|(process, key)| (process.name.to_string(), key.clone())).collect()
+    }
+
     /// Returns all issuing keys that a domain has had, the newest last.
     pub fn issuers_of(&self, domain: &DomainId) -> &[NamedKey] {
         self.machines.issuers.get(domain).map_or(&[], Vec::as_slice)

@@ -1,4 +1,4 @@
-//! The certificates of a running node or router. They follow their files, and short-lived ones renew themselves.
+//! The certificates of a running node or router. They follow their files, and those of an issuing key renew themselves.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::time::DAY_SECONDS;
+use bailiwick_core::time::{DAY_MS, DAY_SECONDS};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::enrollment_client::EnrollmentClient;
 use bailiwick_proto::edge::{Credentials, Issuer, RenewRequest};
@@ -15,16 +15,22 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, interval, timeout};
 
 use crate::certificates::authority::BACKDATING_MS;
+use crate::certificates::trust::{CERTIFICATE_FILE, KEY_FILE};
 use crate::certificates::{
-    CertificateDetails, FILE_CHECK_INTERVAL, FileStamps, read_credentials, write_credentials,
+    CertificateDetails, FILE_CHECK_INTERVAL, FileStamps, read_credentials, read_revocations,
+    write_credentials, write_revocations,
 };
 use crate::grpc::{ChannelFactory, status_to_failure};
-use crate::tls::{PeerVerifier, TlsError};
+use crate::tls::{PeerRefusal, PeerVerifier, TlsError};
 use crate::{ExpectedPeer, ProcessRole, TlsCredentials, TrustBundle};
 
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a renewal that failed.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(5);
+/// The pause after a renewal by an issuing key that the ledger does not name yet.
+const REPEAT_PAUSE: Duration = Duration::from_secs(60);
+/// From here on, the end of the issuing key shortens the time for which a region may be off.
+const ISSUER_DAYS_MIN: i64 = 120;
 
 type UpkeepResult = Result<(), Box<dyn Error + Send + Sync>>;
 
@@ -61,9 +67,12 @@ impl ProcessCertificates {
     /// # Errors
     /// [`TlsError`], which names the wrong file.
     pub fn load(credentials_dir: &Path, trust_dir: &Path) -> Result<Self, TlsError> {
+        let credentials = Arc::new(TlsCredentials::load(credentials_dir)?);
+        let verifier = PeerVerifier::new(&TrustBundle::load(trust_dir)?)?;
+        verifier.add_revocations(&read_revocations(credentials_dir)?);
         Ok(Self {
-            credentials: Arc::new(TlsCredentials::load(credentials_dir)?),
-            verifier: PeerVerifier::new(&TrustBundle::load(trust_dir)?)?,
+            credentials,
+            verifier,
             credentials_dir: credentials_dir.to_owned(),
             trust_dir: trust_dir.to_owned(),
             state: Mutex::default(),
@@ -104,6 +113,9 @@ impl ProcessCertificates {
         if newer.identity() != self.credentials.identity() {
             return Err(format!("the new certificate is that of {}", newer.identity()).into());
         }
+        if newer.certificate_chain() == self.credentials.certificate_chain() {
+            return Ok(());
+        }
         self.verifier.check_own(newer)?;
         self.credentials.cell.replace(&newer.cell);
         Ok(())
@@ -114,10 +126,14 @@ impl ProcessCertificates {
         let mut ticks = interval(FILE_CHECK_INTERVAL);
         let mut read = FileStamps::default();
         let mut next_try = Instant::now();
+        let mut saved_count = 0;
+        let certificate_file = self.credentials_dir.join(CERTIFICATE_FILE);
+        let key_file = self.credentials_dir.join(KEY_FILE);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let stamps = FileStamps::read(&[&self.credentials_dir, &self.trust_dir]);
+            saved_count = self.save_revocations(saved_count);
+            let stamps = FileStamps::read(&[&certificate_file, &key_file, &self.trust_dir]);
             // A certificate may be refused only because it has not begun yet.
             if stamps != read || self.state.lock().reload_failure.is_some() {
                 read = stamps;
@@ -130,12 +146,26 @@ impl ProcessCertificates {
                 Some(_) if Instant::now() < next_try => {}
                 Some(issuer) => {
                     let failure = self.renew(&issuer).await.err().map(|why| why.to_string());
-                    next_try = Instant::now() + RENEWAL_PAUSE;
+                    let repeats = failure.is_none()
+                        && is_due(&self.credentials.details(), &issuer, system_clock());
+                    next_try = Instant::now() + if repeats { REPEAT_PAUSE } else { RENEWAL_PAUSE };
                     self.state.lock().renewal_failure = failure;
                 }
                 None => self.state.lock().renewal_failure = None,
             }
         }
+    }
+
+    /// Writes the revocations if there are more than `saved_count`, and returns their number. The folder may be read-only.
+    pub(crate) fn save_revocations(&self, saved_count: usize) -> usize {
+        let Some(known) = self.verifier.find_more_revocations(saved_count) else {
+            return saved_count;
+        };
+        let count = known.len();
+        if let Err(error) = write_revocations(&self.credentials_dir, known) {
+            tracing::warn!(%error, "after a restart, this process must hear of the revocations again");
+        }
+        count
     }
 
     async fn renew(&self, issuer: &Issuer) -> UpkeepResult {
@@ -147,8 +177,15 @@ impl ProcessCertificates {
         let mut client =
             EnrollmentClient::new(self.channels(RENEWAL_TIMEOUT).create_channel(address, nodes)?);
         let answer = timeout(RENEWAL_TIMEOUT, client.renew(RenewRequest {})).await?;
-        let chain = answer.map_err(status_to_failure)?.into_inner().chain;
-        // The answer is checked first, so that a wrong one can't replace a good file.
+        self.install_chain(answer.map_err(status_to_failure)?.into_inner().chain)
+    }
+
+    /// Takes a new certificate for the process's key, and stores it.
+    ///
+    /// # Errors
+    /// The reason why peers would refuse it, or why it can't be stored.
+    pub fn install_chain(&self, chain: Vec<Vec<u8>>) -> UpkeepResult {
+        // The chain is checked first, so that a wrong one can't replace a good file.
         let key = read_credentials(&self.credentials_dir)?.key;
         self.adopt(&TlsCredentials::from_der(Credentials { chain: chain.clone(), key })?)?;
         write_credentials(&self.credentials_dir, &Credentials { chain, key: Vec::new() })?;
@@ -175,21 +212,32 @@ impl ProcessCertificates {
     /// Returns why peers refuse this process, and the remedy.
     pub fn find_refusal(&self) -> Option<String> {
         let refusal = self.verifier.check_own(&self.credentials).err()?;
-        Some(format!(
-            "peers refuse this process's certificate ({refusal}): check the clock, then give it a new \
-             certificate or a new invitation"
-        ))
+        let renews = self.credentials.details().len() > 1;
+        let remedy = match &refusal {
+            PeerRefusal::Chain { is_expired: true, .. } if renews => {
+                "check the clock, then run `bailiwick cluster revive`"
+            }
+            PeerRefusal::Chain { is_expired: true, .. } => {
+                "check the clock, then replace it with `bailiwick pki issue`"
+            }
+            _ => "give it a new certificate or a new invitation",
+        };
+        Some(format!("peers refuse this process's certificate ({refusal}): {remedy}"))
     }
 
     /// Returns the things to put right before peers refuse this process.
     pub fn list_warnings(&self) -> Vec<String> {
         let expiries = self.expiries();
-        let renews = expiries.iter().any(|end| end.certificate == "issuer");
+        let signer = self.credentials.details().into_iter().nth(1);
+        let renews = signer.is_some();
+        // The issuing keys of releases up to 0.4 last 56 days, and warn for 14.
+        let life_days = signer.map_or(0, |key| (key.not_after.0 - key.not_before.0) / DAY_MS);
+        let issuer_days_min = ISSUER_DAYS_MIN.min(life_days / 4);
         let ends = expiries.iter().filter_map(|end| {
             let (what, days_min, remedy) = match end.certificate {
                 "own" if renews => ("the certificate", 0, "see why it is not renewed"),
                 "own" => ("the certificate", 30, "replace it with `bailiwick pki issue`"),
-                "issuer" => ("the issuing key", 14, "run `bailiwick cluster issuer`"),
+                "issuer" => ("the issuing key", issuer_days_min, "run `bailiwick cluster issuer`"),
                 _ => ("the domain's root", 180, "add a new one to trust.toml"),
             };
             let days = end.seconds_left / DAY_SECONDS;
@@ -214,5 +262,7 @@ pub(crate) fn is_due(chain: &[CertificateDetails], issuer: &Issuer, now: UnixMil
     let made = Some(own.not_before.0 + BACKDATING_MS).filter(|made| *made < own.not_after.0);
     let made = made.unwrap_or(own.not_before.0);
     let is_old = now.0 > made + (own.not_after.0 - made) / 3;
-    signer.key_hash() != issuer.key || is_old && own.not_after < signer.not_after
+    !own.is_valid_at(now)
+        || signer.key_hash() != issuer.key
+        || is_old && own.not_after < signer.not_after
 }

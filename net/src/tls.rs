@@ -3,6 +3,7 @@
 //! The CA of the domain that a certificate names must have signed the certificate. So no other domain can issue one
 //! for an `eu` node. DNS names are not checked.
 
+mod grace;
 mod rustls_verifier;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,8 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 
+use self::grace::GracePeriod;
+pub use self::grace::GraceScope;
 use self::rustls_verifier::RustlsVerifier;
 pub use self::rustls_verifier::is_expired_certificate;
 use crate::certificates::identity::{
@@ -88,7 +91,7 @@ pub enum PeerRefusal {
         domain: DomainId,
         /// The library's message.
         reason: String,
-        /// True if a certificate of the chain is past its end.
+        /// True if a certificate of the chain is past its end, or has not begun.
         is_expired: bool,
     },
     /// The domain has revoked the certificate, or the key that signed it.
@@ -110,6 +113,7 @@ pub struct PeerVerifier {
     trust: SharedTrust,
     domains: RwLock<BTreeMap<DomainId, DomainRoots>>,
     revocations: RwLock<Vec<Revocation>>,
+    grace: RwLock<Option<GracePeriod>>,
     connections: OpenConnections,
     refusal_log: LogThrottle,
     provider: Arc<CryptoProvider>,
@@ -138,6 +142,7 @@ impl PeerVerifier {
             trust: SharedTrust::new(bundle.clone()),
             domains: RwLock::default(),
             revocations: RwLock::default(),
+            grace: RwLock::default(),
             connections: OpenConnections::default(),
             refusal_log: LogThrottle::new(HANDSHAKE_LOG_INTERVAL),
             provider: Arc::new(rustls::crypto::ring::default_provider()),
@@ -186,6 +191,17 @@ impl PeerVerifier {
         }
     }
 
+    /// Returns the revocations, if there are more than `count`.
+    pub(crate) fn find_more_revocations(&self, count: usize) -> Option<Vec<Revocation>> {
+        let known = self.revocations.read();
+        (known.len() > count).then(|| known.clone())
+    }
+
+    /// Overlooks the dates of some certificates of `domain` for an hour.
+    pub fn begin_grace(&self, domain: DomainId, scope: GraceScope) {
+        *self.grace.write() = Some(GracePeriod { domain, scope, began: UnixTime::now() });
+    }
+
     /// Calls `cut` once `chain` is no longer trusted, as long as the guard exists.
     pub(crate) fn guard_connection(
         &self,
@@ -215,7 +231,11 @@ impl PeerVerifier {
         self.verify_chain(&credentials.certificate_chain(), UnixTime::now())
     }
 
-    fn verify_chain(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), PeerRefusal> {
+    pub(crate) fn verify_chain(
+        &self,
+        chain: &[CertificateDer<'_>],
+        at: UnixTime,
+    ) -> Result<(), PeerRefusal> {
         let (own, intermediates) = chain.split_first().ok_or(IdentityError::Uris { found: 0 })?;
         self.verify_peer(PeerTlsRole::Client, &ExpectedPeer::AnyMember, own, intermediates, at)
             .map(drop)
@@ -254,6 +274,8 @@ impl PeerVerifier {
         }
         let domain = &identity.domain;
         let intermediates = if identity.role.needs_root() { &[] } else { intermediates };
+        let shift = |grace: &GracePeriod| grace.shift_time(&identity, certificate, now);
+        let now = self.grace.read().as_ref().and_then(shift).unwrap_or(now);
         let domains = self.domains.read();
         let roots = domains.get(domain).ok_or_else(|| PeerRefusal::Domain(domain.clone()))?;
         let chained = match peer_role {
@@ -270,7 +292,10 @@ impl PeerVerifier {
             reason: error.to_string(),
             is_expired: matches!(
                 error,
-                rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { .. })
+                rustls::Error::InvalidCertificate(
+                    CertificateError::ExpiredContext { .. }
+                        | CertificateError::NotValidYetContext { .. }
+                )
             ),
         })?;
         if self.is_revoked(&identity, [certificate].into_iter().chain(intermediates)) {

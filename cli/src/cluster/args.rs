@@ -86,11 +86,13 @@ pub(super) enum ClusterCommand {
     },
     /// End certificates at once, and cut their connections.
     Revoke(RevokeArgs),
-    /// Give a node a new issuing key for eight weeks. All certificates then renew themselves.
+    /// Give a node a new issuing key for three years. All certificates then renew themselves.
     Issuer {
-        /// The node.
-        name: NodeName,
+        /// The node. The default is the one with the present key, or else another one that answers.
+        name: Option<NodeName>,
     },
+    /// Give new certificates to nodes and routers that were off until theirs ended. Start them first.
+    Revive,
     /// Give all nodes the key of a new epoch, or the newest one if some lack it. The next scan renews all data keys.
     NewEpoch,
     /// Replace the domain's receipt key and the cluster's secret, for example after a node was stolen.

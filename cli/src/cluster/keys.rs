@@ -9,13 +9,13 @@ use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_node::keys::vouch_for_seed;
 use bailiwick_node_users::crypto::SecretKey;
 use bailiwick_proto::edge::operation::Action;
-use bailiwick_proto::edge::{Credentials, EpochKey};
+use bailiwick_proto::edge::{Credentials, EpochKey, KnownNode};
 
 use super::OperatorSession;
 use super::survey::ClusterSurvey;
 use crate::setup::{OperationError, print_line, read_or_empty};
 
-const ISSUER_LIFETIME: Duration = Duration::from_secs(8 * 7 * 24 * 60 * 60);
+const ISSUER_LIFETIME: Duration = Duration::from_secs(3 * 365 * 24 * 60 * 60);
 
 impl OperatorSession {
     pub(super) fn create_issuer(&self) -> Result<Credentials, OperationError> {
@@ -23,12 +23,33 @@ impl OperatorSession {
         Ok(self.folder.load_root()?.create_issuer(&name, ISSUER_LIFETIME)?)
     }
 
-    pub(super) async fn appoint_issuer(&self, name: &NodeName) -> Result<(), OperationError> {
+    /// Returns the node with the issuing key if it answers, and else another one that does.
+    fn choose_issuer<'a>(
+        &'a self,
+        survey: &'a ClusterSurvey,
+    ) -> Result<&'a KnownNode, OperationError> {
+        let present = survey.report.issuer.as_ref().map(|issuer| &issuer.address);
+        let living = self.own_nodes(survey).filter(|node| {
+            survey.statuses_in(self.domain()).any(|it| it.node == node.name && it.reachable)
+        });
+        living
+            .min_by_key(|node| Some(&node.edge_address) != present)
+            .ok_or_else(|| OperationError::refused("no node can take the issuing key"))
+    }
+
+    pub(super) async fn appoint_issuer(
+        &self,
+        name: Option<&NodeName>,
+    ) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
-        self.apply_at(self.find_node(&survey, name)?, Action::InstallIssuer(self.create_issuer()?))
-            .await?;
+        let node = match name {
+            Some(name) => self.find_node(&survey, name)?,
+            None => self.choose_issuer(&survey)?,
+        };
+        self.apply_at(node, Action::InstallIssuer(self.create_issuer()?)).await?;
+        let name = &node.name;
         eprintln!(
-            "{name} has a new issuing key for eight weeks. Nodes and routers renew their certificates within seconds."
+            "{name} has a new issuing key for three years. Nodes and routers renew their certificates within seconds."
         );
         Ok(())
     }
@@ -40,10 +61,10 @@ impl OperatorSession {
         leaving: &[NodeName],
     ) -> Result<(), OperationError> {
         let is_leaving = |name: &str| leaving.iter().any(|left| left.as_str() == name);
-        let address = survey.report.issuer.as_ref().map(|issuer| &issuer.address);
+        let Some(present) = &survey.report.issuer else { return Ok(()) };
         if !self
             .own_nodes(survey)
-            .any(|node| is_leaving(&node.name) && Some(&node.edge_address) == address)
+            .any(|node| is_leaving(&node.name) && node.edge_address == present.address)
         {
             return Ok(());
         }
@@ -52,10 +73,11 @@ impl OperatorSession {
             .find(|node| node.reachable && !is_leaving(&node.node));
         let successor = successor
             .ok_or_else(|| OperationError::refused("no other node can take the issuing key"))?;
-        self.appoint_issuer(&successor.node.parse().map_err(OperationError::refused)?).await?;
-        eprintln!(
-            "The former issuing key still counts. End it with `bailiwick cluster revoke --former-issuers`."
-        );
+        let successor: NodeName = successor.node.parse().map_err(OperationError::refused)?;
+        self.appoint_issuer(Some(&successor)).await?;
+        // The disk that leaves could otherwise make nodes for years.
+        self.state(Action::RevokeKey(present.key.clone())).await?;
+        eprintln!("The former issuing key is revoked.");
         Ok(())
     }
 

@@ -12,6 +12,7 @@ mod invite;
 mod keys;
 mod members;
 mod recover;
+mod revive;
 mod revoke;
 mod roster;
 mod server_keys;
@@ -44,7 +45,8 @@ impl ClusterArgs {
                 open()?.recover(&lost, accept_loss).await
             }
             ClusterCommand::Revoke(args) => open()?.revoke(&args).await,
-            ClusterCommand::Issuer { name } => open()?.appoint_issuer(&name).await,
+            ClusterCommand::Issuer { name } => open()?.appoint_issuer(name.as_ref()).await,
+            ClusterCommand::Revive => revive::revive_domains(&access).await,
             ClusterCommand::NewEpoch => open()?.spread_epoch().await,
             ClusterCommand::NewKeys => open()?.replace_keys().await,
             ClusterCommand::Trust => open()?.spread_trust().await,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeName;
 use bailiwick_net::grpc::{ChannelFactory, status_to_failure};
-use bailiwick_net::tls::{PeerVerifier, is_expired_certificate};
+use bailiwick_net::tls::{GraceScope, PeerVerifier, is_expired_certificate};
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::operation::Action;
@@ -36,6 +36,8 @@ const WAIT_MAX: Duration = Duration::from_secs(120);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// A statement is tried this long, which outlasts an election.
 pub(super) const STATEMENT_TIME_MAX: Duration = Duration::from_secs(20);
+
+const EXPIRY_REMEDY: &str = "check the clocks, then run `bailiwick cluster revive`";
 
 pub(super) struct OperatorSession {
     pub(super) folder: OperatorFolder,
@@ -72,6 +74,10 @@ fn load_credentials(folder: &OperatorFolder) -> Result<TlsCredentials, Operation
     if own.is_dir() {
         return Ok(TlsCredentials::load(&own)?);
     }
+    create_credentials(folder)
+}
+
+fn create_credentials(folder: &OperatorFolder) -> Result<TlsCredentials, OperationError> {
     let identity = format!(
         "spiffe://{}/domain/{}/region/any/operator/root",
         folder.bundle.cluster, folder.domain
@@ -84,11 +90,32 @@ fn load_credentials(folder: &OperatorFolder) -> Result<TlsCredentials, Operation
 impl OperatorSession {
     pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
         let folder = OperatorFolder::open(access)?;
+        let credentials = load_credentials(&folder)?;
+        Self::with_credentials(access, folder, credentials)
+    }
+
+    /// Opens a session by the root key. The operator's own certificate may have ended with the others.
+    pub(super) fn open_with_root(access: &AccessArgs) -> Result<Self, OperationError> {
+        let folder = OperatorFolder::open(access)?;
+        let credentials = create_credentials(&folder)?;
+        Self::with_credentials(access, folder, credentials)
+    }
+
+    fn with_credentials(
+        access: &AccessArgs,
+        folder: OperatorFolder,
+        credentials: TlsCredentials,
+    ) -> Result<Self, OperationError> {
         let verifier = PeerVerifier::new(&folder.bundle)?;
-        let credentials = Arc::new(load_credentials(&folder)?);
+        let credentials = Arc::new(credentials);
         verifier.add_revocations(&folder.read_roster(&folder.domain)?.revocations());
         let channels = ChannelFactory::new(Arc::clone(&verifier), credentials, CONNECT_TIMEOUT);
         Ok(Self { folder, verifier, channels, first_contact: access.node.clone() })
+    }
+
+    /// Also talks to nodes whose certificates have ended. Such a session must send no secret.
+    pub(super) fn accept_ended_certificates(&self) {
+        self.verifier.begin_grace(self.folder.domain.clone(), GraceScope::AnyKey);
     }
 
     pub(super) fn domain(&self) -> &str {
@@ -117,7 +144,7 @@ impl OperatorSession {
         Ok(OperationsClient::new(self.channels.create_channel(address.clone(), peer)?))
     }
 
-    async fn ask(&self, address: HostAddress) -> Result<ClusterSurvey, OperationError> {
+    pub(super) async fn ask(&self, address: HostAddress) -> Result<ClusterSurvey, OperationError> {
         let answer = self
             .connect(&address, self.any_node())?
             .get_report(with_timeout(ReportRequest {}))
@@ -137,6 +164,9 @@ impl OperatorSession {
             OperationError::Node { failure, .. } if failure.kind == ErrorKind::Broken => {
                 Some(failure.message)
             }
+            OperationError::ExpiredCertificate { .. } => {
+                Some(format!("its certificate has ended: {EXPIRY_REMEDY}"))
+            }
             _ => None,
         }
     }
@@ -152,7 +182,7 @@ impl OperatorSession {
         let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
         let survey = choose_survey(asked).await.map_err(|last| {
             let remedy = if matches!(last, Some(OperationError::ExpiredCertificate { .. })) {
-                "follow `All certificates have ended` in the runbook"
+                EXPIRY_REMEDY
             } else {
                 "check that one runs, or name it with --node"
             };
@@ -229,7 +259,7 @@ impl OperatorSession {
         })
     }
 
-    async fn send(
+    pub(super) async fn send(
         &self,
         address: &HostAddress,
         peer: ExpectedPeer,

@@ -32,12 +32,7 @@ fn format_time(time: UnixMillis) -> String {
 /// Checks that the invitation holds by this machine's clock.
 pub(super) fn check_validity(invited: &TlsCredentials) -> Result<(), OperationError> {
     let now = system_clock();
-    let Some(own) = invited
-        .details()
-        .into_iter()
-        .next()
-        .filter(|own| !(own.not_before..=own.not_after).contains(&now))
-    else {
+    let Some(own) = invited.details().into_iter().next().filter(|own| !own.is_valid_at(now)) else {
         return Ok(());
     };
     let end = format_time(own.not_after);

@@ -123,7 +123,8 @@ impl TlsCredentials {
         self.cell.details()
     }
 
-    pub(crate) fn certificate_chain(&self) -> Vec<CertificateDer<'static>> {
+    /// Returns the certificates, the process's own first.
+    pub fn certificate_chain(&self) -> Vec<CertificateDer<'static>> {
         self.cell.current().cert.clone()
     }
 }

@@ -50,6 +50,11 @@ impl CertificateDetails {
         hash_public_key(&self.public_key)
     }
 
+    /// Returns whether the certificate has begun at `now`, and has not ended.
+    pub fn is_valid_at(&self, now: UnixMillis) -> bool {
+        (self.not_before..=self.not_after).contains(&now)
+    }
+
     /// Returns the time until the certificate ends. It is negative afterwards.
     pub fn seconds_left(&self, now: UnixMillis) -> i64 {
         self.not_after.0.saturating_sub(now.0) / 1000

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! root key (with the operator) ─ signs ─> operators, invitations, long-lived certificates
-//!                              └ signs ─> issuing key (on one node, some weeks) ─ signs ─> nodes, routers (some days)
+//!                              └ signs ─> issuing key (on one node, 3 years) ─ signs ─> nodes, routers (180 days)
 //! ```
 
 pub(crate) mod authority;
@@ -12,6 +12,7 @@ mod file_stamps;
 pub mod identity;
 mod open_connections;
 pub mod pki;
+mod revocation_file;
 #[cfg(test)]
 mod tests;
 pub mod trust;
@@ -23,3 +24,5 @@ pub use details::is_name_revoked;
 pub use details::{CertificateDetails, hash_public_key};
 pub use file_stamps::{FILE_CHECK_INTERVAL, FileStamps};
 pub(crate) use open_connections::{ConnectionGuard, OpenConnections};
+pub(crate) use revocation_file::read_revocations;
+pub use revocation_file::write_revocations;

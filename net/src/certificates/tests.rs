@@ -3,15 +3,18 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY;
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
+use rustls::pki_types::UnixTime;
 
 use super::pki::{self, CertificateLifetimes};
 use super::*;
 use crate::renewal::{ProcessCertificates, is_due};
-use crate::tls::PeerVerifier;
+use crate::tls::{GraceScope, PeerVerifier};
 use crate::{ProcessIdentity, TrustBundle};
 
 struct Domain {
@@ -142,6 +145,7 @@ fn a_certificate_is_due_after_a_third_of_its_life_or_with_a_new_issuing_key() {
     let key = || eu.issuer.details.key_hash();
     assert!(!due(&eu.issuer, key(), 47) && due(&eu.issuer, key(), 49));
     assert!(due(&eu.issuer, vec![1], 0));
+    assert!(due(&eu.issuer, key(), -2), "a clock that ran ahead has dated it");
     assert!(!due(&eu.root, key(), 100), "the operator replaces what the root has signed");
 }
 
@@ -156,4 +160,46 @@ fn only_the_holder_of_a_key_can_join_with_it() {
     assert!(is_proven(&joined, b"this one"));
     assert!(!is_proven(&thief, b"this one") && !is_proven(&joined, b"another"));
     assert!(!is_possession_proven(&joined.public_key(), b"this one", &[]));
+}
+
+#[test]
+fn a_grace_covers_the_ended_certificates_of_admitted_keys_for_an_hour() {
+    let eu = Domain::new();
+    let key = NewKey::generate().unwrap();
+    let hash = hash_public_key(&key.public_key());
+    let accepts = |process: &str, key: &NewKey, minutes: u64| {
+        let holder = identity(process);
+        let ended = eu.root.certify_key(&holder, &key.public_key(), UnixMillis(0), Duration::ZERO);
+        let chain = Vec::from_iter(ended.unwrap().chain.into_iter().map(Into::into));
+        let later = Duration::from_secs(UnixTime::now().as_secs() + minutes * 60);
+        eu.verifier.verify_chain(&chain, UnixTime::since_unix_epoch(later)).is_ok()
+    };
+    eu.verifier.begin_grace("us".parse().unwrap(), GraceScope::AnyKey);
+    assert!(!accepts("router/a", &key, 1));
+
+    let admitted = GraceScope::AdmittedKeys([("a".into(), hash.clone())].into());
+    eu.verifier.begin_grace("eu".parse().unwrap(), admitted);
+    assert!(accepts("router/a", &key, 1));
+    assert!(!accepts("router/a", &key, 61));
+    assert!(!accepts("router/a", &NewKey::generate().unwrap(), 1));
+    assert!(!accepts("router/b", &key, 1) && !accepts("operator/a", &key, 1));
+
+    let revoked = Revocation { domain: "eu".into(), key: hash, ..Revocation::default() };
+    eu.verifier.add_revocations(&[revoked]);
+    assert!(!accepts("router/a", &key, 1));
+}
+
+#[test]
+fn a_restarted_router_still_refuses_a_revoked_node() {
+    let eu = Domain::new();
+    write_credentials(&eu.path("own"), &certify(&eu.issuer, "router/edge")).unwrap();
+    let start = || ProcessCertificates::load(&eu.path("own"), &eu.path("trust")).unwrap();
+    let stolen = TlsCredentials::from_der(certify(&eu.issuer, "node/a")).unwrap();
+    let router = start();
+    assert!(router.verifier.check_own(&stolen).is_ok());
+    let key = stolen.details()[0].key_hash();
+    let revoked = Revocation { domain: "eu".into(), key, ..Revocation::default() };
+    router.verifier.add_revocations(&[revoked]);
+    assert_eq!(router.save_revocations(0), 1);
+    assert!(start().verifier.check_own(&stolen).is_err());
 }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::ErrorCollector;
 
 const ABSENCE_SECONDS_DEFAULT: u32 = 300;
-const CERTIFICATE_SECONDS_DEFAULT: u32 = 7 * 24 * 60 * 60;
+const CERTIFICATE_SECONDS_DEFAULT: u32 = 180 * 24 * 60 * 60;
 /// Shorter times would end before the checks that they start.
 const SECONDS_MIN: u32 = 10;
 const REQUEST_TIMEOUT_MS_DEFAULT: u32 = 1000;

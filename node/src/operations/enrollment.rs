@@ -116,7 +116,8 @@ grpc_service!(
         ) -> Result<Response<Credentials>, Status> {
             let (process, certificate) = read_caller(&request)?;
             self.cluster.order.confirm_view(CONFIRMATION_TIMEOUT).await?;
-            let issuer = self.current_issuer().ok_or_else(|| {
+            let issuer = self.current_issuer().or_else(|| self.find_waiting_issuer());
+            let issuer = issuer.ok_or_else(|| {
                 Failure::new(ErrorKind::Unavailable, "that node lacks the issuing key")
             })?;
             if !self.is_admitted(&process, &certificate.key_hash()) {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_net::certificates::{CertificateAuthority, NewKey, write_credentials};
+use bailiwick_net::certificates::{CertificateAuthority, FileStamps, NewKey, write_credentials};
+use bailiwick_net::tls::GraceScope;
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_proto::edge::Credentials;
 use bailiwick_proto::failure::Failure;
@@ -16,7 +17,20 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use super::OperatorService;
 use super::operator::to_failure;
 
+/// Certificates are dated back by this much. Peers would refuse those of a clock that is further ahead.
+const SIGNING_SKEW_MS_MAX: i64 = 60 * 60 * 1000;
+
 impl OperatorService {
+    /// Takes a certificate from the operator, and lets the domain's other machines in to renew theirs.
+    pub(super) fn revive_node(&self, chain: Vec<Vec<u8>>) -> Result<(), Failure> {
+        let certificates = self.require_certificates()?;
+        certificates.install_chain(chain).map_err(to_failure)?;
+        let domain = self.cluster.context.domain();
+        let keys = self.cluster.control.view().ledger.list_admitted_keys(domain);
+        certificates.verifier.begin_grace(domain.clone(), GraceScope::AdmittedKeys(keys));
+        Ok(())
+    }
+
     /// Stores a new issuing key, once peers would accept what it signs, and tells the domain.
     pub(super) async fn install_issuer(&self, new: &Credentials) -> Result<(), Failure> {
         let machine = &self.cluster.machine;
@@ -40,6 +54,16 @@ impl OperatorService {
         self.cluster.machine.load_issuer().filter(|issuer| issuer.details.key_hash() == newest.key)
     }
 
+    /// Returns an issuing key that the ledger has yet to hear of. A domain that is alone can't tell it.
+    pub(super) fn find_waiting_issuer(&self) -> Option<CertificateAuthority> {
+        let view = self.cluster.control.view();
+        let domain = self.cluster.context.domain();
+        let issuer = self.cluster.machine.load_issuer()?;
+        let key = issuer.details.key_hash();
+        let is_new = view.ledger.issuers_of(domain).iter().all(|known| known.key != key);
+        (is_new && !view.ledger.is_key_revoked(domain, &key)).then_some(issuer)
+    }
+
     /// Signs a certificate that no earlier revocation of the same name covers.
     pub(super) fn certify(
         &self,
@@ -59,6 +83,10 @@ impl OperatorService {
                 ErrorKind::Stale,
                 "the issuing key has ended: run `bailiwick cluster issuer`",
             ));
+        }
+        if self.cluster.peer_statuses.median_clock_skew_ms().abs() > SIGNING_SKEW_MS_MAX {
+            let words = "the clock of the node with the issuing key is off its peers': set it";
+            return Err(Failure::new(ErrorKind::Unavailable, words));
         }
         let lifetime = self.cluster.machine.config.cluster.certificate_lifetime;
         issuer.certify_key(identity, public_key, earliest, lifetime).map_err(to_failure)
@@ -118,11 +146,13 @@ impl OperatorService {
         loop {
             ticks.tick().await;
             let view = self.cluster.control.view();
-            if settled_at != Some(view.ledger.position())
+            let files = FileStamps::read(&[&self.cluster.machine.issuer_dir()]);
+            let state = (view.ledger.position(), files);
+            if settled_at.as_ref() != Some(&state)
                 && view.nodes.contains_key(&self.cluster.context.identity.node_id())
             {
                 let settled = self.settle_issuer().await;
-                settled_at = settled.is_ok().then_some(view.ledger.position());
+                settled_at = settled.is_ok().then_some(state);
                 self.cluster.machine.report(
                     "issuer",
                     settled.err().map(|why| format!("the issuing key is not in use: {why}")),

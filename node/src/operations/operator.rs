@@ -83,6 +83,7 @@ impl OperatorService {
                 self.state_change(Change::AddServerKey(key)).await
             }
             Action::RevokeServerKey(name) => self.state_change(Change::RevokeServerKey(name)).await,
+            Action::Revive(new) => self.revive_node(new.chain),
             Action::InstallIssuer(issuer) => self.install_issuer(&issuer).await,
             Action::AddEpoch(key) => self.add_epoch(&key).await,
             Action::AddReceiptKey(key) => self.add_receipt_key(&key),
@@ -191,8 +192,14 @@ impl OperatorService {
             view.ledger.issuers_of(domain).iter().rev().skip(1).map(|issuer| issuer.key.clone());
         let former_issuer_keys =
             former.filter(|key| !view.ledger.is_key_revoked(domain, key)).collect();
+        let machine = &self.cluster.machine;
+        let mut chain =
+            machine.certificates.iter().flat_map(|own| own.credentials.certificate_chain());
         ClusterReport {
             status,
+            certificate: chain.next().map(|own| own.to_vec()).unwrap_or_default(),
+            certificate_seconds: machine.config.cluster.certificate_lifetime.as_secs(),
+            admitted_keys: view.ledger.list_admitted_keys(domain),
             nodes: self.list_nodes(),
             issuer: view.issuer_of(domain),
             former_issuer_keys,
@@ -246,6 +253,7 @@ fn describe_action(action: &Action) -> String {
         Action::RevokeKey(_) => "revoke a key".into(),
         Action::AddServerKey(key) => format!("add the server key {:?}", key.name),
         Action::RevokeServerKey(name) => format!("revoke the server key {name:?}"),
+        Action::Revive(_) => "revive the certificates".into(),
         Action::InstallIssuer(_) => "install an issuing key".into(),
         Action::AddEpoch(new) => format!("add epoch {}", new.epoch),
         Action::AddReceiptKey(new) => format!("add receipt key {}", new.number),

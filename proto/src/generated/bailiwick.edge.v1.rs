@@ -551,6 +551,18 @@ pub struct ClusterReport {
     /// The number of the domain's receipt key.
     #[prost(uint32, tag = "9")]
     pub receipt_key_number: u32,
+    /// The answering node's own certificate, as DER.
+    #[prost(bytes = "vec", tag = "12")]
+    pub certificate: ::prost::alloc::vec::Vec<u8>,
+    /// The life of the certificates that the answering node would issue.
+    #[prost(uint64, tag = "13")]
+    pub certificate_seconds: u64,
+    /// The SHA-256 of the key with which each node and router of the domain has joined, by name.
+    #[prost(btree_map = "string, bytes", tag = "14")]
+    pub admitted_keys: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownNode {
@@ -569,7 +581,7 @@ pub struct KnownNode {
 pub struct Operation {
     #[prost(
         oneof = "operation::Action",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 24"
     )]
     pub action: ::core::option::Option<operation::Action>,
 }
@@ -627,6 +639,9 @@ pub mod operation {
         /// Tells the ledger that the key with this number signs from now on.
         #[prost(uint32, tag = "20")]
         UseReceiptKey(u32),
+        /// A new certificate for the node's own key. For an hour, the node then accepts the ended ones of admitted keys.
+        #[prost(message, tag = "24")]
+        Revive(super::Credentials),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2860,6 +2860,9 @@ pub struct BackupChain {
     /// True if the log of the chain before reaches this one's snapshot.
     #[prost(bool, tag = "7")]
     pub follows: bool,
+    /// For the first chain after a restore: the time up to which that restore was whole.
+    #[prost(int64, optional, tag = "8")]
+    pub restored_until_ms: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupEntries {
