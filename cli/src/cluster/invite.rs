@@ -18,7 +18,7 @@ use super::folder::SETTINGS_FILE;
 use super::roster::{MachineRoster, RosterNode};
 use crate::setup::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
 use crate::setup::settings::{
-    advertised_addresses, check_settings, find_users_groups, set_users_groups,
+    advertised_addresses, check_settings, find_backup_place, find_users_groups, set_users_groups,
 };
 use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
@@ -108,7 +108,7 @@ impl OperatorSession {
             host: args.host.clone().unwrap_or_default(),
             port: args.port.unwrap_or_default().into(),
             location: args.location.as_ref().map(ToString::to_string).unwrap_or_default(),
-            revocations: roster.revocations(),
+            revocations: folder.read_roster(&folder.domain)?.revocations(),
             founding: if is_first { Some(self.prepare_founding(args).await?) } else { None },
         };
         self.record_invitation(&identity, &invitation)?;
@@ -149,17 +149,31 @@ impl OperatorSession {
         })
     }
 
+    async fn check_restore(&self, args: &InviteArgs) -> Result<(), OperationError> {
+        if args.role != InvitedRole::Node {
+            return Err(OperationError::refused("--restore: only a node can restore"));
+        }
+        // A node whose certificate has ended still has newer data than the backup.
+        self.accept_ended_certificates();
+        if self.fetch_report().await.is_ok() {
+            return Err(OperationError::refused(
+                "a node of the domain answers: use `cluster recover` or `cluster revive`, or stop all its nodes",
+            ));
+        }
+        let settings = self.folder.home().join(SETTINGS_FILE);
+        if find_backup_place(&read_or_empty(&settings)?)?.is_none() {
+            return Err(OperationError::refused(format!(
+                "--restore: {} names no backup: set `backup` in its table `[storage]`",
+                settings.display()
+            )));
+        }
+        Ok(())
+    }
+
     /// Returns whether the invitation founds the domain. For a domain that has answered, only a restore does.
     async fn check_first(&self, args: &InviteArgs) -> Result<bool, OperationError> {
         if args.restore {
-            let survey = self.fetch_report().await;
-            return match (survey, args.role) {
-                (Err(_), InvitedRole::Node) => Ok(true),
-                (Err(_), _) => Err(OperationError::refused("--restore: only a node can restore")),
-                (Ok(_), _) => Err(OperationError::refused(
-                    "a node of the domain answers: use `cluster recover`, or stop all its nodes",
-                )),
-            };
+            return self.check_restore(args).await.map(|()| true);
         }
         if args.restore_options.to_order(None) != RestoreOrder::default() {
             return Err(OperationError::refused(

@@ -57,7 +57,10 @@ pub(super) fn answer_founder(
 ) -> Result<JoinAnswer, OperationError> {
     let Founding { issuer, secrets, domains, nodes, .. } = founding.clone();
     let issuer = CertificateAuthority::from_issuer(&issuer.unwrap_or_default())?;
-    let credentials = Some(issuer.certify_key(identity, public_key, UnixMillis(0), lifetime)?);
+    // The lost domain may have revoked this name, so the certificate begins after the loss. It counts whole seconds.
+    let lost_ms = founding.restore.and_then(|order| order.lost_ms);
+    let earliest = UnixMillis(lost_ms.map_or(0, |lost_ms| lost_ms.min(system_clock().0) + 1000));
+    let credentials = Some(issuer.certify_key(identity, public_key, earliest, lifetime)?);
     Ok(JoinAnswer { ask_instead: String::new(), credentials, domains, nodes, secrets })
 }
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use bailiwick_base::durable;
 use bailiwick_base::secret::{self, FileError};
 use bailiwick_ledger::{OWNERS_FILE, sha256_hex};
-use bailiwick_net::certificates::{NewKey, write_credentials};
+use bailiwick_net::certificates::{NewKey, write_credentials, write_revocations};
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_net::{ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
 use bailiwick_node::machine::ISSUER_DIR;
@@ -22,7 +22,7 @@ use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
 use crate::setup::settings::{
     IDENTITY_DIR, MachineLayout, PERMIT_FILE, POLICIES_DIR, TRUST_DIR, advertised_addresses,
-    parse_node_config,
+    find_backup_place, parse_node_config,
 };
 use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
@@ -240,10 +240,15 @@ impl Joiner {
             None => ask_issuer(&self.invitation, invited, &bundle, &key).await?,
         };
         bundle.with_entries(&answer.domains)?.save(&self.layout.dir.join(TRUST_DIR))?;
+        self.set_wrong_settings_aside()?;
         self.write_config(&answer).await?;
         let credentials =
             Credentials { key: key.private_key(), ..answer.credentials.unwrap_or_default() };
         write_credentials(&self.layout.dir.join(IDENTITY_DIR), &credentials)?;
+        write_revocations(
+            &self.layout.dir.join(IDENTITY_DIR),
+            self.invitation.revocations.clone(),
+        )?;
         Ok(self
             .invitation
             .founding
@@ -275,6 +280,25 @@ impl Joiner {
                 &self.config_file(),
                 &format!("# `bailiwick config {}` explains every setting.\n{config}", own.role),
             )?;
+        }
+        Ok(())
+    }
+
+    /// Lets a restore use the place in its line. A try that has failed leaves settings with the wrong one.
+    fn set_wrong_settings_aside(&self) -> Result<(), OperationError> {
+        let config = self.config_file();
+        let restores = self.invitation.founding.as_ref().is_some_and(|it| it.restore.is_some());
+        if !restores || !config.exists() {
+            return Ok(());
+        }
+        let told = find_backup_place(&self.invitation.settings)?;
+        if told.is_some() && told != find_backup_place(&read_or_empty(&config)?)? {
+            let former = config.with_extension("former");
+            fs::rename(&config, &former).map_err(FileError::io("move", &config))?;
+            tracing::warn!(
+                "the settings named another backup, and are now in {}",
+                former.display()
+            );
         }
         Ok(())
     }

@@ -189,6 +189,12 @@ pub(crate) fn find_users_groups(text: &str) -> Result<Option<Spanned<u32>>, toml
     toml::from_str(text).map(|found: GroupsSetting| found.users_groups)
 }
 
+/// Returns the setting `storage.backup`.
+pub(crate) fn find_backup_place(text: &str) -> Result<Option<Value>, OperationError> {
+    let settings: Table = text.parse().map_err(OperationError::refused)?;
+    Ok(settings.get("storage").and_then(|storage| storage.get("backup")).cloned())
+}
+
 /// Checks that a node would start with a domain's settings.
 pub(crate) fn check_settings(settings: &str, has_jwks: bool) -> Result<(), OperationError> {
     let settings = settings.to_owned();

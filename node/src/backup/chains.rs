@@ -13,6 +13,8 @@ use bailiwick_raft::types::{LogId, raft_id_to_node};
 use bailiwick_raft::wal::LogPosition;
 use prost::Message as _;
 
+use super::recovery_point::read_mark;
+use super::restore::INDEX_JUMP;
 use super::store::{PART_BYTES, run_blocking};
 use super::{BackupError, BackupWriter};
 use crate::upkeep::{find_clock_jump, take_snapshot};
@@ -101,6 +103,8 @@ impl BackupWriter {
         }
         let file = &snapshot.snapshot;
         let mut chain = BackupChain { began_ms: now.0, follows, ..Default::default() };
+        chain.restored_until_ms =
+            self.find_restore_mark(group.id(), manifest, covered).filter(|_| !follows);
         chain.snapshot_index = covered.index;
         chain.snapshot_bytes = file.length;
         chain.snapshot_sha256 = file.sha256.into();
@@ -117,6 +121,20 @@ impl BackupWriter {
         self.copy_entries(group, &mut chain, applied).await?;
         manifest.chains.push(chain);
         self.write_manifest(group, manifest, now).await
+    }
+
+    /// Returns the time up to which a restore was whole, if one lies between the backup and the snapshot at `covered`.
+    fn find_restore_mark(
+        &self,
+        group: &GroupId,
+        manifest: &BackupManifest,
+        covered: LogId,
+    ) -> Option<i64> {
+        let last = manifest.chains.last()?;
+        let is_restored = covered.index > last.last_index + INDEX_JUMP / 2
+            && covered.leader_id.term > last.last_term + TERM_JUMP / 2;
+        let data_dir = &self.parts.machine.config.data_dir;
+        is_restored.then(|| read_mark(data_dir, group).map_or(manifest.at_ms, |mark| mark.0))
     }
 
     fn has_entry(&self, group: &RaftGroup, at: LogPosition) -> bool {

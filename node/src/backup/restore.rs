@@ -13,6 +13,8 @@ use bailiwick_base::durable;
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::ProcessIdentity;
+use bailiwick_net::renewal::ProcessCertificates;
+use bailiwick_net::tls::GraceScope;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::TERM_JUMP;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
@@ -33,7 +35,7 @@ use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 
 use super::chains::chain_folder;
 use super::reader::{find_unbroken, format_time, open_with_keys};
-use super::recovery_point::RecoveryPoint;
+use super::recovery_point::{GroupReach, MARKS_DIR, RecoveryPoint};
 use super::shard_split::GroupLayout;
 use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
@@ -43,12 +45,12 @@ use crate::start::global_machine::GlobalViews;
 use crate::start::replicas::{OpenedGroup, open_group};
 
 /// More entries than a group takes between two copies of its log.
-const INDEX_JUMP: u64 = 1 << 24;
+pub(super) const INDEX_JUMP: u64 = 1 << 24;
 /// A chain may begin with the snapshot of the last daily rewrite.
 const SNAPSHOT_AGE_MS_MAX: i64 = 2 * DAY_MS;
 /// The directory in which the node is put together. Its entries move up at the end, `meta` last.
 const UNFINISHED_DIR: &str = "restore.part";
-const RESTORED_ENTRIES: [&str; 5] = ["log", "snapshots", "models", "decisions", "meta"];
+const RESTORED_ENTRIES: [&str; 6] = ["log", "snapshots", "models", "decisions", MARKS_DIR, "meta"];
 
 struct NodeRestore {
     backup: BackupReader,
@@ -172,6 +174,7 @@ async fn restore_into(
     let mut point = RecoveryPoint::default();
     restore.restore_global_groups(config, &mut point).await?;
     restore.restore_users_groups(&mut point).await?;
+    point.save_marks(path).map_err(BackupError::other)?;
     restore.report.extend(damaged_files);
     restore.report.extend(point.describe(&restore.identity.domain, &restore.control.view().ledger));
     Ok(restore.report)
@@ -187,6 +190,7 @@ impl NodeRestore {
         for group in self.backup.groups.clone().iter().filter(|it| it.pinned_to().is_none()) {
             let (opened, reached) = self.replay_group(group).await?;
             let reader = opened.machine.reader();
+            self.check_certificate(config)?;
             self.check_receipt_key(config)?;
             self.layout.check_counts(&self.control.view().ledger)?;
             let members = reader.applied_state().membership;
@@ -276,6 +280,20 @@ impl NodeRestore {
             .map_err(BackupError::other)
     }
 
+    /// A node that all others refuse would still write to the backup.
+    fn check_certificate(&self, config: &NodeConfig) -> Result<(), BackupError> {
+        let own = ProcessCertificates::load(&config.credentials_dir, &config.trust_dir)
+            .map_err(BackupError::other)?;
+        own.verifier.add_revocations(self.control.view().ledger.revocations());
+        // `cluster revive` mends the dates afterwards.
+        own.verifier.begin_grace(self.identity.domain.clone(), GraceScope::AnyKey);
+        own.verifier.check_own(&own.credentials).map_err(|refusal| {
+            BackupError::other(format!(
+                "{refusal}: restore with a new line of `bailiwick cluster invite --restore`"
+            ))
+        })
+    }
+
     /// Without its receipt key, the domain could neither register the node nor replace the key.
     fn check_receipt_key(&self, config: &NodeConfig) -> Result<(), BackupError> {
         let number = self.control.view().ledger.key_number(&self.identity.domain);
@@ -312,7 +330,7 @@ impl NodeRestore {
     async fn replay_group(
         &mut self,
         group: &GroupId,
-    ) -> Result<(OpenedGroup, UnixMillis), BackupError> {
+    ) -> Result<(OpenedGroup, GroupReach), BackupError> {
         let name = group.to_string();
         self.tolerate(
             self.backup.store.get_manifest(&name).await.map(drop),
@@ -344,7 +362,7 @@ impl NodeRestore {
                     let shown = format_time(reached.min(until.unwrap_or(reached)));
                     self.report.push(format!("{group} is restored up to {shown}."));
                 }
-                return Ok((opened, reached));
+                return Ok((opened, GroupReach::new(&manifest, reached)));
             }
         }
         let earliest =
