@@ -260,6 +260,66 @@ class Folder(OperatedCluster):
         self.assertEqual({file: file.read_bytes() for file in before}, before)
 
 
+class RestoreUnderStress(OperatedCluster):
+    def read_mark(self, host):
+        log = self.net.processes[host].log
+        return eventually(lambda: re.search(r"blocks are back up to (\S+)Z", log.read_text()))[1]
+
+    def test_a_replaced_region_burns_and_returns_on_new_hosts_with_its_old_router(self):
+        init = ["cluster", "init", "--cluster", "shop", "--domain", "eu", "--groups", 2]
+        self.run_program(*init, *self.login.init_options())
+        settings = self.folder / "pki/eu/settings.toml"
+        plain = settings.read_text()
+        with_backup = f'{plain}[storage]\nbackup = "{self.folder}/backup"\n'
+        settings.write_text(with_backup)
+        router = ["--role", "router", "--location", "EU-DE", "--name", "edge"]
+        for host in "abc":
+            self.net.join(host, self.invite(host, "eu", "--host", host))
+        self.net.join("edge", self.invite("edge", "eu", *router))
+        self.wait_for_status("is well: 3 of 3")
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        wishes = Wishes(EU, self.login.mint)
+        roster = self.folder / "pki/eu/roster.toml"
+        early_roster = roster.read_text()
+        self.net.join("d", self.run_program("cluster", "replace", "eu-west-1").strip())
+        self.net.processes["a"].kill()
+        self.wait_for_status("is well: 3 of 3")
+        wishes.say(EU)
+        eventually(lambda: self.run_program("backup", "now"))
+        for host in "bcd":
+            self.net.burn(host)
+
+        shutil.rmtree(self.folder / "a/data")
+        self.assertIn(
+            "is revoked", self.run_program("restore", "--config", self.config("a"), code=1)
+        )
+        # The operator's copy of pki/ is from before the replacement.
+        roster.write_text(early_roster)
+        settings.write_text(plain)
+        restore = ["cluster", "invite", "--region", "eu-west", "--host", "w", "--restore"]
+        self.assertIn("names no backup", self.run_program(*restore, code=1))
+        settings.write_text(with_backup.replace('/backup"', '/misspelt"'))
+        self.net.join("w", self.run_program(*restore).strip())
+        self.assertEqual(self.net.processes["w"].child.wait(60), 1)
+        settings.write_text(with_backup)
+        self.net.join("w", self.run_program(*restore).strip())
+        mark = self.read_mark("w")
+        # This try writes to the backup, and is given up.
+        eventually(lambda: self.run_program("backup", "list").count("a gap follows") >= 4)
+        self.net.burn("w")
+
+        self.net.join("x", self.invite("x", "eu", "--host", "x", "--restore"))
+        self.assertEqual(self.read_mark("x"), mark)
+        self.assertIn("An earlier restore", self.net.processes["x"].log.read_text())
+        for host in "yz":
+            self.net.join(host, self.invite(host, "eu", "--host", host))
+        self.net.processes["edge"].stop()
+        self.net.join("edge", self.invite("edge", "eu", *router))
+        self.wait_for_status("is well: 3 of 3")
+        wishes.check(EU)
+        Load(EU, self.login.mint("bert"), "bert").finish()
+
+
 class Leaver(OperatedCluster):
     def test_a_removed_node_hands_its_decisions_over(self):
         self.run_program(

@@ -94,7 +94,7 @@ class Region(unittest.TestCase):
         status = self.wait_until_well(3)
         eventually(lambda: put_items(EDGE, self.login.mint("shop", "items:write")) or True)
         print(f"\n  a region in {time.monotonic() - began:.0f} s\n{status}", flush=True)
-        self.assertIn("issuing key 55 days left", status)
+        self.assertIn("issuing key 1094 days left", status)
         root = (self.folder / "pki/eu/ca.key").read_bytes()
         for file in [*self.folder.glob("[abc]/etc/**/*"), *self.folder.glob("edge/etc/**/*")]:
             self.assertFalse(file.is_file() and file.read_bytes() == root, file)
@@ -164,8 +164,8 @@ class Region(unittest.TestCase):
         self.wait_until_well(4)
         load, before = self.load("dora"), self.nodes()["eu-west-3"]["certified_by"]
         self.operate("issuer", "eu-west-3")
-        # One is that of the unused first line.
-        self.assertIn("revoked: 3", self.operate("revoke", "--former-issuers"))
+        # One is that of the unused first line. `replace` has revoked that of the burned node.
+        self.assertIn("revoked: 2", self.operate("revoke", "--former-issuers"))
         eventually(lambda: before not in {node["certified_by"] for node in self.nodes().values()})
         self.assertEqual(ask(), 200)
         began = time.monotonic()

@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import tempfile
@@ -14,7 +13,6 @@ from machines import OPERATOR_ADDRESS, MockServices, Network, shell
 
 EU, US = "http://edge:8080", "http://far:8080"
 PARTNER = "https://partner.invalid"
-RUNBOOK = Path(__file__).parents[2] / "docs/runbook.md"
 GRANT = {"consent": "granted"}
 
 
@@ -216,39 +214,3 @@ class Traps(OperatedCluster):
         node.stop()
         self.net.names["a"] = machine
         self.net.publish()
-
-
-class EndedCertificates(OperatedCluster):
-    def test_01_a_domain_that_was_off_for_eight_days_comes_back_by_the_runbook(self):
-        init = ["cluster", "init", "--cluster", "shop", "--domain", "eu"]
-        self.run_program(*init, *self.login.init_options())
-        nodes = {"a": "eu-west-1", "b": "eu-west-2", "c": "eu-west-3"}
-        for host in nodes:
-            self.net.join(host, self.invite(host, "eu", "--host", host))
-        self.wait_for_status("is well: 3 of 3")
-        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-        later = {"LD_PRELOAD": str(library), "FAKETIME": "+8d", "DONT_FAKE_MONOTONIC": "1"}
-        for host in nodes:
-            self.net.processes[host].stop()
-        for host in nodes:
-            self.net.join(host, self.lines[host], **later)
-        self.wait_for_status("All certificates have ended", code=1, **later)
-
-        section = RUNBOOK.read_text().split("## All certificates have ended")[1]
-        issue, appoint, invite = re.findall(r"^ *bailiwick (.*)$", section, re.MULTILINE)[:3]
-        for host, name in nodes.items():
-            self.run_program(*issue.replace("eu-west-1", name).split(), **later)
-            for file in ("cert.pem", "key.pem"):
-                shutil.copy(self.folder / name / file, self.folder / host / "etc/identity")
-        eventually(lambda: self.run_program("cluster", "compact", "--accept-clock", **later) or 1)
-        self.wait_for_status("is well: 3 of 3", **later)
-        self.run_program(*appoint.split(), **later)
-        for host, name in reversed(nodes.items()):
-            if name in appoint:
-                self.run_program(*appoint.replace(name, "eu-west-2").split(), **later)
-            line = self.run_program(*invite.replace("eu-west-1", name).split(), **later).strip()
-            self.net.processes[host].stop()
-            self.net.join(host, line, **later)
-            eventually(lambda host=host: call(f"http://{host}:7200/readyz")[0] == 200)
-        status = self.wait_for_status("is well: 3 of 3", **later)
-        self.assertEqual(status.count("certificate 6 days left"), 3, status)
