@@ -335,7 +335,13 @@ pub(super) async fn call_leader<A: prost::Message + Default>(
     body: Bytes,
     within: Duration,
 ) -> Result<A, GroupError> {
-    let called = wire::call_peer(mesh, leader, method, group, body, within).await;
+    let began = Instant::now();
+    // The dial of a dead leader takes seconds. It goes on by itself.
+    let dialed = timeout(within, mesh.get_or_dial(leader)).await;
+    let dialed = dialed.map_err(|_| GroupError::NoLeader { group: group.clone() })?;
+    dialed.map_err(|error| map_call_error(group.clone(), error.into()))?;
+    let left = within.saturating_sub(began.elapsed());
+    let called = wire::call_peer(mesh, leader, method, group, body, left).await;
     A::decode(called.map_err(|error| map_call_error(group.clone(), error))?)
         .map_err(|error| GroupError::Broken { group: group.clone(), why: error.to_string() })
 }

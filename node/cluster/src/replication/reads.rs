@@ -156,6 +156,11 @@ impl RaftGroup {
     ) -> Result<(), GroupError> {
         let mut age = self.staleness();
         if age.is_none_or(|age| age > age_max) && !is_planted(Mutant::StaleRead) {
+            // The heartbeat has asked in vain for seconds, and goes on asking. A batch would wait once for each list.
+            let silence = self.confirmed_at().map(super::Moment::elapsed);
+            if silence > Some(super::HEALTHY_AGE_MAX) && !self.has_live_leader() {
+                return Err(GroupError::NoLeader { group: self.id().clone() });
+            }
             self.read_barrier(within).await?;
             age = self.staleness();
         }

@@ -150,7 +150,11 @@ impl RecommendService {
         }
         let asked = self.is_exploration_enabled().then(|| request.clone());
         let mut query = validate::validate_recommend_request(request)?;
-        self.revisions.wait_for(query.revision.as_deref()).await?;
+        if self.context.require_policy_lease().is_ok() {
+            self.revisions.wait_for(query.revision.as_deref()).await?;
+        } else {
+            self.revisions.wait_for_catalog(query.revision.as_deref()).await?;
+        }
         let check = || check_against_catalog(&query, &self.catalog.view());
         if check().is_err() {
             // The row may have been put a moment ago.

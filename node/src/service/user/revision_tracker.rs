@@ -47,6 +47,22 @@ impl RevisionTracker {
 
     /// Waits until the reads that follow have the revision, if there is one.
     pub(in crate::service) async fn wait_for(&self, revision: Option<&str>) -> Result<(), Failure> {
+        self.wait_in_groups(revision, |_| true).await
+    }
+
+    /// Does the same for reads that open no user's rows.
+    pub(in crate::service) async fn wait_for_catalog(
+        &self,
+        revision: Option<&str>,
+    ) -> Result<(), Failure> {
+        self.wait_in_groups(revision, |group| group.pinned_to().is_none()).await
+    }
+
+    async fn wait_in_groups(
+        &self,
+        revision: Option<&str>,
+        is_read: fn(&GroupId) -> bool,
+    ) -> Result<(), Failure> {
         let Some(text) = revision
             .filter(|text| !text.is_empty() && !self.keys.cluster.first.revisions.is_foreign(text))
         else {
@@ -59,6 +75,9 @@ impl RevisionTracker {
         let revision = self.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
             keys.revisions.verify(text, |group| is_known(group).then(|| self.incarnation()))
         })?;
+        if !is_read(&revision.group) {
+            return Ok(());
+        }
         let timeout = Duration::from_millis(limits::REVISION_WAIT_MS_MAX);
         if let Some(shard) = shards.find(&revision.group) {
             shard.group.wait_applied(revision.log_index, timeout).await?;
