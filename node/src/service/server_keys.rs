@@ -58,7 +58,7 @@ impl ServiceContext {
         let Some(key) = token.server_key.as_ref().filter(|key| key.mode != KeyMode::Alone) else {
             return Ok(token);
         };
-        let law = self.resolve_law(&token.home, &token.home);
+        let law = self.policy.resolve_last_known(&token.home, &token.home, self.now());
         let home = law.home.domain.as_ref().filter(|home| self.policy.has_domain(home));
         if let Some(home) = home.filter(|home| **home != key.domain) {
             return Err(key.refuse_foreign_user(home));

@@ -2587,6 +2587,12 @@ pub struct BufferedBody {
     /// True if the events came with a server key.
     #[prost(bool, tag = "6")]
     pub is_from_backend: bool,
+    /// True if a server key of this domain named the user. Such events never reach a visitor's slice.
+    #[prost(bool, tag = "7")]
+    pub is_for_resident: bool,
+    /// The places for whose users the token's signer may speak. Empty if it may speak for all.
+    #[prost(string, repeated, tag = "8")]
+    pub signer_homes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionFacts {

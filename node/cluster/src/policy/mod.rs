@@ -114,7 +114,7 @@ impl PolicyResolver {
     pub fn list_homes(&self, domain: &DomainId, now: UnixMillis) -> Vec<Jurisdiction> {
         let packs = Arc::clone(&self.control.view().packs);
         let is_own = |pack: &Jurisdiction| {
-            self.resolve(pack, pack, now).home.domain.as_ref() == Some(domain)
+            self.resolve_last_known(pack, pack, now).home.domain.as_ref() == Some(domain)
         };
         packs.packs().map(|file| file.pack().clone()).filter(is_own).collect()
     }
@@ -209,7 +209,20 @@ impl PolicyResolver {
         location: &Jurisdiction,
         now: UnixMillis,
     ) -> Arc<ApplicableLaw> {
-        let (Some(day), false) = (now.utc_date(), self.lease_left().is_zero()) else {
+        if self.lease_left().is_zero() {
+            return Arc::new(PackSet::empty().resolve_law(home, location, Date::ZERO));
+        }
+        self.resolve_last_known(home, location, now)
+    }
+
+    /// Does the same without a lease too. The result tells whose users they are, and must grant nothing.
+    pub fn resolve_last_known(
+        &self,
+        home: &Jurisdiction,
+        location: &Jurisdiction,
+        now: UnixMillis,
+    ) -> Arc<ApplicableLaw> {
+        let Some(day) = now.utc_date() else {
             return Arc::new(PackSet::empty().resolve_law(home, location, Date::ZERO));
         };
         let packs = Arc::clone(&self.control.view().packs);

@@ -5,27 +5,33 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
-    ApplicableLaw, EventPlacement, HomeStatus, RequestFacts, decide_with,
+    ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, decide_with,
 };
 use bailiwick_node_cluster::replication::GroupError;
-use bailiwick_node_users::CommandOutcome;
-use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome};
+use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome, SenderReach};
+use bailiwick_node_users::{CommandOutcome, ConsentState};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::CheckedEvent;
 
 use super::{EventSender, EventService, PendingEvents, RecordError, build_response};
+use crate::service::caller::VerifiedCaller;
+use crate::service::user::access::LocalUser;
 
 impl EventService {
     /// Buffers sealed events until their group has a quorum again. The consent of that later moment decides whether
     /// they are stored. Here, events are dropped only if no consent at all would allow them.
     pub(super) async fn buffer_events(
         &self,
+        caller: &VerifiedCaller,
         law: &ApplicableLaw,
         mut pending: PendingEvents,
         facts: RequestFacts,
     ) -> Result<v1::RecordEventsResponse, Failure> {
-        let unreachable = RequestFacts { home_status: HomeStatus::Unreachable, ..facts };
-        let most = decide_with(law, &unreachable.most_permissive());
+        // Home keeps a traveler's events too, which would otherwise have to wait at their location.
+        let home_status =
+            if self.is_home(law) { HomeStatus::Reachable } else { HomeStatus::Unreachable };
+        let most = decide_with(law, &RequestFacts { home_status, ..facts }.most_permissive());
         pending.events.retain(|event| {
             self.place_event(&most, event) != EventPlacement::None
                 || event.kind.is_instruction() && self.is_home(law)
@@ -33,17 +39,68 @@ impl EventService {
         if pending.events.is_empty() {
             return Ok(build_response(&EventPlacement::None, &CommandOutcome::default(), None));
         }
-        let domain = match self.place_batch(&most, &pending.events) {
-            EventPlacement::Buffer(domain) | EventPlacement::Linked(domain) => domain,
-            EventPlacement::Aggregate | EventPlacement::None => self.context.domain().clone(),
-        };
-        if domain != *self.context.domain() {
+        if self.is_bound_abroad(&most, &pending) {
             return Err(Failure::new(
                 ErrorKind::Unavailable,
                 "the group of this person lacks a quorum",
             ));
         }
+        self.store_in_buffer(caller, pending).await
+    }
+
+    /// Buffers all events of a user whose home is here by the last known packs. This node lacks the lease or the rows
+    /// for a decision, so all other users get `failure`.
+    pub(super) async fn buffer_undecided(
+        &self,
+        caller: &VerifiedCaller,
+        events: Vec<CheckedEvent>,
+        failure: Failure,
+    ) -> Result<v1::RecordEventsResponse, Failure> {
+        let token = caller.require_token()?;
+        let law = self.context.policy.resolve_last_known(
+            &token.home,
+            &caller.location,
+            self.context.now(),
+        );
+        if !self.is_home(&law) {
+            return Err(failure);
+        }
+        let key = self.users.shards.user_key(&token.issuer, token.user_subject());
+        let mut user = LocalUser { key, shard: self.users.shards.shard_of(&key) };
+        // A sender who may not speak for the user learns that now, if this node can tell.
+        if user.shard.group.replica().is_some() {
+            user = self.users.locate_user(caller).await?;
+        }
+        let pending = self.prepare_events(caller, user, events)?;
+        let facts = pending.facts.to_request_facts(&ConsentState::default());
+        if self.is_bound_abroad(&decide_with(&law, &facts.most_permissive()), &pending) {
+            return Err(failure);
+        }
+        self.store_in_buffer(caller, pending).await
+    }
+
+    fn is_bound_abroad(&self, decision: &Decision, pending: &PendingEvents) -> bool {
+        match self.place_batch(decision, &pending.events) {
+            EventPlacement::Buffer(domain) | EventPlacement::Linked(domain) => {
+                domain != *self.context.domain()
+            }
+            EventPlacement::Aggregate | EventPlacement::None => false,
+        }
+    }
+
+    async fn store_in_buffer(
+        &self,
+        caller: &VerifiedCaller,
+        pending: PendingEvents,
+    ) -> Result<v1::RecordEventsResponse, Failure> {
+        let token = caller.require_token()?;
+        let homes = token.homes.as_deref().filter(|_| token.names_only_some_users());
+        let sender_reach = SenderReach {
+            is_for_resident: self.users.find_own_key(token).is_some(),
+            homes: homes.unwrap_or_default().to_vec(),
+        };
         let batch = BufferedBatch {
+            sender_reach,
             user_key: pending.key,
             received_at: self.clock_monitor.now()?,
             asked_at: pending.asked_at,
@@ -59,7 +116,7 @@ impl EventService {
         put.map_err(Failure::broken)??;
         Ok(v1::RecordEventsResponse {
             accepted,
-            stored: EventPlacement::Buffer(domain).to_string(),
+            stored: EventPlacement::Buffer(self.context.domain().clone()).to_string(),
             ..v1::RecordEventsResponse::default()
         })
     }
@@ -116,7 +173,11 @@ impl EventService {
         else {
             return Ok(DeliveryOutcome::Deferred);
         };
-        let Ok(law) = self.context.require_law(&pending.facts.home, &pending.facts.location) else {
+        if !self.is_within_reach(&pending.user(), &batch.sender_reach) {
+            return Ok(DeliveryOutcome::Dropped);
+        }
+        let law = self.context.require_law(&pending.facts.home, &pending.facts.location);
+        let (Ok(law), Ok(())) = (law, pending.check_kinds()) else {
             return Ok(DeliveryOutcome::Undecided);
         };
         let decision = decide_with(&law, &facts);
@@ -129,6 +190,16 @@ impl EventService {
             }
             Err(_) => DeliveryOutcome::Deferred,
         })
+    }
+
+    fn is_within_reach(&self, user: &LocalUser, reach: &SenderReach) -> bool {
+        let Some(stored) = self.users.read_known(user).ok().and_then(|known| known.facts) else {
+            return true;
+        };
+        let is_visitor = self.users.find_other_domain(&stored.home).is_some();
+        let is_named =
+            reach.homes.is_empty() || reach.homes.iter().any(|place| stored.home.is_within(place));
+        is_named && !(reach.is_for_resident && is_visitor)
     }
 
     fn current_request_facts(&self, pending: &PendingEvents) -> Result<RequestFacts, Failure> {

@@ -36,7 +36,7 @@ use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::{Request, Response};
 
 pub use self::import::ImportService;
@@ -188,14 +188,18 @@ impl EventService {
         request: v1::RecordEventsRequest,
         way: EventsWay,
     ) -> Result<v1::RecordEventsResponse, Failure> {
+        let began = Instant::now();
         let mut batch = validate::validate_events(request.clone())?;
         let errors = std::mem::take(&mut batch.errors);
         let mut response = self.record_events(caller, batch, way).await?;
         response.errors.extend(errors);
         // The events are safe. If the report misses them, sending them again would only find duplicates.
-        if response.accepted > 0 {
+        let limits = &self.context.time_limits;
+        // Events that have waited in vain for their group leave no time to count.
+        let is_late = response.revision.is_none() && began.elapsed() >= limits.events_timeout;
+        if response.accepted > 0 && !is_late {
             let counted = self.count_reactions(&request.events, &response.errors);
-            if !matches!(timeout(self.context.time_limits.read_timeout, counted).await, Ok(Ok(_))) {
+            if !matches!(timeout(limits.read_timeout, counted).await, Ok(Ok(_))) {
                 tracing::debug!("the report may miss some reactions");
             }
         }
@@ -211,6 +215,9 @@ impl EventService {
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let verified = caller.require_scope(TokenScope::Events)?;
         verified.role.check_events(batch.events.iter().map(|event| event.kind))?;
+        if let Err(failure) = self.context.require_policy_lease() {
+            return Box::pin(self.buffer_undecided(caller, batch.events, failure)).await;
+        }
         let law = match self.context.require_law(&verified.home, &caller.location) {
             // Home keeps a user's instructions, also under a location that is STRICT.
             Err(_) if batch.events.iter().all(|event| event.kind.is_instruction()) => {
@@ -221,23 +228,13 @@ impl EventService {
             law => law?,
         };
         self.users.require_known_domain(caller, &law)?;
-        let LocalUser { key, shard } = self.users.locate_user(caller).await?;
-        let now = self.clock_monitor.now()?;
-        let pending = PendingEvents {
-            shard,
-            key,
-            events: batch.events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
-            sender: if caller.server_key.is_some() || is_planted(Mutant::BrowserIsShop) {
-                EventSender::Backend
-            } else {
-                EventSender::Browser
-            },
-            facts: caller.facts(self.context.anonymous_service),
-            asked_at: caller.asked_at,
-            issued_by: caller.issued_by(),
-            linked_from: None,
-            timeout: self.context.time_limits.events_timeout,
+        let located = match self.users.locate_user(caller).await {
+            Err(failure) if failure.kind == ErrorKind::Unavailable => {
+                return Box::pin(self.buffer_undecided(caller, batch.events, failure)).await;
+            }
+            located => located?,
         };
+        let pending = self.prepare_events(caller, located, batch.events)?;
         pending.check_kinds()?;
         let receipt = batch.receipt.as_deref();
         let user =
@@ -246,7 +243,7 @@ impl EventService {
         if (way == EventsWay::Buffer || user.home_status == HomeStatus::Unreachable)
             && self.is_home(&law)
         {
-            return self.buffer_events(&law, pending, facts).await;
+            return self.buffer_events(caller, &law, pending, facts).await;
         }
         facts = self.add_stored_facts(&pending, facts)?;
         let mut decision = decide_with(&law, &facts);
@@ -272,8 +269,32 @@ impl EventService {
         match self.store_events(caller, &law, &pending, &decision).await {
             Ok(response) => Ok(response),
             Err(RecordError::Failed(failure)) => Err(failure),
-            Err(RecordError::NoQuorum) => self.buffer_events(&law, pending, facts).await,
+            Err(RecordError::NoQuorum) => self.buffer_events(caller, &law, pending, facts).await,
         }
+    }
+
+    fn prepare_events(
+        &self,
+        caller: &VerifiedCaller,
+        LocalUser { key, shard }: LocalUser,
+        events: Vec<CheckedEvent>,
+    ) -> Result<PendingEvents, Failure> {
+        let now = self.clock_monitor.now()?;
+        Ok(PendingEvents {
+            shard,
+            key,
+            events: events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
+            sender: if caller.server_key.is_some() || is_planted(Mutant::BrowserIsShop) {
+                EventSender::Backend
+            } else {
+                EventSender::Browser
+            },
+            facts: caller.facts(self.context.anonymous_service),
+            asked_at: caller.asked_at,
+            issued_by: caller.issued_by(),
+            linked_from: None,
+            timeout: self.context.time_limits.events_timeout,
+        })
     }
 
     /// Returns the facts with the age and the opt-out signal that hold, if the token is late or knows no age. At home

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::{KeyMode, VerifiedToken};
+use bailiwick_auth::{KeyMode, KeyUse, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
@@ -115,7 +115,8 @@ impl UserAccess {
 
     /// Returns the domain of a home, if that is another one of the cluster.
     pub(in crate::service) fn find_other_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
-        let domain = self.context.resolve_law(home, home).home.domain.clone();
+        let law = self.context.policy.resolve_last_known(home, home, self.context.now());
+        let domain = law.home.domain.clone();
         domain.filter(|it| it != self.context.domain() && self.context.policy.has_domain(it))
     }
 
@@ -211,15 +212,22 @@ impl UserAccess {
     ) -> Result<LocalUser, Failure> {
         let user = self.locate_key(self.shards.user_key(&token.issuer, subject)).await?;
         // A key writes its user's home itself, and a visitor's slice stands under the same id as a user from here.
-        if let Some(key) = &token.server_key
-            && key.domain == *self.context.domain()
-            && key.mode != KeyMode::Alone
-            && !key.is_domain()
+        if let Some(key) = self.find_own_key(token)
             && let Some(home) = self.find_visitor_home(&user)
         {
             return Err(key.refuse_foreign_user(&home));
         }
         self.confine_to_issuer(token, user).await
+    }
+
+    /// Returns the server key of this domain that has named a token's user.
+    pub(in crate::service) fn find_own_key<'t>(
+        &self,
+        token: &'t VerifiedToken,
+    ) -> Option<&'t KeyUse> {
+        token.server_key.as_ref().filter(|key| {
+            key.domain == *self.context.domain() && key.mode != KeyMode::Alone && !key.is_domain()
+        })
     }
 
     /// Returns the place of the rows under a token's id, whoever may open them.

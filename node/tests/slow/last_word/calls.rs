@@ -103,6 +103,7 @@ impl Life<'_> {
         let issued_by = Some(call.at);
         let batch = BufferedBatch {
             is_from_backend: false,
+            sender_reach: Default::default(),
             user_key: key,
             received_at,
             asked_at,

@@ -1,6 +1,6 @@
 //! A batch of buffered events, and its file.
 
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_proto::store::{BufferedBody, BufferedEvents};
 use prost::Message as _;
 use ring::rand::SystemRandom;
@@ -13,6 +13,15 @@ use crate::{RowCipher, StoredRequestFacts, UserEvent, check_events};
 const FORMAT: u32 = 1;
 /// Bytes of the checksum at a file's end.
 const CHECKSUM_BYTES: usize = 4;
+
+/// The stored users for whom a sender may speak. A replica without a quorum may not know yet where a user lives.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SenderReach {
+    /// True if the user must not be a visitor.
+    pub is_for_resident: bool,
+    /// The places that the user's home must be within. Empty if any home will do.
+    pub homes: Vec<Jurisdiction>,
+}
 
 /// Events that wait for their group, with everything that is needed to decide again and to store them.
 #[derive(Debug, Clone, PartialEq)]
@@ -28,6 +37,8 @@ pub struct BufferedBatch {
     pub issued_by: Option<UnixMillis>,
     /// True if they came with a server key.
     pub is_from_backend: bool,
+    /// The users for whom their sender may speak.
+    pub sender_reach: SenderReach,
     /// The facts that the decision was based on.
     pub request_facts: StoredRequestFacts,
     pub events: Vec<UserEvent>,
@@ -47,6 +58,8 @@ pub(super) fn encode_batch(
         facts: Some(batch.request_facts.to_proto()),
         asked_ms: batch.asked_at.0,
         is_from_backend: batch.is_from_backend,
+        is_for_resident: batch.sender_reach.is_for_resident,
+        signer_homes: batch.sender_reach.homes.iter().map(ToString::to_string).collect(),
         issued_ms: batch.issued_by.map(|at| at.0),
         orders: (0..)
             .zip(&batch.events)
@@ -105,6 +118,10 @@ pub(super) fn unseal_batch(
         received_at: UnixMillis(file.received_ms),
         asked_at: UnixMillis(if body.asked_ms == 0 { file.received_ms } else { body.asked_ms }),
         is_from_backend: body.is_from_backend,
+        sender_reach: SenderReach {
+            is_for_resident: body.is_for_resident,
+            homes: body.signer_homes.iter().map(|home| home.parse()).collect::<Result<_, _>>()?,
+        },
         issued_by: body.issued_ms.map(UnixMillis),
         request_facts: StoredRequestFacts::from_proto::<BufferError>(
             &body.facts.unwrap_or_default(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::ids::{GroupId, UnixMillis};
 
 use super::error::BufferError;
 
@@ -64,6 +64,10 @@ impl BatchId {
 pub(super) struct BatchIndex {
     /// The complete files and their sizes.
     batch_sizes: BTreeMap<BatchId, u64>,
+    /// The groups of the files that were read. A round skips those of a group without a quorum unread.
+    batch_groups: BTreeMap<BatchId, GroupId>,
+    /// The files that were moved aside.
+    pub(super) torn_ids: Vec<BatchId>,
     /// The space of the complete files and of those that are being written.
     usage: BufferUsage,
     /// The next file's number.
@@ -85,6 +89,14 @@ impl BatchIndex {
     /// Returns all batches, oldest first.
     pub(super) fn batch_ids(&self) -> Vec<BatchId> {
         self.batch_sizes.keys().copied().collect()
+    }
+
+    pub(super) fn note_group(&mut self, id: BatchId, group: GroupId) {
+        self.batch_groups.insert(id, group);
+    }
+
+    pub(super) fn is_of_groups(&self, id: BatchId, groups: &[GroupId]) -> bool {
+        self.batch_groups.get(&id).is_some_and(|group| groups.contains(group))
     }
 
     /// Reserves space for a file that is about to be written. So the bounds also hold for batches that are stored at
@@ -125,6 +137,7 @@ impl BatchIndex {
 
     /// Removes a file that no longer exists.
     pub(super) fn remove(&mut self, id: BatchId) {
+        self.batch_groups.remove(&id);
         if let Some(bytes) = self.batch_sizes.remove(&id) {
             self.release_space(bytes);
         }

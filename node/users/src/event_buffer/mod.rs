@@ -24,7 +24,7 @@ use bailiwick_core::pinned::Pinned;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-pub use batch::BufferedBatch;
+pub use batch::{BufferedBatch, SenderReach};
 use batch::{decode_file, encode_batch, unseal_batch};
 pub use error::BufferError;
 use error::ErrorAction;
@@ -47,7 +47,7 @@ pub enum DeliveryOutcome {
     Dropped,
     /// The group can't take the batch now. Its later batches wait too.
     Deferred,
-    /// The law of the batch's places is not known now. It alone waits.
+    /// The law of the batch's places is not known now, or its group is not upgraded yet. It alone waits.
     Undecided,
 }
 
@@ -161,6 +161,9 @@ impl EventBuffer {
         let mut stuck: Vec<GroupId> = Vec::new();
         let mut first_error = None;
         for id in self.batch_ids() {
+            if self.batch_index.lock().is_of_groups(id, &stuck) {
+                continue;
+            }
             let (group, batch) = match self.read_batch(id, &cipher_of).await {
                 Ok(Some(found)) => found,
                 Ok(None) => continue,
@@ -171,6 +174,7 @@ impl EventBuffer {
                     continue;
                 }
             };
+            self.batch_index.lock().note_group(id, group.clone());
             if stuck.contains(&group) {
                 continue;
             }
@@ -200,15 +204,11 @@ impl EventBuffer {
         if !expired.is_empty() {
             tracing::warn!(batches = expired.len(), "buffered events were not delivered in time");
         }
-        for entry in fs::read_dir(&self.dir).map_err(BufferError::io("list", &self.dir))? {
-            let path = entry.map_err(BufferError::io("list", &self.dir))?.path();
-            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            if BatchId::parse_file_name(&name)
-                .is_some_and(|(id, extension)| extension == TORN_EXTENSION && over(&id))
-            {
-                remove_if_present(&path)?;
-            }
+        let torn_ids = self.batch_index.lock().torn_ids.clone();
+        for id in torn_ids.into_iter().filter(over) {
+            remove_if_present(&self.batch_path(id, TORN_EXTENSION))?;
         }
+        self.batch_index.lock().torn_ids.retain(|id| !over(id));
         Ok(expired.len())
     }
 
@@ -227,6 +227,10 @@ impl EventBuffer {
         match extension {
             _ if extension.ends_with(PARTIAL_EXTENSION) => {
                 fs::remove_file(&path).map_err(BufferError::io("remove", &path))
+            }
+            TORN_EXTENSION => {
+                self.batch_index.lock().torn_ids.push(id);
+                Ok(())
             }
             BATCH_EXTENSION => {
                 let bytes = fs::read(&path).map_err(BufferError::io("read", &path))?;
@@ -300,6 +304,7 @@ impl EventBuffer {
         let to = self.batch_path(id, TORN_EXTENSION);
         tracing::warn!(%error, file = %to.display(), "damaged buffered events are moved aside");
         fs::rename(&from, &to).map_err(BufferError::io("move aside", &from))?;
+        self.batch_index.lock().torn_ids.push(id);
         self.batch_index.lock().remove(id);
         Ok(())
     }
