@@ -47,17 +47,17 @@ impl NodeConnector for MutualTlsConnector {
     }
 
     /// A node of another domain speaks only for its own certificates.
-    fn learn_trust(&self, topology: &Topology, from: &DomainId) {
-        let verifier = &self.0.verifier;
+    fn learn_revocations(&self, topology: &Topology, from: &DomainId) {
         let is_domestic = *from == self.0.credentials.identity().domain;
         let revoked = topology
             .revocations
             .iter()
             .filter(|revoked| is_domestic || revoked.domain == from.as_str());
-        verifier.add_revocations(&Vec::from_iter(revoked.cloned()));
-        if !is_domestic {
-            return;
-        }
+        self.0.verifier.add_revocations(&Vec::from_iter(revoked.cloned()));
+    }
+
+    fn learn_trust(&self, topology: &Topology) {
+        let verifier = &self.0.verifier;
         self.0.set_issuer(topology.issuer.clone());
         let known = verifier.trust().current();
         if topology

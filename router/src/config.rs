@@ -17,6 +17,7 @@ use bailiwick_proto::address::HostAddress;
 
 pub use crate::admission::address_places::AddressPlaces;
 use crate::config::console::ConsoleConfig;
+use crate::topology::NodesFile;
 use network::IpNetwork;
 
 pub mod console;
@@ -94,6 +95,8 @@ pub struct RoutingConfig {
     pub location: Jurisdiction,
     /// The nodes that are asked first for the topology.
     pub seeds: Vec<NodeAddress>,
+    /// The file in which the router remembers further nodes.
+    pub nodes_file: Option<NodesFile>,
     /// The public URLs of other domains' routers. The topology adds to them and replaces them.
     pub edge_urls: BTreeMap<DomainId, String>,
     /// The peers whose `X-Client-Jurisdiction` header is trusted.
@@ -281,6 +284,7 @@ impl TryFrom<RawConfig> for RouterConfig {
         }
         let console = raw.console.as_ref().map(ConsoleConfig::try_from);
         let console = console.and_then(|read| read.map_err(|fault| validator.0.push(fault)).ok());
+        let nodes_file = Some(NodesFile::from_identity_dir(&raw.identity));
         match (listen, admin_listen, location) {
             (Some(listen), Some(admin_listen), Some(location)) if validator.0.is_empty() => {
                 Ok(Self {
@@ -294,6 +298,7 @@ impl TryFrom<RawConfig> for RouterConfig {
                     routing: RoutingConfig {
                         location,
                         seeds,
+                        nodes_file,
                         edge_urls,
                         trusted_proxies,
                         address_places,

@@ -42,7 +42,7 @@ pub use config::network;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
 pub use http::{openapi, pages};
 pub use state::RouterParts;
-pub use topology::NodeConnector;
+pub use topology::{NodeConnector, NodesFile};
 
 use admission::client_address::ClientAddresses;
 use admission::peer_limit::PeerLimit;
@@ -55,8 +55,8 @@ const ADMIN_CONNECTIONS_MAX: usize = 64;
 /// The time for which a browser remembers that it may send requests. Chromium remembers no longer than this.
 const CORS_MAX_AGE: Duration = Duration::from_secs(7200);
 
-/// Returns the reasons why a router is not ready.
-pub type ReadinessCheck = Box<dyn Fn() -> Vec<&'static str> + Send + Sync>;
+/// Returns the things that keep a router from giving full answers.
+pub type HealthCheck = Box<dyn Fn() -> Vec<String> + Send + Sync>;
 
 /// A running router.
 pub struct Router {
@@ -155,10 +155,10 @@ impl Router {
     pub fn start_without_ports(
         parts: RouterParts,
         tasks: &TaskSupervisor,
-    ) -> (axum::Router, ReadinessCheck) {
+    ) -> (axum::Router, HealthCheck) {
         let state = RouterState::new(parts, tasks.clone());
         upstream::lease::start_background_tasks(&state, tasks);
-        (http::api::build_routes(&state), Box::new(move || state.unready_reasons()))
+        (http::api::build_routes(&state), Box::new(move || state.list_warnings()))
     }
 
     /// The address of the public port.

@@ -50,6 +50,9 @@ const QUOTA_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The longest wait for the nodes to tell a new server key. It is enough to try three of them.
 const KEY_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// A new router waits this long for a lease before it is ready without one. Nodes that start need a few seconds.
+const FIRST_LEASE_WAIT: Duration = Duration::from_secs(10);
+
 /// The parts of a router, except its ports.
 pub struct RouterParts {
     /// The domain that this router's certificate names.
@@ -304,8 +307,10 @@ impl RouterState {
     fn choose_route(&self, admitted: &mut AdmittedRequest) -> Result<(), Rejection> {
         let view = self.cluster_view.current();
         let class = admitted.operation.route_class();
+        let law = resolve_law(&view, admitted, (self.clock)());
         if matches!(class, RouteClass::Events | RouteClass::UserData)
             && view.lease_left(admitted.started_at).is_none()
+            && !self.can_buffer_here(admitted, &law)
         {
             let words =
                 "the packs' lease has run out, so where this person's data lives is not known";
@@ -313,7 +318,6 @@ impl RouterState {
                 .with_retry_after(UNAVAILABLE_RETRY_DELAY)
                 .into());
         }
-        let law = resolve_law(&view, admitted, (self.clock)());
         let home = admitted.verified.as_ref().and(law.home.domain.as_ref());
         // A node here says why nothing is kept for a place whose domain the cluster lacks.
         let exists = |domain: &&DomainId| class == RouteClass::List || view.has_domain(domain);
@@ -362,19 +366,52 @@ impl RouterState {
         }
     }
 
+    /// Returns true for events that belong to their user's home, if that is this domain.
+    fn can_buffer_here(&self, admitted: &AdmittedRequest, law: &ApplicableLaw) -> bool {
+        let purpose = choose_purpose(admitted, admitted.operation.route_class(), law);
+        matches!(purpose, RequestPurpose::Events { place: EventHome::Home })
+            && law.home.domain.as_ref() == Some(&self.local_domain)
+    }
+
     pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Relaxed)
     }
 
-    /// The reasons why the router is not ready. Empty if it is ready.
+    /// The reasons why the router is not ready. Empty while it can serve any list, even a STRICT one.
     pub(crate) fn unready_reasons(&self) -> Vec<&'static str> {
         let view = self.cluster_view.current();
+        let has_lease = view.lease_left(Instant::now()).is_some();
+        let has_started = view.asked_at.is_some()
+            || view.unconfirmed_since.is_some_and(|at| at.elapsed() > FIRST_LEASE_WAIT);
+        // Under STRICT no request leaves the domain.
+        let has_node =
+            view.reachable_domains().iter().any(|domain| has_lease || *domain == self.local_domain);
         let reasons = [
             (self.is_draining(), "draining"),
-            (view.lease_left(Instant::now()).is_none(), "no lease on the packs"),
-            (!view.nodes.iter().any(|node| node.health.is_up()), "no node answers"),
+            (!has_started, "no lease on the packs"),
+            (!has_node, "no node answers"),
         ];
         reasons.into_iter().filter_map(|(holds, words)| holds.then_some(words)).collect()
+    }
+
+    /// Returns the things that keep the router from giving full answers, each with its remedy.
+    pub(crate) fn list_warnings(&self) -> Vec<String> {
+        let view = self.cluster_view.current();
+        let domain = &self.local_domain;
+        let own = Vec::from_iter(view.nodes.iter().filter(|node| node.domain() == domain));
+        let mut warnings = Vec::new();
+        if !own.is_empty() && own.iter().all(|node| !node.health.is_up()) {
+            let addresses =
+                Vec::from_iter(own.iter().map(|node| node.endpoint.address.to_string())).join(", ");
+            warnings.push(format!(
+"no node of {domain} answers at {addresses}: start one; if all are replaced, join with a new invitation"
+));
+        } else if view.lease_left(Instant::now()).is_none() {
+            warnings.push(format!(
+"no node of {domain} grants a lease, so lists are STRICT and events wait: run `bailiwick status`"
+));
+        }
+        warnings
     }
 }
 
@@ -414,6 +451,9 @@ fn resolve_law(
     let home = admitted.verified.as_ref().map_or(&admitted.location, |verified| &verified.home);
     // No pack is in force on a date outside the calendar.
     let on = now.utc_date().unwrap_or(jiff::civil::Date::MIN);
+    if admitted.operation.route_class() == RouteClass::Events {
+        return view.resolve_last_known(home, &admitted.location, on);
+    }
     view.resolve_law(home, &admitted.location, on, admitted.started_at)
 }
 

@@ -344,6 +344,7 @@ fn open_routers(
                 location: location.parse().map_err(SimError::from_error)?,
                 seeds: nodes.values().map(address).collect(),
                 edge_urls: BTreeMap::new(),
+                nodes_file: None,
                 address_places: None,
                 trusted_proxies: Vec::new(),
                 limits: RouterLimits::default(),

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use bailiwick_base::TaskSupervisor;
-use bailiwick_router::{ReadinessCheck, Router, RouterParts};
+use bailiwick_router::{HealthCheck, Router, RouterParts};
 use http::Request;
 use http_body_util::BodyExt as _;
 use tower::ServiceExt as _;
@@ -12,14 +12,14 @@ use super::client::SimResponse;
 /// A router that answers requests as its public port would.
 pub struct EmbeddedRouter {
     routes: axum::Router,
-    readiness: ReadinessCheck,
+    health: HealthCheck,
 }
 
 impl EmbeddedRouter {
     /// Creates a router, and starts its background work under `tasks`: lease renewal and probes.
     pub fn open(parts: RouterParts, tasks: &TaskSupervisor) -> Self {
-        let (routes, readiness) = Router::start_without_ports(parts, tasks);
-        Self { routes, readiness }
+        let (routes, health) = Router::start_without_ports(parts, tasks);
+        Self { routes, health }
     }
 
     /// Answers one request.
@@ -30,8 +30,8 @@ impl EmbeddedRouter {
         SimResponse { status: head.status, body }
     }
 
-    /// The reasons why the router is not ready. Empty if it is ready.
-    pub fn unready_reasons(&self) -> Vec<&'static str> {
-        (self.readiness)()
+    /// Returns the things that keep the router from giving full answers.
+    pub fn list_warnings(&self) -> Vec<String> {
+        (self.health)()
     }
 }

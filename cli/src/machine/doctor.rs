@@ -163,7 +163,10 @@ impl DoctorReport {
 
     async fn check_router(&mut self, config: RouterConfig) {
         self.check_certificates(&config.identity, &config.trust, ProcessRole::Router);
-        self.check_names(config.routing.seeds.iter().map(|node| &node.address).collect()).await;
+        // The nodes in the settings may have been replaced since.
+        let remembered = config.routing.nodes_file.map(|file| file.read_nodes());
+        let nodes = remembered.filter(|nodes| !nodes.is_empty()).unwrap_or(config.routing.seeds);
+        self.check_names(nodes.iter().map(|node| &node.address).collect()).await;
         self.check_tokens(config.tokens);
         self.check_process(config.admin_listen).await;
     }

@@ -252,6 +252,7 @@ mod tests {
             location: "EU-DE".parse().unwrap(),
             seeds: Vec::new(),
             edge_urls: BTreeMap::new(),
+            nodes_file: None,
             address_places: None,
             trusted_proxies: ["0.0.0.0/0", "::/0"].map(|all| all.parse().unwrap()).into(),
             limits: RouterLimits::default(),

@@ -278,9 +278,10 @@ pub(crate) fn build_admin_routes(state: &Arc<RouterState>) -> Router {
 fn build_readiness_response(state: &RouterState) -> Response<Body> {
     let pending = state.unready_reasons();
     let status = if pending.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let warnings = state.list_warnings();
     build_json_response(
         status,
-        &serde_json::json!({ "ready": pending.is_empty(), "pending": pending }),
+        &serde_json::json!({ "ready": pending.is_empty(), "pending": pending, "warnings": warnings }),
     )
 }
 

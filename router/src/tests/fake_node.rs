@@ -322,6 +322,7 @@ pub(super) async fn rig_with(
         location: location.parse().unwrap(),
         seeds: nodes.values().map(|node| node.at.clone()).collect(),
         edge_urls: BTreeMap::new(),
+        nodes_file: None,
         address_places: None,
         trusted_proxies: Vec::new(),
         limits: RouterLimits { request_timeout: WAIT_TIMEOUT, ..RouterLimits::default() },

@@ -2,6 +2,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::NodesFile;
 use crate::tests::fake_node::{Script, rig, rig_with};
 
 const EVENT: &str = r#"{"events": [{"id": "e1", "item": "318", "kind": "view"}]}"#;
@@ -129,15 +130,18 @@ async fn a_write_is_never_sent_twice_while_its_outcome_is_unknown() {
 }
 
 #[tokio::test]
-async fn without_a_lease_everything_is_strict_and_nobodys_data_is_touched() {
+async fn without_a_lease_everything_is_strict_and_only_the_events_of_residents_pass() {
     let rig = rig("us", "US-NY").await;
     rig.nodes.values().for_each(|node| node.set(Script::NoLease));
-    rig.until(|rig| rig.router.unready_reasons().contains(&"no lease on the packs")).await;
-    assert_eq!(rig.admin("/readyz").await.0, 503);
+    rig.until(|rig| rig.router.state.list_warnings().concat().contains("lease")).await;
+    assert_eq!(rig.admin("/readyz").await.0, 200);
     let (status, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
     assert_eq!((status, &found["served_by"]["domain"]), (200, &json!("us")), "{found}");
-    let (status, _, _) = rig.send_as("US-NY", "events", EVENTS, EVENT).await;
-    assert_eq!(status, 503);
+    for (home, expected) in [("US-NY", 200), ("EU-DE", 503), ("XX", 503)] {
+        assert_eq!(rig.send_as(home, "events", EVENTS, EVENT).await.0, expected, "{home}");
+    }
+    assert_eq!(rig.seen("record_events").len(), 1);
+    assert_eq!(rig.send_as("US-NY", "person", ("GET", "/v1/me/consent"), "").await.0, 503);
     let (status, _, _) = rig.send_as("US-NY", "policy:read", ("GET", "/v1/policies"), "").await;
     assert_eq!(status, 503);
     rig.end().await;
@@ -152,6 +156,36 @@ async fn a_node_without_a_lease_does_not_keep_others_from_granting_one() {
     let view = rig.router.state.cluster_view.current();
     let left = view.lease_left(began).unwrap();
     assert!(left >= Duration::from_secs(3), "the lease is not a new one: {left:?}");
+    rig.end().await;
+}
+
+#[tokio::test]
+async fn a_node_without_a_lease_gets_no_request_while_another_has_one() {
+    let rig = rig("eu", "EU-DE").await;
+    rig.nodes["eu-1"].set(Script::NoLease);
+    let view = rig.router.state.cluster_view.current();
+    rig.until(|_| view.nodes.iter().any(|node| node.health.lacks_lease())).await;
+    for _ in 0..10 {
+        let (_, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
+        assert_eq!(found["served_by"]["node"], "eu-2");
+    }
+    rig.nodes["eu-1"].set(Script::Answer);
+    rig.until(|_| view.nodes.iter().all(|node| !node.health.lacks_lease())).await;
+    rig.end().await;
+}
+
+#[tokio::test]
+async fn a_router_starts_by_one_remembered_node_and_remembers_its_whole_domain() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = NodesFile::from_identity_dir(&folder.path().join("identity"));
+    let rig = rig_with("eu", "EU-DE", |routing| {
+        file.write_nodes(&routing.seeds[..1]).unwrap();
+        routing.seeds.clear();
+        routing.nodes_file = Some(file.clone());
+    })
+    .await;
+    let own = Vec::from_iter(rig.domain("eu").map(|node| node.at.clone()));
+    rig.until(|_| file.read_nodes() == own).await;
     rig.end().await;
 }
 

@@ -22,6 +22,7 @@ struct HealthState {
     in_flight: u32,
     latency_s: Option<f64>,
     is_draining: bool,
+    lacks_lease: bool,
     answered_at: Option<Instant>,
     requested_at: Option<Instant>,
 }
@@ -37,8 +38,18 @@ impl NodeHealth {
     }
 
     /// Returns true if the node should get requests only after all others.
-    pub(crate) fn is_draining(&self) -> bool {
-        self.0.lock().is_draining
+    pub(crate) fn is_last_choice(&self) -> bool {
+        let state = self.0.lock();
+        state.is_draining || state.lacks_lease
+    }
+
+    /// Returns true if the node last granted no lease. Its lists are then STRICT, and its events wait.
+    pub(crate) fn lacks_lease(&self) -> bool {
+        self.0.lock().lacks_lease
+    }
+
+    pub(crate) fn set_lacks_lease(&self, lacks_lease: bool) {
+        self.0.lock().lacks_lease = lacks_lease;
     }
 
     pub(crate) fn set_draining(&self, is_draining: bool) {

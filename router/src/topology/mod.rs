@@ -2,6 +2,7 @@
 
 mod health;
 pub(crate) mod node_client;
+mod nodes_file;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use tonic::transport::Channel;
 use crate::config::{NodeAddress, is_base_url};
 use health::NodeHealth;
 use node_client::NodeClient;
+pub use nodes_file::NodesFile;
 
 /// The most cached laws, one per pair of jurisdictions and date. A router sees few of them.
 const CACHED_POLICIES_MAX: usize = 1024;
@@ -33,8 +35,11 @@ pub trait NodeConnector: Send + Sync + 'static {
     /// The reason why the channel can't be opened.
     fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String>;
 
-    /// Takes the revocations and the domains that a node of the domain `from` has told.
-    fn learn_trust(&self, _topology: &edge::Topology, _from: &DomainId) {}
+    /// Takes the revocations that a node of the domain `from` has told.
+    fn learn_revocations(&self, _topology: &edge::Topology, _from: &DomainId) {}
+
+    /// Takes the issuing node and the domains that a node of this domain has told.
+    fn learn_trust(&self, _topology: &edge::Topology) {}
 }
 
 /// A node with its client and health.
@@ -78,6 +83,10 @@ pub(crate) struct ClusterView {
     source_domain: Option<DomainId>,
     pub(crate) nodes: Vec<Arc<UpstreamNode>>,
     pub(crate) edge_urls: BTreeMap<DomainId, String>,
+    /// The nodes of this domain as it last named them, without the seeds.
+    pub(crate) registered_nodes: Vec<NodeAddress>,
+    /// The time at which a node first told packs without a lease, if the router had none before.
+    pub(crate) unconfirmed_since: Option<Instant>,
     lease_until: Option<Instant>,
     policy_cache: Arc<PolicyCache>,
 }
@@ -127,6 +136,16 @@ impl ClusterView {
         if self.lease_left(now).is_none() {
             return Arc::new(PackSet::empty().resolve_law(home, location, on));
         }
+        self.resolve_last_known(home, location, on)
+    }
+
+    /// Does the same without a lease too. The result only tells where events may wait.
+    pub(crate) fn resolve_last_known(
+        &self,
+        home: &Jurisdiction,
+        location: &Jurisdiction,
+        on: Date,
+    ) -> Arc<ApplicableLaw> {
         let key = (home.clone(), location.clone(), on);
         self.policy_cache.get_or_insert_with(key, || self.packs.resolve_law(home, location, on))
     }
@@ -158,7 +177,7 @@ impl ClusterView {
 
 /// Holds the current view. A new view replaces it atomically.
 pub(crate) struct ClusterViewCell {
-    connector: Box<dyn NodeConnector>,
+    pub(crate) connector: Box<dyn NodeConnector>,
     local_domain: DomainId,
     seeds: Vec<NodeAddress>,
     edge_urls: BTreeMap<DomainId, String>,
@@ -187,6 +206,8 @@ impl ClusterViewCell {
             source_domain: None,
             nodes: connect_nodes(&*connector, &seeds, &[]),
             edge_urls: edge_urls.clone(),
+            registered_nodes: Vec::new(),
+            unconfirmed_since: None,
             lease_until: None,
             policy_cache: Arc::default(),
         };
@@ -209,10 +230,15 @@ impl ClusterViewCell {
         domain: &DomainId,
         asked: Instant,
     ) -> bool {
-        self.connector.learn_trust(&topology, domain);
+        if *domain == self.local_domain {
+            self.connector.learn_trust(&topology);
+        }
         // A node that has just started may not know the current packs, so it grants no lease. The router then
         // keeps its view until the current lease runs out.
         if topology.lease_ms == 0 {
+            if *domain == self.local_domain {
+                self.adopt_unconfirmed(topology);
+            }
             return false;
         }
         let old = self.current();
@@ -233,6 +259,7 @@ impl ClusterViewCell {
         };
         if is_authority {
             view.keys_asked_at = Some(asked);
+            view.registered_nodes = self.parse_own_nodes(&topology.nodes);
             view.edge_urls = self.merge_edge_urls(topology.edges);
             for node in &view.nodes {
                 let site = &node.endpoint.site;
@@ -244,9 +271,7 @@ impl ClusterViewCell {
             }
         }
         if old.known_version(domain) != Some(topology.version) {
-            let (loaded_packs, packs) = read_packs(topology.packs);
-            let parse = |(pack, host): (&String, &String)| pack.parse().ok().zip(host.parse().ok());
-            let packs = packs.with_hosts(topology.hosts.iter().filter_map(parse).collect());
+            let (loaded_packs, packs) = read_packs(topology.packs, &topology.hosts);
             view.policy_cache = Arc::default();
             if let Some(own) = old.own_packs.as_ref()
                 && !is_authority
@@ -263,6 +288,41 @@ impl ClusterViewCell {
         }
         *self.current.write() = Arc::new(view);
         true
+    }
+
+    /// Takes the last knowledge of a node without a lease, unless the router ever had one. A router that starts while
+    /// its domain lacks a quorum needs the server keys, and the homes of users.
+    fn adopt_unconfirmed(&self, topology: edge::Topology) {
+        let old = self.current();
+        if old.own_packs.is_some() || topology.packs.is_empty() || old.version == topology.version {
+            return;
+        }
+        let (_, packs) = read_packs(topology.packs, &topology.hosts);
+        *self.current.write() = Arc::new(ClusterView {
+            version: topology.version,
+            packs,
+            policy_cache: Arc::default(),
+            server_keys: Arc::new((topology.version, topology.server_keys)),
+            unconfirmed_since: Some(old.unconfirmed_since.unwrap_or_else(Instant::now)),
+            ..ClusterView::clone(&old)
+        });
+        self.add_nodes(self.parse_own_nodes(&topology.nodes));
+    }
+
+    /// Adds nodes of this domain. They stay until the domain names its nodes with a lease.
+    pub(crate) fn add_nodes(&self, mut nodes: Vec<NodeAddress>) {
+        let mut view = ClusterView::clone(&self.current());
+        nodes.retain(|new| {
+            new.site.domain == self.local_domain
+                && view.nodes.iter().all(|old| old.endpoint != *new)
+        });
+        view.nodes.extend(connect_nodes(&*self.connector, &nodes, &[]));
+        *self.current.write() = Arc::new(view);
+    }
+
+    fn parse_own_nodes(&self, named: &[edge::TopologyNode]) -> Vec<NodeAddress> {
+        let nodes = named.iter().filter_map(parse_node_address);
+        nodes.filter(|node| node.site.domain == self.local_domain).collect()
     }
 
     fn merge_nodes(
@@ -331,7 +391,10 @@ fn connect_nodes(
 }
 
 /// Parses the packs. A version at fault does not count.
-fn read_packs(sources: Vec<String>) -> (Vec<LoadedPack>, PackSet) {
+fn read_packs(
+    sources: Vec<String>,
+    hosts: &BTreeMap<String, String>,
+) -> (Vec<LoadedPack>, PackSet) {
     let mut loaded_packs = Vec::new();
     let mut candidates = Vec::new();
     for source in sources {
@@ -350,7 +413,8 @@ fn read_packs(sources: Vec<String>) -> (Vec<LoadedPack>, PackSet) {
     for fault in faults {
         tracing::error!(%fault, "a pack is at fault");
     }
-    (loaded_packs, packs)
+    let parse = |(pack, host): (&String, &String)| pack.parse().ok().zip(host.parse().ok());
+    (loaded_packs, packs.with_hosts(hosts.iter().filter_map(parse).collect()))
 }
 
 #[cfg(test)]
@@ -461,5 +525,29 @@ mod tests {
         assert_eq!(home_after("eu", 1).as_deref(), Some("eu"));
         assert_eq!(home_after("us", 2), None);
         assert_eq!(home_after("eu", 2).as_deref(), Some("eu"));
+    }
+
+    #[tokio::test]
+    async fn a_router_that_starts_without_a_quorum_learns_homes_and_keys_and_stays_strict() {
+        let cluster_view = open_view(&topology_node("eu-1", "127.0.0.1:1"));
+        let topology = edge::Topology {
+            version: 1,
+            packs: vec![include_str!("../../../deploy/policies/EU.toml").to_owned()],
+            server_keys: vec![v1::ServerKey::default()],
+            ..Default::default()
+        };
+        let place = "EU".parse().unwrap();
+        let day = jiff::civil::date(2026, 7, 1);
+        for (domain, is_taken) in [("us", false), ("eu", true)] {
+            let now = Instant::now();
+            assert!(!cluster_view.apply_topology(topology.clone(), &domain.parse().unwrap(), now));
+            let view = cluster_view.current();
+            assert_eq!(
+                view.resolve_last_known(&place, &place, day).home.domain.is_some(),
+                is_taken
+            );
+            assert_eq!(view.server_keys.1.len(), usize::from(is_taken));
+            assert_eq!(view.resolve_law(&place, &place, day, now).home.domain, None);
+        }
     }
 }

@@ -220,7 +220,8 @@ pub(crate) fn pick_nodes(
 ) -> Vec<Arc<UpstreamNode>> {
     let up =
         view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
-    let (draining, mut living): (Vec<_>, Vec<_>) = up.partition(|node| node.health.is_draining());
+    let (last_choices, mut living): (Vec<_>, Vec<_>) =
+        up.partition(|node| node.health.is_last_choice());
     let mut picked = Vec::with_capacity(wanted);
     let awake = living.iter().position(|node| node.health.is_awake_with_room());
     picked.extend(awake.map(|at| Arc::clone(living.swap_remove(at))));
@@ -233,7 +234,7 @@ pub(crate) fn pick_nodes(
         let best = if cost(one) <= cost(other) { one } else { other };
         picked.push(Arc::clone(living.swap_remove(best)));
     }
-    picked.extend(draining.into_iter().take(wanted - picked.len()).cloned());
+    picked.extend(last_choices.into_iter().take(wanted - picked.len()).cloned());
     picked
 }
 

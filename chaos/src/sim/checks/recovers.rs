@@ -74,7 +74,7 @@ pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
     );
     missing.extend((ledgers.len() > 1).then(|| format!("there are {} ledgers", ledgers.len())));
     for (domain, router) in &cluster.routers {
-        let pending = router.unready_reasons();
+        let pending = router.list_warnings();
         if !pending.is_empty() {
             missing.push(format!("the router of {domain}: {}", pending.join(", ")));
         }

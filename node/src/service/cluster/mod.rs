@@ -118,7 +118,12 @@ impl ClusterService {
 
     fn topology(&self, call: &edge::GetTopologyCall) -> edge::Topology {
         let view = self.control.view();
-        let lease = self.context.policy.lease_left();
+        // A removed node hears of no further change.
+        let lease = if self.has_lost_its_name() {
+            Duration::ZERO
+        } else {
+            self.context.policy.lease_left()
+        };
         let nodes = view.nodes.values().map(|node| edge::TopologyNode {
             name: node.site.name.to_string(),
             domain: node.site.domain.to_string(),
