@@ -17,6 +17,7 @@ use bailiwick_node::machine::ISSUER_DIR;
 use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 
 use super::enroll::{answer_founder, ask_issuer, check_validity};
+use super::router_nodes::replace_router_nodes;
 use crate::cluster::restore_invited;
 use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
@@ -182,6 +183,16 @@ impl Joiner {
         self.layout.dir.join(format!("{}.toml", self.identity.role))
     }
 
+    /// A router stores nothing under its name, so it may join its domain again under another one.
+    fn can_take_folder_of(&self, former: &ProcessIdentity) -> bool {
+        let mut former = former.clone();
+        if former.role == ProcessRole::Router {
+            former.name = self.identity.name.clone();
+            former.region = self.identity.region.clone();
+        }
+        former == self.identity
+    }
+
     /// Checks all that could fail here, before the invitation is used up. Returns the trust so far.
     async fn check_machine(&self) -> Result<TrustBundle, OperationError> {
         let dir = &self.layout.dir;
@@ -189,7 +200,7 @@ impl Joiner {
         durable::create_dir(dir).map_err(FileError::io("create", dir))?;
         let other = TlsCredentials::load(&dir.join(IDENTITY_DIR))
             .ok()
-            .filter(|own| *own.identity() != self.identity);
+            .filter(|own| !self.can_take_folder_of(own.identity()));
         if let Some(other) = other {
             return Err(OperationError::refused(format!(
                 "{} belongs to {}: name another --dir, or empty it",
@@ -256,7 +267,7 @@ impl Joiner {
             .map_or(Ok(()), |founding| self.prepare_founding(founding))?)
     }
 
-    /// Writes the keys and the settings. A machine that joins again keeps the settings that it has.
+    /// Writes the keys and the settings. A machine that joins again keeps its settings, except a router's nodes.
     async fn write_config(&self, answer: &JoinAnswer) -> Result<(), OperationError> {
         let own = &self.identity;
         let invitation = &self.invitation;
@@ -280,6 +291,8 @@ impl Joiner {
                 &self.config_file(),
                 &format!("# `bailiwick config {}` explains every setting.\n{config}", own.role),
             )?;
+        } else if own.role == ProcessRole::Router {
+            replace_router_nodes(&self.config_file(), &config, &nodes)?;
         }
         Ok(())
     }
