@@ -5,6 +5,7 @@ mod days;
 mod false_snapshot;
 mod forgeries;
 mod long_cut;
+mod lost_quorum;
 mod missed_members;
 mod network;
 mod new_keys;
@@ -171,6 +172,7 @@ impl FaultInjector {
             FaultKind::MoveGroups => self.move_groups(cluster).await,
             FaultKind::Drain => self.drain_node(cluster).await,
             FaultKind::BurnNode => self.burn_node(cluster).await,
+            FaultKind::LostQuorum => self.lose_quorum(cluster).await,
             FaultKind::BurnQuorum => self.burn_quorum(cluster).await,
             FaultKind::Revoke => self.revoke_node(cluster).await,
             FaultKind::NewEpoch => self.add_epoch(cluster).await,

@@ -61,6 +61,8 @@ pub enum FaultKind {
     MoveGroups,
     /// A node burns, is removed, and another takes its place.
     BurnNode,
+    /// Two of three nodes are down for longer than a lease.
+    LostQuorum,
     /// Two of three nodes burn, and an operator recovers their groups.
     BurnQuorum,
     /// The nodes of a domain get a new epoch key, one long before the others.
@@ -106,6 +108,8 @@ pub enum Scenario {
     DaysOfTwo,
     /// The same with three domains.
     DaysOfThree,
+    /// A domain has no quorum for longer than a lease.
+    LostQuorum,
     /// A hundred nodes in twelve domains are idle, and then get a new law. It measures both.
     HundredNodes,
     /// Two clusters differ in one person, and no observer may tell them apart. Each has two domains of one node.
@@ -118,8 +122,14 @@ pub enum Scenario {
 
 impl Scenario {
     /// The scenarios that have steps of their own. They run only by their names.
-    pub const LONG: [Self; 5] =
-        [Self::DaysOfTwo, Self::DaysOfThree, Self::HundredNodes, Self::Twins, Self::LargeTwins];
+    pub const LONG: [Self; 6] = [
+        Self::LostQuorum,
+        Self::DaysOfTwo,
+        Self::DaysOfThree,
+        Self::HundredNodes,
+        Self::Twins,
+        Self::LargeTwins,
+    ];
 
     /// All other scenarios.
     pub const ALL: [Self; 15] = [
@@ -159,6 +169,7 @@ impl Scenario {
             Self::Alone => "alone",
             Self::DaysOfTwo => "days-of-two",
             Self::DaysOfThree => "days-of-three",
+            Self::LostQuorum => "lost-quorum",
             Self::HundredNodes => "hundred-nodes",
             Self::Twins => "twins",
             Self::LargeTwins => "large-twins",
@@ -213,6 +224,7 @@ impl Scenario {
                 K::NoRoomForSnapshots,
                 K::BitRot,
             ],
+            Self::LostQuorum => &[K::LostQuorum],
             Self::Clocks => &[K::Clock],
             Self::Members => &[K::Wipe, K::Restart, K::Isolate, K::MemberAbroad],
             Self::Upgrade | Self::LateUpgrade => {
@@ -270,7 +282,7 @@ impl Scenario {
         match self {
             Self::Upgrade | Self::LateUpgrade => dice.random_range(5..9),
             Self::Authority | Self::Operations => 2,
-            Self::Alone => 1,
+            Self::Alone | Self::LostQuorum => 1,
             _ => dice.random_range(2..5),
         }
     }

@@ -18,5 +18,7 @@ pub const OPERATORS_OBEYED: &str = "operators are obeyed";
 pub const NEW_ID_EACH_INCARNATION: &str = "a new id for each stay";
 /// The promise that a domain alone serves its own places, and that the places of a missing one are STRICT.
 pub const STANDS_ALONE: &str = "a domain stands alone";
+/// The promise that a node without a quorum answers lists, and that its buffered events are decided at their delivery.
+pub const SURVIVOR_SERVES: &str = "a survivor serves";
 /// The promise that a node with an empty disk gets ready by snapshots, and then equals its peers.
 pub const REBORN_EQUAL: &str = "a reborn node equals its peers";
