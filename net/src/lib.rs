@@ -11,7 +11,6 @@ mod failures;
 pub mod fuzz;
 pub mod grpc;
 pub mod link;
-mod log_throttle;
 pub mod mesh;
 pub mod metrics;
 pub mod quic;

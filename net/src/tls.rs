@@ -30,7 +30,6 @@ use crate::certificates::identity::{
     ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity,
 };
 use crate::certificates::{CertificateDetails, ConnectionGuard, OpenConnections, is_chain_ended};
-use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
 use crate::{SharedTrust, TlsCredentials, TrustBundle};
 
 /// The ALPN name of the protocol between nodes, over QUIC.
@@ -115,7 +114,6 @@ pub struct PeerVerifier {
     revocations: RwLock<Vec<Revocation>>,
     grace: RwLock<Option<GracePeriod>>,
     connections: OpenConnections,
-    refusal_log: LogThrottle,
     provider: Arc<CryptoProvider>,
 }
 
@@ -144,7 +142,6 @@ impl PeerVerifier {
             revocations: RwLock::default(),
             grace: RwLock::default(),
             connections: OpenConnections::default(),
-            refusal_log: LogThrottle::new(HANDSHAKE_LOG_INTERVAL),
             provider: Arc::new(rustls::crypto::ring::default_provider()),
         };
         verifier.replace_bundle(bundle.clone()).map(|()| Arc::new(verifier))

@@ -1,5 +1,6 @@
 //! The log of the program, and its traces. Neither holds a personal value.
 
+mod repeats;
 mod traces;
 
 use std::io::{IsTerminal as _, stderr};
@@ -13,6 +14,8 @@ use tracing_subscriber::fmt::{self, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
+
+use self::repeats::{CountingFormat, RepeatCounter};
 
 /// A call to a stopped Raft group returns an error to its caller. openraft's message about it is no cluster error.
 /// It would also log each heartbeat to a dead peer, of which the mesh tells once.
@@ -30,8 +33,11 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// The exporter of traces, if there is one.
-pub(crate) struct Telemetry(Option<SdkTracerProvider>);
+/// The parts of log and traces that have something left to write at the end.
+pub(crate) struct Telemetry {
+    provider: Option<SdkTracerProvider>,
+    repeats: RepeatCounter,
+}
 
 impl Telemetry {
     /// Sets up the log on standard error, with the filter of `RUST_LOG`. Call it outside any runtime.
@@ -43,21 +49,29 @@ impl Telemetry {
             Ok(provider) => (provider, None),
             Err(error) => (None, Some(error)),
         };
-        let mut layers = vec![create_log_layer(filter, format, || WatchedLog(stderr()))];
+        let repeats = RepeatCounter::default();
+        let mut layers =
+            vec![create_log_layer(filter, repeats.clone(), format, || WatchedLog(stderr()))];
         layers.extend(provider.as_ref().map(traces::create_layer));
         Registry::default().with(layers).init();
         if let Some(error) = failure {
             tracing::error!(%error, "no traces are sent: check OTEL_EXPORTER_OTLP_ENDPOINT");
         }
-        Self(provider)
+        if let Err(error) = repeats.start_summaries() {
+            tracing::error!(%error, "repeated lines are told only when the process ends");
+        }
+        Self { provider, repeats }
     }
 }
 
 impl Drop for Telemetry {
     fn drop(&mut self) {
+        self.repeats.log_summary();
         // A collector that is down loses the last traces, and must not fail the stop.
-        let _ =
-            self.0.as_ref().map(|provider| provider.shutdown_with_timeout(traces::EXPORT_TIMEOUT));
+        let _ = self
+            .provider
+            .as_ref()
+            .map(|provider| provider.shutdown_with_timeout(traces::EXPORT_TIMEOUT));
     }
 }
 
@@ -65,6 +79,7 @@ impl Drop for Telemetry {
 /// Libraries log the headers of requests there, and with them the users' tokens.
 fn create_log_layer(
     filter: EnvFilter,
+    repeats: RepeatCounter,
     format: LogFormat,
     writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
 ) -> BoxedLayer {
@@ -74,12 +89,20 @@ fn create_log_layer(
     });
     // Without a hint, libraries would prepare their messages of every level.
     let filter = filter.and(is_free_of_tokens.with_max_level_hint(Level::TRACE));
-    let layer = fmt::layer().with_writer(writer);
+    let layer = fmt::layer::<Registry>().with_writer(writer);
     match format {
-        LogFormat::Text => layer.with_ansi(stderr().is_terminal()).with_filter(filter).boxed(),
-        LogFormat::Json => {
-            layer.json().flatten_event(true).with_span_list(false).with_filter(filter).boxed()
-        }
+        LogFormat::Text => layer
+            .with_ansi(stderr().is_terminal())
+            .map_event_format(|inner| CountingFormat { inner, repeats })
+            .with_filter(filter)
+            .boxed(),
+        LogFormat::Json => layer
+            .json()
+            .flatten_event(true)
+            .with_span_list(false)
+            .map_event_format(|inner| CountingFormat { inner, repeats })
+            .with_filter(filter)
+            .boxed(),
     }
 }
 
@@ -88,12 +111,45 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_repeated_warning_is_counted_and_hides_no_other_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let repeats = RepeatCounter::default();
+        let layer = create_log_layer(
+            EnvFilter::new("info"),
+            repeats.clone(),
+            LogFormat::Json,
+            file.reopen().unwrap(),
+        );
+        tracing::subscriber::with_default(Registry::default().with(vec![layer]), || {
+            let warn = |cause: &str, term: u32| tracing::warn!(term, "{cause}");
+            (0..100).for_each(|term| warn("no vote", term));
+            warn("a full disk", 0);
+            (0..3).for_each(|_| tracing::info!("an operator acts"));
+            repeats.log_summary();
+            warn("no vote", 100);
+            repeats.log_summary();
+            // A quiet minute ends the count.
+            repeats.log_summary();
+            warn("no vote", 101);
+        });
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        let count = |words| text.matches(words).count();
+        assert_eq!(["no vote", "a full disk", "an operator acts"].map(count), [5, 1, 3], "{text}");
+        assert_eq!(
+            [r#""repeats":98"#, r#""repeats":1"#, r#""term":101"#].map(count),
+            [1; 3],
+            "{text}"
+        );
+    }
+
+    #[test]
     fn no_filter_lets_a_library_log_headers() {
         for filter in ["trace", "h2=trace,hyper=debug,bailiwick_net=trace"] {
             let file = tempfile::NamedTempFile::new().unwrap();
             let filter = EnvFilter::new(filter);
             let log = Registry::default().with(create_log_layer(
                 filter,
+                RepeatCounter::default(),
                 LogFormat::Text,
                 file.reopen().unwrap(),
             ));

@@ -28,7 +28,6 @@ use crate::link::handler::RpcHandler;
 use crate::link::peer::VerifiedPeer;
 use crate::link::stream::PeerContext;
 use crate::link::{AnyLink, PeerDialer};
-use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
 use crate::metrics::{CallDirection, ConnectionGauge, GaugeGuard, NetMetrics};
 use crate::transport::{Disconnect, Incoming, PeerConnection, Transport};
 use peer_directory::{PeerDirectory, PeerEntry};
@@ -104,7 +103,6 @@ struct MeshInner {
     call_permits: Arc<Semaphore>,
     draining: CancellationToken,
     incoming_connections: ConnectionGauge,
-    failure_log: LogThrottle,
 }
 
 /// The links of this process. All clones share one mesh.
@@ -130,7 +128,6 @@ impl Mesh {
             call_permits: Arc::new(Semaphore::new(config.calls_max)),
             draining: CancellationToken::new(),
             incoming_connections: ConnectionGauge::default(),
-            failure_log: LogThrottle::new(HANDSHAKE_LOG_INTERVAL),
             config,
         }))
     }
@@ -429,9 +426,7 @@ impl MeshInner {
                     Ok(connection) => this.run_link(connection, dispatcher).await,
                     Err(disconnect) => {
                         this.metrics.handshake_failures.inc();
-                        if let Some(failures) = this.failure_log.count_event() {
-                            tracing::warn!(%disconnect, failures, "a handshake failed");
-                        }
+                        tracing::warn!(%disconnect, "a handshake failed");
                     }
                 }
             });

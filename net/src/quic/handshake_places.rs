@@ -7,18 +7,13 @@
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::Duration;
 
 use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::log_throttle::LogThrottle;
-
 /// The number of known addresses. The ones that were used longest ago are forgotten first.
 const KNOWN_ADDRESSES_MAX: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
-/// The shortest time between two warnings about refused strangers.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The answer to a peer that wants to begin a handshake.
 #[derive(Debug)]
@@ -35,14 +30,12 @@ pub(crate) struct HandshakePlaces {
     max: usize,
     free: Arc<Semaphore>,
     known: Mutex<LruCache<IpAddr, ()>>,
-    refusal_log: LogThrottle,
 }
 
 impl HandshakePlaces {
     pub(crate) fn new(max: usize) -> Self {
         let known = Mutex::new(LruCache::new(KNOWN_ADDRESSES_MAX));
-        let refusal_log = LogThrottle::new(WARNING_INTERVAL);
-        Self { max, free: Arc::new(Semaphore::new(max)), known, refusal_log }
+        Self { max, free: Arc::new(Semaphore::new(max)), known }
     }
 
     /// Makes an address known. It belongs to a peer that this process dials, or that has proved its identity.
@@ -59,9 +52,7 @@ impl HandshakePlaces {
         }
         let is_known = self.known.lock().get(&address.to_canonical()).is_some();
         if free <= quarter && !is_known {
-            if let Some(refused) = self.refusal_log.count_event() {
-                tracing::warn!(refused, "too many handshakes: unknown peers are refused");
-            }
+            tracing::warn!("too many handshakes: unknown peers are refused");
             return HandshakeAnswer::Refuse;
         }
         let place = Arc::clone(&self.free).try_acquire_owned();

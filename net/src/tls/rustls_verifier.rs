@@ -73,9 +73,7 @@ impl RustlsVerifier {
         ) {
             Ok(_) => Ok(()),
             Err(refused) => {
-                if let Some(refusals) = self.peer_verifier.refusal_log.count_event() {
-                    tracing::warn!(%refused, refusals, "a peer's certificate was refused");
-                }
+                tracing::warn!(%refused, "a peer's certificate was refused");
                 let reason = CertificateError::Other(OtherError(Arc::new(DisplayAsDebug(refused))));
                 Err(rustls::Error::InvalidCertificate(reason))
             }
