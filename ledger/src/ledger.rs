@@ -56,6 +56,7 @@ pub struct Ledger {
     pub(crate) key_changes: Vec<KeyChange>,
     pub(crate) registry: NodeRegistry,
     pub(crate) machines: MachineRecords,
+    pub(crate) closed_domains: BTreeSet<DomainId>,
     pub(crate) packs: PackArchive,
     /// The packs from before the first statement.
     first_packs: PackArchive,
@@ -100,6 +101,7 @@ impl Ledger {
             return Err(LedgerRefusal::OtherKey);
         }
         require(is_new, LedgerRefusal::AlreadyStated)?;
+        require(!self.is_closed(&origin.domain), LedgerRefusal::Closed(origin.domain.clone()))?;
         let entry = LedgerEntry { statement: Some(statement.clone()), ..LedgerEntry::default() };
         Ok(match self.judge_content(&origin, &content.ok_or(LedgerRefusal::NewerRelease)?)? {
             StatementVerdict::Accepted => entry,

@@ -7,6 +7,7 @@
 //! the same result. A leader of another domain can hold a statement back, but can't make one.
 
 mod changes;
+mod closing;
 mod default_packs;
 mod draft;
 mod ledger;

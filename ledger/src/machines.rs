@@ -53,6 +53,7 @@ impl Ledger {
                 require(self.is_draining(&self.find_node(domain, name)?), stated)
             }
             Change::Remove(name) => self.check_removal(domain, name),
+            Change::Close(_) => self.check_closing(domain),
             Change::RevokeName(name) => parse_name(domain, name).map(drop),
             Change::RevokeKey(key) => {
                 require(!self.is_key_revoked(domain, key), stated)?;
@@ -109,7 +110,9 @@ impl Ledger {
         require(!is_gone, LedgerRefusal::AlreadyStated)?;
         self.find_node(domain, name)?;
         let has_others = self.nodes().keys().any(|other| other.domain == *domain && *other != node);
-        let words = format!("{name} has the last copy of the users of {domain}; add a node first");
+        let words = format!(
+            "{name} has the last copy of the users of {domain}; add a node first, or see `bailiwick cluster close`"
+        );
         require(has_others, conflict(words))
     }
 
@@ -135,6 +138,12 @@ impl Ledger {
             Change::Remove(name) => {
                 records.draining.remove(&node(&name)?);
                 self.registry.remove_node(&node(&name)?, origin.at);
+            }
+            Change::Close(_) => {
+                for key in &mut records.server_keys {
+                    key.is_revoked |= key.domain == domain.as_str();
+                }
+                self.record_closing(origin);
             }
             Change::RevokeName(name) => {
                 // With the key and the used invitation, a thief could otherwise ask for a newer certificate.
@@ -200,7 +209,8 @@ impl Ledger {
     /// Returns the server keys, and then a record without a name for each domain. The domain's own key signs the tokens of
     /// its desk and of its audits.
     pub fn list_minters(&self) -> impl Iterator<Item = ServerKey> {
-        let domains = self.first_keys.keys().filter_map(|domain| {
+        let open = self.first_keys.keys().filter(|domain| !self.is_closed(domain));
+        let domains = open.filter_map(|domain| {
             let signer = self.domain_key(domain)?.0.into();
             Some(ServerKey { domain: domain.to_string(), signer, ..ServerKey::default() })
         });

@@ -31,7 +31,8 @@ fn namesake_domain(canonical: &str) -> Option<DomainId> {
 
 impl Ledger {
     fn is_member(&self, domain: &DomainId) -> bool {
-        self.first_keys.contains_key(domain) || self.registry.domains.contains_key(domain)
+        self.first_keys.contains_key(domain) && !self.is_closed(domain)
+            || self.registry.domains.contains_key(domain)
     }
 
     /// Returns the domain that may change the law of a place.

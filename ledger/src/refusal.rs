@@ -29,6 +29,8 @@ pub enum LedgerRefusal {
     Replayed,
     #[error("domain {0} has not stated its key yet")]
     UnknownDomain(DomainId),
+    #[error("domain {0} is closed")]
+    Closed(DomainId),
     #[error(
         "domain {0} has no policy key yet; put the first ones into pki/trust/owners.toml, and run `bailiwick cluster trust`"
     )]

@@ -84,6 +84,15 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         accept_loss: bool,
     },
+    /// Take the domain out of the cluster for good. Without --accept-loss it only says what would be lost.
+    Close {
+        /// Another domain of the folder, which takes the order if all nodes of this one are lost.
+        #[arg(long)]
+        through: Option<DomainId>,
+        /// Do it.
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// End certificates at once, and cut their connections.
     Revoke(RevokeArgs),
     /// Give a node a new issuing key for three years. All certificates then renew themselves.

@@ -30,6 +30,17 @@ pub(super) struct OperatorFolder {
     pub(super) domain: DomainId,
 }
 
+fn read_roster(dir: &Path, domain: &DomainId) -> Result<MachineRoster, OperationError> {
+    let path = dir.join(domain.as_str()).join(ROSTER_FILE);
+    toml::from_str(&read_or_empty(&path)?)
+        .map_err(|error| OperationError::refused(format!("{}: {error}", path.display())))
+}
+
+/// Returns whether the folder has a domain's files, and has not closed it.
+fn is_operated(dir: &Path, domain: &DomainId) -> bool {
+    dir.join(domain.as_str()).is_dir() && !read_roster(dir, domain).is_ok_and(|it| it.is_closed)
+}
+
 impl AccessArgs {
     /// Returns the operator's folder. That of a development cluster stands in its state.
     fn find_dir(&self) -> PathBuf {
@@ -47,8 +58,7 @@ impl AccessArgs {
         let domains = TrustBundle::load(&dir.join(TRUST_DIR))
             .into_iter()
             .flat_map(|own| own.domains.into_keys());
-        let own =
-            domains.filter(|domain| self.domain.is_none() && dir.join(domain.as_str()).is_dir());
+        let own = domains.filter(|domain| self.domain.is_none() && is_operated(&dir, domain));
         let each = Vec::from_iter(own.map(|domain| Self { domain: Some(domain), ..self.clone() }));
         if each.is_empty() { vec![self.clone()] } else { each }
     }
@@ -74,9 +84,10 @@ impl OperatorFolder {
             )));
         }
         let bundle = TrustBundle::load(&dir.join(TRUST_DIR))?;
-        let own = Vec::from_iter(
-            bundle.domains.keys().filter(|domain| dir.join(domain.as_str()).is_dir()),
-        );
+        let own = Vec::from_iter(bundle.domains.keys().filter(|domain| match access.domain {
+            Some(_) => dir.join(domain.as_str()).is_dir(),
+            None => is_operated(&dir, domain),
+        }));
         let domain = match (&access.domain, own.as_slice()) {
             (Some(domain), _) if own.contains(&domain) => domain.clone(),
             (None, [only]) => (*only).clone(),
@@ -107,9 +118,7 @@ impl OperatorFolder {
     }
 
     pub(super) fn read_roster(&self, domain: &DomainId) -> Result<MachineRoster, OperationError> {
-        let path = self.dir.join(domain.as_str()).join(ROSTER_FILE);
-        toml::from_str(&read_or_empty(&path)?)
-            .map_err(|error| OperationError::refused(format!("{}: {error}", path.display())))
+        read_roster(&self.dir, domain)
     }
 
     /// Changes the roster of the own domain. It writes only if there is a difference.

@@ -83,6 +83,11 @@ impl OperatorSession {
         loop {
             let survey = self.fetch_report().await?;
             self.find_node(&survey, name)?;
+            if self.own_nodes(&survey).count() == 1 {
+                return Err(OperationError::refused(format!(
+                    "{name} is the last node of {domain}: invite another one, or see `bailiwick cluster close`"
+                )));
+            }
             if survey.statuses_in(domain).any(is_successor) {
                 return self.check_quorum_without(&survey, name);
             }

@@ -5,6 +5,7 @@
 
 mod args;
 mod backup;
+mod close;
 mod compact;
 mod folder;
 mod init;
@@ -43,6 +44,9 @@ impl ClusterArgs {
             }
             ClusterCommand::Recover { lost, accept_loss } => {
                 open()?.recover(&lost, accept_loss).await
+            }
+            ClusterCommand::Close { through, accept_loss } => {
+                close::close_domain(&access, through, accept_loss).await
             }
             ClusterCommand::Revoke(args) => open()?.revoke(&args).await,
             ClusterCommand::Issuer { name } => open()?.appoint_issuer(name.as_ref()).await,

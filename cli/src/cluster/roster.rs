@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 pub(super) struct MachineRoster {
     /// True once a node of the domain has answered. No line for a first node is made afterwards.
     pub(super) is_founded: bool,
+    /// True once the domain has left the cluster. Commands then choose it only by name.
+    pub(super) is_closed: bool,
     /// The names that are not handed out again.
     pub(super) invited: BTreeSet<String>,
     pub(super) nodes: BTreeMap<String, RosterNode>,

@@ -132,7 +132,7 @@ impl OperatorSession {
             .collect())
     }
 
-    fn any_node(&self) -> ExpectedPeer {
+    pub(super) fn any_node(&self) -> ExpectedPeer {
         ExpectedPeer::RoleInDomain(ProcessRole::Node, self.folder.domain.clone())
     }
 
@@ -265,9 +265,11 @@ impl OperatorSession {
         peer: ExpectedPeer,
         action: Action,
     ) -> Result<Vec<String>, OperationError> {
-        use Action::{AdoptDecisions, Backup, CountDue, Expire, Rewrite};
-        let is_long =
-            matches!(action, CountDue(_) | Expire(_) | Rewrite(_) | AdoptDecisions(_) | Backup(_));
+        use Action::{AdoptDecisions, Backup, CloseDomain, CountDue, Expire, Rewrite};
+        let is_long = matches!(
+            action,
+            CountDue(_) | Expire(_) | Rewrite(_) | AdoptDecisions(_) | Backup(_) | CloseDomain(_)
+        );
         let mut request = with_timeout(Operation { action: Some(action) });
         if is_long {
             request.set_timeout(LONG_CALL_TIMEOUT);

@@ -45,6 +45,12 @@ fn list_routers(domain: &v1::DomainStatus) -> BTreeMap<&str, u64> {
     routers
 }
 
+/// Returns a router that has just called a node of its domain.
+pub(super) fn find_working_router(domain: &v1::DomainStatus) -> Option<&str> {
+    let mut routers = list_routers(domain).into_iter();
+    routers.find(|(_, silence)| *silence <= ROUTER_SILENCE_S_MAX).map(|(name, _)| name)
+}
+
 fn find_backup_age(domain: &v1::DomainStatus) -> Option<i64> {
     domain.nodes.iter().filter_map(|node| node.backup_age_seconds).max()
 }

@@ -1,8 +1,9 @@
 //! The history of the law: who stated what, and when.
 
 use bailiwick_core::ids::DomainId;
+use bailiwick_proto::store::machine_change::Change;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{LedgerEntry, StaffSignature};
+use bailiwick_proto::store::{LedgerEntry, MachineChange, StaffSignature};
 use bailiwick_proto::v1;
 
 use crate::ledger::open_statement;
@@ -29,6 +30,9 @@ impl Ledger {
         let domain = origin.domain.to_string();
         let mut report = v1::LawLogEntry { position, at, domain, ..v1::LawLogEntry::default() };
         report.summary = match content? {
+            Content::Machine(MachineChange { change: Some(Change::Close(_)) }) => {
+                "closed, and gave up its places".to_owned()
+            }
             Content::Join(_) | Content::Settings(_) | Content::Node(_) | Content::Machine(_) => {
                 return None;
             }

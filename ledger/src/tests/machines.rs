@@ -1,7 +1,7 @@
 //! Nodes leave, invitations are used, and certificates are revoked.
 
 use bailiwick_proto::store::machine_change::Change;
-use bailiwick_proto::store::{MachineChange, NamedKey, RegisterNode, VouchedKey};
+use bailiwick_proto::store::{MachineChange, NamedKey, PutDomain, RegisterNode, VouchedKey};
 
 use super::*;
 
@@ -84,4 +84,27 @@ fn a_replaced_key_states_nothing_more_and_mints_no_token() {
     assert_eq!(Vec::from_iter(minters.map(|key| key.signer)), [key_of("second").public_key().0; 2]);
     assert_eq!(story.ledger.audience(&eu()), audience, "staff sign as before");
     assert!(story.ledger.has_signed(&eu(), &[b"a head"], &head_signature));
+}
+
+#[test]
+fn a_closed_domain_leaves_its_places_and_keys_and_states_nothing_more() {
+    let mut story = TestCluster::new();
+    for domain in ["eu", "us"] {
+        let settings = PutDomain { domain: domain.into(), users_groups: 1, ..Default::default() };
+        story.state(domain, Content::Settings(settings)).unwrap();
+    }
+    story.state("eu", node("a", 1)).unwrap();
+    let shop =
+        v1::ServerKey { name: "shop".into(), hash: vec![1; 32], quota: 1, ..Default::default() };
+    story.state("us", machine(Change::AddServerKey(shop.clone()))).unwrap();
+    assert_refused(story.state("eu", machine(Change::Close(true))), "the only domain");
+    let california = "US-CA".parse().unwrap();
+    assert!(story.ledger.find_owner(&california).is_some());
+
+    story.state("us", machine(Change::Close(true))).unwrap();
+    assert_eq!(story.ledger.find_owner(&california), None);
+    assert_eq!(Vec::from_iter(story.ledger.domains().keys()), [&eu()]);
+    assert!(story.ledger.list_minters().all(|key| key.domain != "us" || key.is_revoked));
+    let later = v1::ServerKey { hash: vec![2; 32], ..shop };
+    assert_refused(story.state("us", machine(Change::AddServerKey(later))), "is closed");
 }

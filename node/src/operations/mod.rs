@@ -1,5 +1,6 @@
 //! The running of a node: what operators ask of it, how machines join it, and how it takes new keys.
 
+mod closing;
 mod enrollment;
 mod issuer;
 mod key_epochs;

@@ -52,7 +52,7 @@ pub(super) fn caller_of<T>(request: &Request<T>) -> Result<&PeerInfo, Failure> {
         .ok_or_else(|| Failure::new(ErrorKind::Unauthenticated, "the call has no certificate"))
 }
 
-fn to_content(change: Change) -> Content {
+pub(super) fn to_content(change: Change) -> Content {
     Content::Machine(MachineChange { change: Some(change) })
 }
 
@@ -68,6 +68,7 @@ impl OperatorService {
             Action::Rewrite(_) => self.upkeep.rewrite(RewritePace::Now).await,
             Action::AdoptDecisions(name) => self.adopt_decisions(&name).await,
             Action::Backup(order) => return self.handle_backup(order).await,
+            Action::CloseDomain(order) => return self.close_domain(&order).await,
             Action::Drain(name) => self.state_change(Change::Drain(name)).await,
             Action::Resume(name) => self.state_change(Change::Resume(name)).await,
             Action::Remove(name) => self.state_change(Change::Remove(name)).await,
@@ -246,6 +247,10 @@ grpc_service!(
 /// Names an action for the log. Its `Debug` would show keys.
 fn describe_action(action: &Action) -> String {
     match action {
+        Action::CloseDomain(order) if order.statements.is_empty() => {
+            format!("count what {:?} stores", order.domain)
+        }
+        Action::CloseDomain(order) => format!("close {:?}", order.domain),
         Action::Drain(name) => format!("drain {name:?}"),
         Action::Resume(name) => format!("resume {name:?}"),
         Action::Remove(name) => format!("remove {name:?}"),

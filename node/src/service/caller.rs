@@ -2,8 +2,9 @@
 
 use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server_key};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
+use bailiwick_ledger::LedgerRefusal;
 use bailiwick_node_users::crypto::UserDigest;
 use bailiwick_node_users::{StoredRequestFacts, UserClaim};
 use bailiwick_proto::caller::read_caller;
@@ -178,12 +179,21 @@ impl ServiceContext {
         Ok((self.admit_caller(method, read_caller(request.metadata())?)?, request.into_inner()))
     }
 
+    /// Refuses a call to or from a domain that has closed.
+    pub(super) fn require_open(&self, domain: &DomainId) -> Result<(), Failure> {
+        if self.policy.is_closed(domain) {
+            return Err(LedgerRefusal::Closed(domain.clone()).into());
+        }
+        Ok(())
+    }
+
     /// Verifies the caller that a router has stated, for a method.
     pub(super) fn admit_caller(
         &self,
         method: &str,
         stated: edge::Caller,
     ) -> Result<VerifiedCaller, Failure> {
+        self.require_open(self.domain())?;
         let mut caller = self.verify_caller(stated)?;
         let rule = AccessRule::of_method(method);
         check_access(rule, caller.verified.as_ref())?;

@@ -90,6 +90,10 @@ impl PeerCallHandler {
         body: Bytes,
     ) -> Result<RpcPayload, Failure> {
         let Self { users, erasures, cluster, audit, law, learning, .. } = self;
+        // The operator of a closed domain still waits for its votes to move.
+        if method != RpcMethod::NodeStatus {
+            cluster.context.require_open(&from.identity().domain)?;
+        }
         /// Decodes each call's request and encodes its reply, as its row in the table says.
         macro_rules! answer_calls {
             ($($call:ident($request:pat) => $reply:expr,)+) => {
@@ -174,6 +178,10 @@ impl PeerServices for PeerCallHandler {
         rx: FrameReceiver,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            if let Err(refusal) = self.cluster.context.require_open(&from.identity().domain) {
+                let _ = tx.fail(&refusal).await;
+                return;
+            }
             match method {
                 RpcMethod::LearningSession => self.learning.serve_session(from, tx, rx).await,
                 RpcMethod::CheckpointFile => self.learning.send_checkpoint(from, tx, rx).await,

@@ -126,6 +126,10 @@ struct NodeRegistrar {
 
 impl NodeRegistrar {
     async fn register(&self) -> Result<(), Failure> {
+        // The node stays up, since it may still have votes to hand over.
+        if self.parts.context.policy.is_closed(self.parts.context.domain()) {
+            return Ok(());
+        }
         let client = &self.parts.control_client;
         self.compare_settings()?;
         let has_state = client.group.reader().applied_state().last_applied.is_some();

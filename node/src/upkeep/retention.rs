@@ -84,6 +84,14 @@ impl<'a> RetentionRules<'a> {
     }
 }
 
+/// Scales a count among a group's first users up to all. Keys are spread evenly, so the last one tells the share.
+fn scale_to_group<T>(sample: &[(UserKey, T)], count: u64) -> u64 {
+    let last =
+        sample.get(SAMPLED_USERS_MAX - 1).and_then(|(user, _)| user.as_bytes().first_chunk());
+    let scale = last.map_or(1.0, |first| u64::MAX as f64 / u64::from_be_bytes(*first) as f64);
+    (count as f64 * scale).round() as u64
+}
+
 impl Upkeep {
     /// Says how much of the domain's data is past its time.
     ///
@@ -108,18 +116,32 @@ impl Upkeep {
                 self.run_blocking(move |upkeep| upkeep.sample_due(&reader, &cipher, draft))
             };
             let users = group.scan(sample).await?;
-            // Keys are spread evenly, so the last one tells the share that was read.
-            let last = users
-                .get(SAMPLED_USERS_MAX - 1)
-                .and_then(|(user, _)| user.as_bytes().first_chunk());
-            let scale =
-                last.map_or(1.0, |first| u64::MAX as f64 / u64::from_be_bytes(*first) as f64);
-            let scale_up = |count: u64| (count as f64 * scale).round() as u64;
+            let scale_up = |count| scale_to_group(&users, count);
             total.events += scale_up(users.iter().map(|(_, due)| due.events).sum());
             total.profiles += scale_up(users.iter().map(|(_, due)| due.profiles).sum());
-            total.is_estimate |= last.is_some();
+            total.is_estimate |= users.len() == SAMPLED_USERS_MAX;
         }
         Ok(total)
+    }
+
+    /// Estimates the users of a group, with guests and visitors. A small group is counted exactly.
+    pub(crate) async fn estimate_users(
+        self: &Arc<Self>,
+        shard: &UserShard,
+    ) -> Result<u64, Failure> {
+        let count = |reader: RowReader| {
+            let cipher = Arc::clone(&shard.cipher);
+            self.run_blocking(move |_| {
+                let mut scan = UserScan::new(&reader, &cipher, None);
+                let users = std::iter::from_fn(|| scan.read_next(|_| Ok(())).transpose());
+                let users: Vec<_> = users
+                    .take(SAMPLED_USERS_MAX)
+                    .collect::<Result<_, _>>()
+                    .map_err(UserReadError::from)?;
+                Ok(scale_to_group(&users, users.len() as u64 + scan.unreadable))
+            })
+        };
+        shard.group.scan(count).await
     }
 
     fn sample_due(

@@ -581,7 +581,7 @@ pub struct KnownNode {
 pub struct Operation {
     #[prost(
         oneof = "operation::Action",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 24"
     )]
     pub action: ::core::option::Option<operation::Action>,
 }
@@ -639,6 +639,8 @@ pub mod operation {
         /// Tells the ledger that the key with this number signs from now on.
         #[prost(uint32, tag = "20")]
         UseReceiptKey(u32),
+        #[prost(message, tag = "21")]
+        CloseDomain(super::CloseOrder),
         /// A new certificate for the node's own key. For an hour, the node then accepts the ended ones of admitted keys.
         #[prost(message, tag = "24")]
         Revive(super::Credentials),
@@ -649,6 +651,16 @@ pub struct OperationAnswer {
     /// The result in words.
     #[prost(string, repeated, tag = "1")]
     pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Closes the node's own domain, or one that does not answer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloseOrder {
+    #[prost(string, tag = "1")]
+    pub domain: ::prost::alloc::string::String,
+    /// The domain's last statement under each of its keys, as `bailiwick.store.v1.DomainStatement`. Without any, the node
+    /// only says what would be lost.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub statements: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// Makes the node the only voter of a group that has lost its quorum.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -152,7 +152,10 @@ pub mod statement_body {
 /// A change of the signing domain's own machines.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MachineChange {
-    #[prost(oneof = "machine_change::Change", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(
+        oneof = "machine_change::Change",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11"
+    )]
     pub change: ::core::option::Option<machine_change::Change>,
 }
 /// Nested message and enum types in `MachineChange`.
@@ -189,6 +192,9 @@ pub mod machine_change {
         /// From log version 13 on: the key that signs all later statements. It also brings a new secret of the cluster.
         #[prost(message, tag = "10")]
         ReplaceKey(super::VouchedKey),
+        /// From log version 14 on: the domain's last statement. It leaves with its nodes, server keys and places.
+        #[prost(bool, tag = "11")]
+        Close(bool),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

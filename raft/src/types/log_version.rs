@@ -109,6 +109,8 @@ impl LogVersion {
     pub const WORD_RECORD: Self = Self(14);
     /// The outbox of a users group.
     pub const OUTBOX: Self = Self(14);
+    /// A domain can close.
+    pub const CLOSED_DOMAINS: Self = Self(14);
     /// A purchase keeps the line of its order, a browser only claims a line, and revenue has no buyers.
     pub const ORDER_CLAIMS: Self = Self(14);
     /// Sealed baskets in place of counters of pairs, and orders without a customer.

@@ -207,6 +207,11 @@ impl MessageGate {
         command: &[u8],
     ) -> Result<(), Failure> {
         let checked = match group {
+            GroupId::Control | GroupId::Catalog(_)
+                if self.control.view().ledger.is_closed(&from.domain) =>
+            {
+                Err(format!("domain {} is closed", from.domain))
+            }
             GroupId::Control => check_control_proposal(from, command, &self.control.view()),
             GroupId::Catalog(_) => (self.catalog.check_proposal)(&from.name, command),
             GroupId::Users { .. } => return Ok(()),

@@ -43,6 +43,8 @@ pub fn check_control_proposal(
         Some(Command::Statement(statement)) => {
             match StatementBody::decode(statement.body.as_slice()).ok().and_then(|b| b.content) {
                 Some(Content::Node(node)) => only_itself(&node),
+                // A lost domain has no node to bring its last statement.
+                Some(Content::Machine(MachineChange { change: Some(Change::Close(_)) })) => Ok(()),
                 _ => own("the statements", &statement.domain),
             }
         }
@@ -117,6 +119,9 @@ pub(super) fn find_later_version(
         }) => return Some((LogVersion::SERVER_KEYS, "server keys")),
         Content::Machine(MachineChange { change: Some(Change::ReplaceKey(_)) }) => {
             return Some((LogVersion::NEW_KEYS, "new keys"));
+        }
+        Content::Machine(MachineChange { change: Some(Change::Close(_)) }) => {
+            return Some((LogVersion::CLOSED_DOMAINS, "closed domains"));
         }
         Content::Machine(_) => return Some(machines),
         Content::Settings(settings) if settings.is_divided => {

@@ -101,7 +101,9 @@ impl LawLeases {
         let confirmed = self.control_group.confirmed_at();
         if self.has_own_order() {
             let before = state.of_others;
-            for domain in control.view().domains.keys() {
+            let view = control.view();
+            state.by_domain.retain(|domain, _| !view.ledger.is_closed(domain));
+            for domain in view.domains.keys() {
                 state.by_domain.entry(domain.clone()).or_insert(before);
             }
         }

@@ -161,6 +161,11 @@ impl PolicyResolver {
         self.control.view().domains.keys().all(|other| other == domain)
     }
 
+    /// Returns whether a domain has closed.
+    pub fn is_closed(&self, domain: &DomainId) -> bool {
+        self.control.view().ledger.is_closed(domain)
+    }
+
     /// Returns whether the cluster has a domain.
     pub fn has_domain(&self, domain: &DomainId) -> bool {
         self.control.view().domains.contains_key(domain)

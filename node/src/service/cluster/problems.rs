@@ -40,6 +40,10 @@ fn describe_barred(group: &GroupId) -> &'static str {
 impl ClusterService {
     /// Returns all that is wrong with this node.
     pub fn find_problems(&self) -> Vec<NodeProblem> {
+        if self.context.policy.is_closed(self.context.domain()) {
+            let text = "this domain is closed: once `bailiwick cluster close` has ended, wipe this machine";
+            return vec![NodeProblem::blocking("closed", text)];
+        }
         let mut found = self.machine.find_problems();
         let hellos = self.peer_statuses.latest_hellos();
         let hellos = Vec::from_iter(hellos.iter().map(|(peer, (_, hello, _))| (peer, &**hello)));

@@ -13,6 +13,9 @@ impl ErasureService {
         mut erasures: Vec<ErasureProgress>,
     ) -> usize {
         let now = self.context.now();
+        for erasure in &mut erasures {
+            erasure.slices.retain(|(domain, _)| !self.context.policy.is_closed(domain));
+        }
         erasures.sort_by_key(|erasure| erasure.log_index);
         // Members finish erasures in the order of the log, so a bisection finds the first open one.
         let known_done = self.upkeep.done_indexes.lock().get(shard.group.id()).copied();

@@ -53,6 +53,9 @@ impl ErasureService {
         }
         let (of_own, mut reports) = futures::join!(join_all(of_own), join_all(of_linked));
         reports.extend(of_own.into_iter().flatten());
+        reports.retain(|slice| {
+            !slice.domain.parse().is_ok_and(|it| self.context.policy.is_closed(&it))
+        });
         reports.sort_by_key(|slice| (slice.domain.clone(), slice.done, slice.clean));
         reports.dedup_by(|next, first| next.domain == first.domain);
         reports

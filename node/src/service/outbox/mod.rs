@@ -110,6 +110,9 @@ impl ErasureService {
 
     /// Sends a row once, and returns its answer. `within` is the time limit of a call to another domain.
     pub(crate) async fn send_row(&self, row: &OutboxRow, within: Duration) -> Option<OutboxAnswer> {
+        if parse_domain(row).is_ok_and(|domain| self.context.policy.is_closed(&domain)) {
+            return Some(build_answer(row, OutboxOutcome::NotYours));
+        }
         let sent = self.deliver_message(row, within).boxed().await;
         sent.inspect_err(|failure| tracing::debug!(%failure, "a row stays in the outbox")).ok()
     }
