@@ -21,7 +21,7 @@ pub(super) struct ClusterSurvey {
     pub(super) report: ClusterReport,
 }
 
-pub(super) fn describe_missing_holders(group: &v1::GroupStatus) -> String {
+fn describe_missing_holders(group: &v1::GroupStatus) -> String {
     format!(
         "no node that answers holds {}: start its nodes; if all are lost, restore the domain",
         group.group

@@ -27,7 +27,7 @@ use crate::upkeep::BackupState;
 
 /// While the backup fails, the log keeps this many times `snapshot_every` entries for it. Then a new chain is needed.
 const HELD_SNAPSHOTS_MAX: u64 = 50;
-/// A backup is late after this many rounds without success.
+/// A backup is late after this many rounds without success. A place that has never worked is told at once.
 const LATE_ROUNDS: u32 = 4;
 
 /// While the backup fails, a rewrite waits this long for it.
@@ -202,7 +202,11 @@ impl BackupWriter {
         };
         *failed_rounds = if outcome.is_ok() { 0 } else { failed_rounds.saturating_add(1) };
         let mut failures = self.failures.lock();
+        let has_worked = self.parts.machine.upkeep.last_backup(&self.parts.groups).is_some();
         match &outcome {
+            Err(error @ BackupError::Refused(_)) if !has_worked => {
+                failures.insert(subject, format!("the backup fails: {error}"))
+            }
             Err(error) if *failed_rounds >= LATE_ROUNDS => {
                 failures.insert(subject, format!("the backup is late: {error}"))
             }

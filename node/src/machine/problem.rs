@@ -20,6 +20,22 @@ pub struct NodeProblem {
 }
 
 impl NodeProblem {
+    /// Returns whether the lack of a quorum can cause this problem.
+    pub(crate) fn is_symptom(&self) -> bool {
+        matches!(
+            self.topic,
+            "peers"
+                | "groups"
+                | "registry"
+                | "packs"
+                | "lease"
+                | "cut"
+                | "backup"
+                | "rewrite"
+                | "outbox"
+        )
+    }
+
     pub(crate) fn blocking(topic: &'static str, text: impl Into<String>) -> Self {
         Self { topic, text: text.into(), severity: Severity::Blocking }
     }

@@ -2116,6 +2116,14 @@ pub struct NodeStatus {
     /// The age of the domain's last good backup, as far as the node knows one.
     #[prost(int64, optional, tag = "15")]
     pub backup_age_seconds: ::core::option::Option<i64>,
+    /// True if the node's settings name the place of a backup.
+    #[prost(bool, tag = "16")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub makes_backup: bool,
+    /// Those of `pending` and `warnings` that the lack of a quorum can cause.
+    #[prost(string, repeated, tag = "17")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub symptoms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -30,7 +30,7 @@ use super::ServiceContext;
 use super::grpc::RpcResult;
 use crate::domain_order::DomainOrder;
 use crate::join::join_all;
-use crate::machine::{LocalMachine, Severity};
+use crate::machine::{LocalMachine, NodeProblem, Severity};
 use crate::service::grpc_service::grpc_service;
 
 /// A peer that was not heard of for this long counts as unreachable.
@@ -173,14 +173,18 @@ impl ClusterService {
         let now = self.context.now();
         let chain =
             machine.certificates.as_ref().map(|own| own.credentials.details()).unwrap_or_default();
-        let pending = self.unready_reasons();
+        let problems = self.find_problems();
+        let select = |is_wanted: fn(&NodeProblem) -> bool| {
+            Vec::from_iter(problems.iter().filter(|it| is_wanted(it)).map(|it| it.text.clone()))
+        };
+        let pending = select(|it| it.severity == Severity::Blocking);
         v1::NodeStatus {
             node: identity.name.to_string(),
             region: identity.region.to_string(),
             reachable: true,
             ready: pending.is_empty(),
             pending,
-            warnings: self.describe_problems(Severity::Warning),
+            warnings: select(|it| it.severity == Severity::Warning),
             draining: self.control.view().ledger.is_draining(&identity.node_id()),
             certificate_seconds_left: chain.first().map(|own| own.seconds_left(now)),
             certified_by: chain
@@ -194,6 +198,8 @@ impl ClusterService {
             holds_upgrade: self.holds_upgrade(),
             routers: machine.list_routers(),
             backup_age_seconds: self.backup_age_seconds(),
+            makes_backup: machine.config.storage.backup.is_some(),
+            symptoms: select(NodeProblem::is_symptom),
         }
     }
 

@@ -38,7 +38,7 @@ fn describe_barred(group: &GroupId) -> &'static str {
 }
 
 impl ClusterService {
-    /// Returns all that is wrong with this node.
+    /// Returns all that is wrong with this node, the causes first.
     pub fn find_problems(&self) -> Vec<NodeProblem> {
         if self.context.policy.is_closed(self.context.domain()) {
             let text = "this domain is closed: once `bailiwick cluster close` has ended, wipe this machine";
@@ -57,6 +57,7 @@ impl ClusterService {
         found.extend(self.find_key_problems());
         found.extend(self.find_start_problems());
         found.extend(self.find_cut_problems());
+        found.sort_by_key(|problem| (problem.is_symptom(), problem.topic != "peers"));
         found
     }
 
@@ -130,9 +131,18 @@ impl ClusterService {
             .groups
             .iter_served()
             .filter(|group| is_behind(group) && !self.can_do_without(group));
+        let (stuck, waiting): (Vec<_>, Vec<_>) =
+            behind.partition(|group| group.find_obstacle().is_some());
         let mut found = Vec::from_iter(
-            behind.map(|group| NodeProblem::blocking("groups", describe_lag(&group))),
+            stuck.iter().map(|group| NodeProblem::blocking("obstacle", describe_lag(group))),
         );
+        if let Some((first, others)) = waiting.split_first() {
+            let text = match others.len() {
+                0 => describe_lag(first),
+                count => format!("{} (further groups: {count})", describe_lag(first)),
+            };
+            found.push(NodeProblem::blocking("groups", text));
+        }
         let view = self.control.view();
         let skew = self.peer_statuses.median_clock_skew_ms();
         let own = self.context.identity.node_id();

@@ -1,11 +1,16 @@
 //! `bailiwick status`: the cluster in words.
 
+mod causes;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::v1;
 
+use self::causes::{is_silent, is_stalled, lacks_quorum, list_faults, name_groups};
 use super::OperatorSession;
 use super::survey::ClusterSurvey;
 use crate::setup::{OperationError, print_line};
@@ -15,6 +20,8 @@ type StartFailures = BTreeMap<(String, String), String>;
 
 /// A router renews its lease each second.
 const ROUTER_SILENCE_S_MAX: u64 = 5;
+/// A note tells of an issuing key with fewer days left.
+const ISSUER_DAYS_MIN: i64 = 120;
 
 fn describe_node(node: &v1::NodeStatus) -> String {
     let state = match (node.reachable, node.ready, node.draining) {
@@ -55,14 +62,25 @@ fn find_backup_age(domain: &v1::DomainStatus) -> Option<i64> {
     domain.nodes.iter().filter_map(|node| node.backup_age_seconds).max()
 }
 
-fn describe_group(group: &v1::GroupStatus) -> String {
+fn describe_missing_backup(domain: &v1::DomainStatus) -> Option<String> {
+    let state = if domain.nodes.iter().any(|node| node.makes_backup) {
+        "has yet to finish a backup; `bailiwick backup now` tries at once"
+    } else {
+        "has no backup; `backup` in its nodes' table `[storage]` names the place of one"
+    };
+    find_backup_age(domain).is_none().then(|| format!("domain {} {state}", domain.domain))
+}
+
+fn describe_group(status: &v1::ClusterStatus, group: &v1::GroupStatus) -> String {
     let count = |role: &str| group.members.iter().filter(|member| member.role == role).count();
     let changing = if group.changing { "changing " } else { "" };
     let applied = || group.members.iter().filter_map(|member| member.applied);
     let lag = applied().max().unwrap_or_default() - applied().min().unwrap_or_default();
+    let is_leader_silent = group.members.iter().any(|it| it.leads && is_silent(status, it));
     let leader = group
         .leader
         .as_ref()
+        .filter(|_| !is_leader_silent)
         .map_or_else(|| "no leader".to_owned(), |leader| format!("led by {leader}"));
     format!(
         "  {:<18} {leader}; {changing}voters {}, learners {}, lag {lag}{}",
@@ -89,56 +107,15 @@ fn describe_holders(group: &v1::GroupStatus) -> String {
     }
 }
 
-/// Returns the faults, each with its remedy.
-fn list_faults(status: &v1::ClusterStatus, start_failures: &StartFailures) -> Vec<String> {
-    let mut faults = status.placement_violations.clone();
-    let nodes = status
-        .domains
-        .iter()
-        .flat_map(|domain| domain.nodes.iter().map(move |node| (&domain.domain, node)));
-    for (domain, node) in nodes {
-        let name = &node.node;
-        if node.reachable {
-            faults.extend(
-                node.pending.iter().chain(&node.warnings).map(|text| format!("{name}: {text}")),
-            );
-        } else if let Some(why) = start_failures.get(&(domain.clone(), name.clone())) {
-            faults.push(format!("{name}: {why}"));
-        } else {
-            faults.push(format!(
-                "{name} does not answer its peers: check that its UDP port (7000) is open, read its log or /readyz, or run `bailiwick doctor` there; if it is lost, `bailiwick cluster replace {name}`"
-            ));
-        }
-    }
-    for domain in &status.domains {
-        let routers = list_routers(domain);
-        if !routers.is_empty() && routers.values().all(|silence| *silence > ROUTER_SILENCE_S_MAX) {
-            faults.push(format!("no router of {} calls its nodes: start one", domain.domain));
-        }
-    }
-    for group in &status.groups {
-        let voters = Vec::from_iter(group.members.iter().filter(|member| member.role == "voter"));
-        let is_silent = |member: &v1::MemberStatus| {
-            let mut nodes = status
-                .domains
-                .iter()
-                .filter(|domain| domain.domain == member.domain())
-                .flat_map(|domain| &domain.nodes);
-            nodes.any(|node| node.node == member.node && !node.reachable)
-        };
-        let silent_count = voters.iter().filter(|member| is_silent(member)).count();
-        if group.members.is_empty() {
-            faults.push(super::survey::describe_missing_holders(group));
-        } else if silent_count > 0 && (silent_count * 2 >= voters.len() || group.changing) {
-            faults.push(format!("{} has no quorum: start its voters; if they are lost, see `bailiwick cluster recover`", group.group));
-        }
-    }
-    faults
-}
-
 /// Returns what is worth knowing, although nothing is broken.
-fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
+fn list_notes(survey: &ClusterSurvey) -> Vec<String> {
+    let status = &survey.status;
     let mut notes = status.warnings.clone();
+    if !survey.report.former_issuer_keys.is_empty() {
+        notes.push(
+            "former issuing keys still count: `bailiwick cluster revoke --former-issuers`".into(),
+        );
+    }
     for domain in &status.domains {
         if domain.nodes.len() < 3 {
             notes.push(format!(
@@ -146,8 +123,14 @@ fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
                 domain.domain
             ));
         }
-        if find_backup_age(domain).is_none() {
-            notes.push(format!("domain {} has no backup; `backup` in its nodes' table `[storage]` names the place of one", domain.domain));
+        if domain.nodes.iter().all(|node| !node.reachable) {
+            continue;
+        }
+        notes.extend(describe_missing_backup(domain));
+        let issuer_days =
+            domain.nodes.iter().filter_map(|node| Some(node.issuer_seconds_left? / DAY_SECONDS));
+        if let Some(days) = issuer_days.max().filter(|days| *days < ISSUER_DAYS_MIN) {
+            notes.push(format!("the issuing key ends in {days} days: `bailiwick cluster issuer` makes one for three years, with --domain {}", domain.domain));
         }
         if list_routers(domain).is_empty() {
             notes
@@ -160,13 +143,22 @@ fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
     notes
 }
 
-fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String> {
+fn add_section(lines: &mut Vec<String>, title: &str, texts: &[String]) {
+    if !texts.is_empty() {
+        lines.extend([String::new(), title.to_owned()]);
+        lines.extend(texts.iter().map(|text| format!("  {text}")));
+    }
+}
+
+fn describe_cluster(survey: &ClusterSurvey, faults: &[String]) -> Vec<String> {
+    let status = &survey.status;
     let nodes = || status.domains.iter().flat_map(|domain| &domain.nodes);
     let ready = nodes().filter(|node| node.ready).count();
     let all = nodes().count();
     let verdict = if faults.is_empty() { "is well" } else { "needs attention" };
     let mut lines =
         vec![format!("Cluster {} {verdict}: {ready} of {all} nodes are ready.", status.cluster)];
+    add_section(&mut lines, "To mend", faults);
     for domain in &status.domains {
         lines.extend([String::new(), format!("Domain {}", domain.domain)]);
         lines.extend(domain.nodes.iter().map(describe_node));
@@ -179,19 +171,26 @@ fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String
         );
     }
     lines.extend([String::new(), "Groups".to_owned()]);
-    lines.extend(status.groups.iter().map(describe_group));
+    let (stalled, working): (Vec<_>, Vec<_>) =
+        status.groups.iter().partition(|group| lacks_quorum(status, group));
+    if !stalled.is_empty() {
+        lines.push(format!("  No quorum: {}.", name_groups(&stalled)));
+    }
+    if status.domains.iter().any(|domain| is_stalled(status, domain)) {
+        // The rest can wait, and would push the cause off the screen.
+        if !working.is_empty() {
+            lines.push(format!("  With a quorum: {}.", name_groups(&working)));
+        }
+        return lines;
+    }
+    lines.extend(working.iter().map(|group| describe_group(status, group)));
     if status.placement_violations.is_empty() {
         lines.push(
             "  Every member of a users group stands in that group's domain, by its certificate."
                 .into(),
         );
     }
-    for (title, texts) in [("To mend", faults), ("Notes", &list_notes(status))] {
-        if !texts.is_empty() {
-            lines.extend([String::new(), title.to_owned()]);
-            lines.extend(texts.iter().map(|text| format!("  {text}")));
-        }
-    }
+    add_section(&mut lines, "Notes", &list_notes(survey));
     lines
 }
 
@@ -215,10 +214,15 @@ impl OperatorSession {
     pub(super) async fn show_status(&self, is_json: bool) -> Result<(), OperationError> {
         let mut survey = self.fetch_report().await?;
         let start_failures = self.add_start_failures(&mut survey).await;
-        let mut faults = list_faults(&survey.status, &start_failures);
+        let mut faults = list_faults(&survey, self.domain(), &start_failures);
         if survey.status.domains.is_empty() {
             faults.push(format!(
                 "{} has not joined a cluster yet: wait, check that the UDP ports (7000) of all nodes are open, or read its log",
+                survey.source ));
+        } else if survey.statuses_in(self.domain()).next().is_none() {
+            faults.push(format!(
+                "domain {} is closed, or has yet to join: `bailiwick doctor` on {} tells which",
+                self.domain(),
                 survey.source
             ));
         }
@@ -226,43 +230,13 @@ impl OperatorSession {
             print_line(serde_json::json!(survey.status))
         } else {
             // Nodes of other domains have written some of the texts.
-            describe_cluster(&survey.status, &faults)
+            describe_cluster(&survey, &faults)
                 .iter()
                 .for_each(|line| print_line(reveal_controls(line)))
         }
         match faults.len() {
             0 => Ok(()),
             count => Err(OperationError::refused(format!("things to mend: {count}"))),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_lost_quorum_is_told_with_the_way_back() {
-        let voter = |node: &str| serde_json::json!({"node": node, "domain": "eu", "role": "voter"});
-        let status: v1::ClusterStatus = serde_json::from_value(serde_json::json!({
-            "cluster": "shop",
-            "domains": [{"domain": "eu", "nodes": [
-                {"node": "a", "reachable": true, "ready": true, "certificate_seconds_left": 3 * DAY_SECONDS + 5},
-                {"node": "b"},
-                {"node": "c"},
-            ]}],
-            "groups": [{"group": "users-eu-0", "members": [voter("a"), voter("b"), voter("c")]}],
-        }))
-        .unwrap();
-        let text =
-            describe_cluster(&status, &list_faults(&status, &StartFailures::new())).join("\n");
-        for words in [
-            "1 of 3 nodes",
-            "certificate 3 days left",
-            "cluster replace b",
-            "users-eu-0 has no quorum",
-        ] {
-            assert!(text.contains(words), "{text}");
         }
     }
 }
