@@ -4,9 +4,11 @@ use std::sync::atomic::AtomicU64;
 
 use bailiwick_base::marker_watch::MarkerWatch;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
 use crate::rpc::RpcMethod;
@@ -137,6 +139,13 @@ impl NetMetrics {
     pub fn pinned_sends_refused(&self) -> u64 {
         self.pinned_sends_refused.get()
     }
+}
+
+/// Adds the metric that names a process's release and domain. Alerts find the processes of a domain by it.
+pub fn register_build(registry: &mut Registry, domain: &DomainId) {
+    let labels =
+        vec![("version", env!("CARGO_PKG_VERSION").to_owned()), ("domain", domain.to_string())];
+    registry.register("build", "The release and the domain of this process", Info::new(labels));
 }
 
 /// Returns the resident memory of this process. Only Linux tells it.

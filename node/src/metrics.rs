@@ -1,10 +1,12 @@
 //! The metrics of a node. None has a personal value.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bailiwick_net::metrics::read_resident_bytes;
+use bailiwick_net::metrics::{read_resident_bytes, register_build};
 use bailiwick_node_cluster::proofs::RefusalKind;
 use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::crypto::KeyRing as _;
@@ -18,6 +20,7 @@ use prometheus_client::registry::Registry;
 
 use crate::components::NodeComponents;
 use crate::index_sync::GenerationEvent;
+use crate::machine::{DiskSpace, NodeProblem, Severity};
 use crate::service::ClusterService;
 
 /// The metrics of one group. Position and digest are of one moment, so that those of two replicas at the same
@@ -29,6 +32,7 @@ struct GroupMetrics {
     digest: i64,
     leads: i64,
     has_leader: i64,
+    voters: i64,
     lag: i64,
     declined_snapshots: u64,
 }
@@ -49,6 +53,7 @@ impl GroupMetrics {
             digest: u64_to_i64(state.hash.short_hash()),
             leads: i64::from(group.is_leader()),
             has_leader: i64::from(group.has_live_leader()),
+            voters: u64_to_i64(raft.membership_config.voter_ids().count() as u64),
             lag: u64_to_i64(last.saturating_sub(slowest.unwrap_or_default())),
             declined_snapshots: group.state_machine().declined_snapshots(),
         }
@@ -87,6 +92,7 @@ impl NodeMetrics {
     pub(crate) fn into_registry(self) -> Registry {
         let mut registry = Registry::with_prefix("bailiwick");
         self.0.mesh.metrics().register(&mut registry);
+        register_build(&mut registry, self.0.context.domain());
         registry.register_collector(Box::new(self));
         registry
     }
@@ -138,6 +144,7 @@ impl NodeMetrics {
         family("raft_applied_digest", "Equal on replicas that applied the same", &|row| {
             row.digest
         })?;
+        family("raft_voters", "The voters of each group", &|row| row.voters)?;
         family("raft_leads", "1 where this node leads", &|row| row.leads)?;
         family("raft_has_leader", "1 while the group's leader is heard", &|row| row.has_leader)?;
         family(
@@ -156,11 +163,14 @@ impl NodeMetrics {
 
     fn encode_machine(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let machine = &self.0.machine;
-        let disk = self.0.machine.measure_disk();
+        encode_health(encoder, &self.1.find_problems(), machine.measure_disk())?;
+        let view = self.0.control.view();
+        let models = view.learning_of(self.0.context.domain()).models.as_ref();
+        let model_age = models.and_then(|it| it.active.as_ref()).map(|model| {
+            ((self.0.context.clock)().0 - model.learned_ms).max(0).unsigned_abs() / 1000
+        });
         for (name, help, value) in [
-            ("ready", "1 while /readyz says so", Some(self.1.unready_reasons().is_empty().into())),
-            ("disk_free_bytes", "Free room on the data disk", disk.map(|disk| disk.free_bytes)),
-            ("disk_size_bytes", "The size of the data disk", disk.map(|disk| disk.size_bytes)),
+            ("model_age_seconds", "The time since the active model was learned", model_age),
             ("resident_memory_bytes", "The memory of this process", read_resident_bytes()),
             (
                 "key_epoch",
@@ -338,6 +348,51 @@ impl NodeMetrics {
         let metric = encoder.encode_descriptor("ledger_position", help, None, MetricType::Gauge)?;
         ConstGauge::new(u64_to_i64(self.0.control.view().ledger.position())).encode(metric)
     }
+}
+
+/// The metrics of a node that can't start.
+#[derive(Debug)]
+pub(crate) struct StartFailureMetrics {
+    pub(crate) data_dir: PathBuf,
+}
+
+impl Collector for StartFailureMetrics {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let disk = self.data_dir.ancestors().find_map(DiskSpace::measure);
+        encode_health(
+            &mut encoder,
+            &[NodeProblem::blocking("start", "this node can't start")],
+            disk,
+        )
+    }
+}
+
+fn encode_health(
+    encoder: &mut DescriptorEncoder<'_>,
+    problems: &[NodeProblem],
+    disk: Option<DiskSpace>,
+) -> Result<(), fmt::Error> {
+    let is_ready = problems.iter().all(|problem| problem.severity != Severity::Blocking);
+    for (name, help, value) in [
+        ("ready", "1 while /readyz says so", Some(is_ready.into())),
+        ("disk_free_bytes", "Free room on the data disk", disk.map(|disk| disk.free_bytes)),
+        ("disk_size_bytes", "The size of the data disk", disk.map(|disk| disk.size_bytes)),
+    ] {
+        if let Some(value) = value {
+            let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            ConstGauge::new(u64_to_i64(value)).encode(metric)?;
+        }
+    }
+    // Alerts read these topics, so they are there with 0 too.
+    let mut counts = BTreeMap::from(["start", "backup", "expiry"].map(|topic| (topic, 0_i64)));
+    for problem in problems {
+        *counts.entry(problem.topic).or_default() += 1;
+    }
+    let help = "The problems that /readyz tells, by topic";
+    let mut family = encoder.encode_descriptor("problems", help, None, MetricType::Gauge)?;
+    counts.into_iter().try_for_each(|(topic, count)| {
+        ConstGauge::new(count).encode(family.encode_family(&[("topic", topic)])?)
+    })
 }
 
 fn u64_to_i64(value: u64) -> i64 {

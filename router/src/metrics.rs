@@ -1,6 +1,8 @@
 //! The metrics of the router. Labels name operations, error kinds and domains. They never name a user, an item or an
 //! address.
 
+use bailiwick_core::ids::DomainId;
+use bailiwick_net::metrics::register_build;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -78,7 +80,7 @@ fn build_latency_histogram() -> Histogram {
 }
 
 impl RouterMetrics {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(domain: &DomainId) -> Self {
         let mut metrics = Self {
             requests: Family::default(),
             request_seconds: Family::new_with_constructor(build_latency_histogram),
@@ -97,6 +99,7 @@ impl RouterMetrics {
             registry: Registry::with_prefix("bailiwick_router"),
         };
         metrics.register();
+        register_build(&mut metrics.registry, domain);
         metrics
     }
 

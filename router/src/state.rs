@@ -140,7 +140,7 @@ impl RouterState {
             unread_bytes: PeerLimit::new(UNREAD_BYTES_MAX, UNREAD_BYTES_MAX / 4, clients.clone()),
             clients,
             key_quotas: KeyQuotas::default(),
-            metrics: RouterMetrics::new(),
+            metrics: RouterMetrics::new(&local_domain),
             draining: AtomicBool::new(false),
             config: routing,
             local_domain,

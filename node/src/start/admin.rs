@@ -1,6 +1,5 @@
 //! The operators' port: health without a token, numbers without a personal value.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -15,8 +14,9 @@ use tokio::net::TcpListener;
 
 use super::NodeCore;
 use super::error::StartError;
+use crate::config::NodeConfig;
 use crate::machine::Severity;
-use crate::metrics::NodeMetrics;
+use crate::metrics::{NodeMetrics, StartFailureMetrics};
 use crate::service::ClusterService;
 
 /// The answer of `/readyz`.
@@ -69,13 +69,18 @@ impl AdminServer {
     }
 }
 
-/// Answers `/readyz` with the reason why the node did not start. Runs until it is cancelled.
-pub(super) async fn serve_failure(address: SocketAddr, reason: String) -> Result<(), StartError> {
+/// Answers `/readyz` with the reason why the node did not start, and `/metrics`. Runs until it is cancelled.
+pub(super) async fn serve_failure(config: &NodeConfig, reason: String) -> Result<(), StartError> {
+    let mut registry = Registry::with_prefix("bailiwick");
+    registry
+        .register_collector(Box::new(StartFailureMetrics { data_dir: config.data_dir.clone() }));
     let report = ReadinessReport { ready: false, pending: vec![reason], warnings: vec![] };
     let app = Router::new()
         .route("/livez", get(|| async { "ok" }))
-        .route("/readyz", get(|| async { (StatusCode::SERVICE_UNAVAILABLE, Json(report)) }));
-    Ok(axum::serve(super::bind_listener(address).await?, app).await?)
+        .route("/readyz", get(|| async { (StatusCode::SERVICE_UNAVAILABLE, Json(report)) }))
+        .route("/metrics", get(get_metrics))
+        .with_state(Arc::new(registry));
+    Ok(axum::serve(super::bind_listener(config.listen_admin).await?, app).await?)
 }
 
 async fn get_readiness(

@@ -24,7 +24,7 @@ pub async fn explain_start_failure(
     tasks: &TaskSupervisor,
 ) {
     let (admin, edge) = tokio::join!(
-        admin::serve_failure(config.listen_admin, error.describe()),
+        admin::serve_failure(config, error.describe()),
         refuse_operators(config, error.describe(), tasks),
     );
     for error in [admin, edge].into_iter().filter_map(Result::err) {
