@@ -20,7 +20,9 @@ use crate::registry::{FormerGroups, NodeRegistry};
 use crate::signing::domain::statement_message;
 use crate::signing::keys::hash_parts;
 use crate::staff::DomainStaff;
-use crate::{DomainRecord, KeyChange, LedgerRefusal, NodeRecord, PublicKey, sha256_hex};
+use crate::{
+    DomainRecord, KeyChange, LedgerRefusal, NodeRecord, PublicKey, has_only_hosts, sha256_hex,
+};
 
 /// The domain that makes a statement, and the time by its clocks.
 pub(crate) struct StatementOrigin {
@@ -126,11 +128,20 @@ impl Ledger {
             Content::PackFile(pack) => self.check_pack_file(domain, &pack.source)?,
             Content::FirstStaff(first) => {
                 require(!self.has_staff(domain), LedgerRefusal::AlreadyStated)?;
-                DomainStaff::from_first_keys(first)?;
+                if has_only_hosts(first) {
+                    let is_new = |pack: &Jurisdiction| self.hosts.get(pack) != Some(domain);
+                    require(
+                        parse_places(&first.hosts)?.iter().any(is_new),
+                        LedgerRefusal::AlreadyStated,
+                    )?;
+                } else {
+                    DomainStaff::from_first_keys(first)?;
+                }
                 let places = parse_places(&first.places)?;
                 places.iter().try_for_each(|place| self.check_not_foreign(domain, place))?;
                 parse_places(&first.hosts)?
                     .iter()
+                    .filter(|pack| self.hosts.get(*pack) != Some(domain))
                     .try_for_each(|pack| self.check_host(origin, pack))?;
             }
             Content::Staff(signed) => return self.check_staff_statement(origin, signed),
@@ -180,7 +191,9 @@ impl Ledger {
                 self.record_pack_file(domain, parse_pack(&pack.source).ok()?)
             }
             Content::FirstStaff(first) => {
-                self.staff.insert(domain.clone(), DomainStaff::from_first_keys(&first).ok()?);
+                if !has_only_hosts(&first) {
+                    self.staff.insert(domain.clone(), DomainStaff::from_first_keys(&first).ok()?);
+                }
                 let own = |place| (place, domain.clone());
                 let hosts = Vec::from_iter(parse_places(&first.hosts).ok()?.into_iter().map(own));
                 self.claims.extend(parse_places(&first.places).ok()?.into_iter().map(own));

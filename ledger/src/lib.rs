@@ -32,7 +32,7 @@ pub use registry::{DomainRecord, FormerGroups, NodeRecord};
 pub use retention::RetentionLaw;
 pub use signing::domain::{DomainSigner, ProvenBytes};
 pub use signing::keys::{PublicKey, SigningKey, sha256_hex};
-pub use signing::owners_file::{DomainOwners, OWNERS_FILE, OwnersFile};
+pub use signing::owners_file::{DomainOwners, OWNERS_FILE, OwnersFile, has_only_hosts};
 pub use signing::statement::{
     DraftChange, KeyGrant, STATEMENT_PREFIX, StaffAction, StaffRole, StaffStatement,
 };

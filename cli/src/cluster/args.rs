@@ -6,6 +6,8 @@ use bailiwick_core::ids::{ClusterName, DomainId, Jurisdiction, NodeName, RegionI
 use bailiwick_proto::address::HostAddress;
 use clap::{Args, Subcommand, ValueEnum};
 
+pub(super) const NEW_DOMAIN_GROUPS: u16 = 12;
+
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
     #[command(flatten)]
@@ -25,7 +27,7 @@ pub(crate) struct StatusArgs {
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct AccessArgs {
-    /// The operator's folder, with the root keys. Keep it off the cluster's machines. The folder of `dev` serves too.
+    /// The operator's folder, with the root keys. Keep it off the cluster's machines. The folder of `dev` or `serve` works too.
     #[arg(long, global = true, default_value = "pki", env = "BAILIWICK_OPERATOR_DIR")]
     pub(super) dir: PathBuf,
     /// The domain. The default is the folder's only one.
@@ -140,8 +142,11 @@ pub(super) struct InitArgs {
     #[arg(long)]
     pub(super) edge: Option<String>,
     /// The number of groups that share the users. Each stands on three nodes. Take 24 or 48 for more than 12 nodes.
-    #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(long, default_value_t = NEW_DOMAIN_GROUPS, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(super) groups: u16,
+    /// Places without a domain of their own, whose people this domain stores too, such as UK,CH.
+    #[arg(long, value_delimiter = ',', value_name = "PLACES")]
+    pub(super) host_places: Vec<Jurisdiction>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -1,9 +1,14 @@
 //! `bailiwick cluster init`: the root key, the secrets and the settings of a new domain.
 
+use std::path::Path;
+
 use bailiwick_base::secret::{self, FileError};
+use bailiwick_core::ids::DomainId;
+use bailiwick_net::pki::TRUST_DIR;
 
 use super::args::{AccessArgs, InitArgs};
 use super::folder::SETTINGS_FILE;
+use crate::setup::places::{find_hosted_packs, write_hosted_packs};
 use crate::setup::settings::check_settings;
 use crate::setup::{JWKS_FILE, OperationError, print_line};
 
@@ -23,24 +28,30 @@ impl InitArgs {
         )
     }
 
-    pub(super) fn run(&self, access: &AccessArgs) -> Result<(), OperationError> {
-        let domain = access
-            .domain
-            .as_ref()
-            .ok_or_else(|| OperationError::refused("name the domain, as in --domain eu"))?;
+    pub(super) fn write_domain(&self, dir: &Path, domain: &DomainId) -> Result<(), OperationError> {
+        let hosted = find_hosted_packs(domain, &self.host_places)?;
         let jwks = self
             .jwks
             .as_deref()
             .map(|file| std::fs::read(file).map_err(FileError::io("read", file)))
             .transpose()?;
         let settings = self.format_settings();
-        let home = access.dir.join(domain.as_str());
+        let home = dir.join(domain.as_str());
         check_settings(&settings, jwks.is_some())?;
-        crate::pki::create_domain(&access.dir, &self.cluster, domain)?;
+        crate::pki::create_domain(dir, &self.cluster, domain)?;
         secret::replace_public_file(&home.join(SETTINGS_FILE), settings.as_bytes())?;
         if let Some(jwks) = jwks {
             secret::replace_public_file(&home.join(JWKS_FILE), &jwks)?;
         }
+        write_hosted_packs(&dir.join(TRUST_DIR), domain, &hosted)
+    }
+
+    pub(super) fn run(&self, access: &AccessArgs) -> Result<(), OperationError> {
+        let domain = access
+            .domain
+            .as_ref()
+            .ok_or_else(|| OperationError::refused("name the domain, as in --domain eu"))?;
+        self.write_domain(&access.dir, domain)?;
         if self.edge.is_none() {
             eprintln!(
                 "Without --edge, the users of {domain} can't consent or erase at the routers of other domains."

@@ -183,8 +183,9 @@ impl OperatorSession {
         let owners = read_or_empty(&self.folder.dir.join(TRUST_DIR).join(OWNERS_FILE))?;
         let file = OwnersFile::parse(&owners)
             .map_err(|why| OperationError::refused(format!("{OWNERS_FILE}: {why}")))?;
-        if file.domains.contains_key(&self.folder.domain) {
-            self.state(Action::StateOwners(owners)).await?;
+        let Some(own) = file.domains.get(&self.folder.domain) else { return Ok(()) };
+        self.state(Action::StateOwners(owners)).await?;
+        if !own.keys.is_empty() {
             print_line(format_args!(
                 "Domain {} has policy keys. From now on only `bailiwick policy key` changes them.",
                 self.domain()

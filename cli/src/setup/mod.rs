@@ -2,6 +2,7 @@
 
 mod error;
 pub(crate) mod invitation;
+pub(crate) mod places;
 pub(crate) mod settings;
 
 use std::io::Write as _;

@@ -40,6 +40,9 @@ impl Ledger {
                 let file = parse_pack(&pack.source).ok()?;
                 format!("took {} version {} from policies_dir", file.pack(), file.version())
             }
+            Content::FirstStaff(first) if crate::has_only_hosts(&first) => {
+                format!("took the hosted places from owners.toml: {}", first.hosts.join(", "))
+            }
             Content::FirstStaff(first) => {
                 let people: Vec<&str> = first.keys.iter().map(|key| &*key.person).collect();
                 format!("took the first keys from owners.toml: {}", people.join(", "))

@@ -7,6 +7,7 @@
 //! roles = ["author", "approver", "keys"]
 //! ```
 //! A node states the part of its own domain, once. From then on the ledger counts, and the file does not.
+//! A part may have only `hosts`. The first keys can then follow later.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +45,13 @@ pub struct DomainOwners {
     /// The wait of a loosening in a trial cluster, instead of 24 hours. The status warns of it.
     pub trial_wait_seconds: Option<u32>,
     /// The first keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<KeyGrant>,
+}
+
+/// Returns whether the statement hosts places, and leaves the domain without staff.
+pub fn has_only_hosts(first: &FirstStaff) -> bool {
+    first.keys.is_empty() && first.places.is_empty() && !first.hosts.is_empty()
 }
 
 impl OwnersFile {
@@ -55,7 +62,11 @@ impl OwnersFile {
     pub fn parse(text: &str) -> Result<Self, LedgerRefusal> {
         let file: Self = toml::from_str(text).map_err(|e| LedgerRefusal::invalid("domains", e))?;
         for (domain, owners) in &file.domains {
-            let staff = DomainStaff::from_first_keys(&owners.to_statement());
+            let first = owners.to_statement();
+            if has_only_hosts(&first) {
+                continue;
+            }
+            let staff = DomainStaff::from_first_keys(&first);
             staff.map_err(|e| LedgerRefusal::invalid("domains", format!("{domain}: {e}")))?;
         }
         Ok(file)

@@ -189,3 +189,27 @@ fn a_domain_owns_the_country_of_its_name_and_no_state() {
     assert_eq!(["DE-BY", "FR", "US-DE"].map(|place| owner(place).unwrap()), ["de", "eu", "us"]);
     assert_eq!(cluster.answer_in("DE"), "profile_std@eu", "joining alone moves nobody");
 }
+
+#[test]
+fn a_domain_hosts_places_before_it_has_staff_and_gets_its_first_keys_later() {
+    const UK: &str = include_str!("../../../deploy/policies/UK.toml");
+    const CH: &str = include_str!("../../../deploy/policies/CH.toml");
+    let read = |place: &str| {
+        let file = OwnersFile::parse(&format!("[domains.eu]\nhosts = ['{place}']")).unwrap();
+        file.domains[&eu()].clone()
+    };
+    let host = |place: &str| Content::FirstStaff(read(place).to_statement());
+    let mut cluster = TestCluster::empty();
+    cluster.join("eu", &[EU, EU_DE, UK, CH]);
+    cluster.join("us", &[US]);
+    assert_refused(cluster.state("eu", host("US")), "belongs to domain us");
+    cluster.state("eu", host("UK")).unwrap();
+    assert!(cluster.answer_in("GB").ends_with("@eu") && !cluster.ledger.has_staff(&eu()));
+    assert!(matches!(cluster.state("eu", host("UK")), Err(LedgerRefusal::AlreadyStated)));
+
+    cluster.join("uk", &[]);
+    let with_keys = DomainOwners { keys: vec![grant("ada", &StaffRole::ALL)], ..read("UK") };
+    cluster.state("eu", Content::FirstStaff(with_keys.to_statement())).unwrap();
+    assert!(cluster.answer_in("GB").ends_with("@eu") && cluster.ledger.has_staff(&eu()));
+    assert!(cluster.state("eu", host("CH")).is_err(), "now only the staff may host");
+}

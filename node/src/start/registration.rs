@@ -288,7 +288,8 @@ impl NodeRegistrar {
             return tracing::warn!("the keys of {OWNERS_FILE} wait for `bailiwick cluster trust`");
         }
         let without_claims = FirstStaff { places: Vec::new(), hosts: Vec::new(), ..first.clone() };
-        for first in [first, without_claims] {
+        let fallback = (!first.keys.is_empty()).then_some(without_claims);
+        for first in std::iter::once(first).chain(fallback) {
             match self.state_if_new(Content::FirstStaff(first)).await {
                 Ok(()) => return,
                 Err(failure) => {

@@ -117,6 +117,8 @@ impl LogVersion {
     pub const BASKETS: Self = Self(14);
     /// Counters have sealed names, tell a browser's word from the shop's, and leave out merged guests.
     pub const COUNT_RELEASE: Self = Self(14);
+    /// A domain hosts places before it has policy keys.
+    pub const HOSTS_WITHOUT_STAFF: Self = Self(14);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(14);

@@ -131,6 +131,9 @@ pub(super) fn find_later_version(
             return Some((LogVersion::DOMAIN_ORDER, "statements in a domain's own order"));
         }
         Content::PackFile(pack) => pack.source,
+        Content::FirstStaff(first) if bailiwick_ledger::has_only_hosts(&first) => {
+            return Some((LogVersion::HOSTS_WITHOUT_STAFF, "hosted places without policy keys"));
+        }
         Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
         Content::Staff(signed)
             if StaffStatement::parse(&signed.statement).is_ok_and(is_hosting) =>
