@@ -173,7 +173,7 @@ impl RouterState {
     }
 
     /// Asks the nodes for a key that may have been created a moment ago. If none answers, the key may be a true one.
-    async fn ask_for_key(&self, bearer: &str) -> Result<(), Failure> {
+    pub(crate) async fn ask_for_key(&self, bearer: &str) -> Result<(), Failure> {
         let wanted_at = Instant::now();
         let _ = timeout(KEY_WAIT_MAX, renew_lease(self)).await;
         let is_answered = self.cluster_view.current().keys_asked_at >= Some(wanted_at);

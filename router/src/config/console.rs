@@ -36,6 +36,8 @@ pub struct RawConsole {
     /// Requests `privacy:requests`, Regulator `audit:read`, and Products `items:write` and `recommend`.
     #[schemars(extend("default" = SCOPES))]
     scopes: Option<Vec<String>>,
+    /// Lets `bailiwick console` trade a server key or a token of staff for a link that logs in once.
+    links: bool,
     /// Further parameters of the login, which some providers need to name the audience.
     #[schemars(example = BTreeMap::from([("audience", "bailiwick")]))]
     parameters: BTreeMap<String, String>,
@@ -54,6 +56,7 @@ pub struct ConsoleConfig {
     /// The console's address, as browsers write it in `Origin`.
     pub(crate) origin: String,
     pub(crate) login: Option<Arc<LoginClient>>,
+    pub(crate) has_links: bool,
     pub(crate) has_public_page: bool,
     pub(crate) comment_url: Option<String>,
     /// The address of `bailiwick dev`, which asks for one-time links and signs its people's browser keys.
@@ -102,8 +105,12 @@ impl TryFrom<&RawConsole> for ConsoleConfig {
                 "it is only for `bailiwick dev` on localhost; remove it",
             ));
         }
-        if login.is_none() && dev_site.is_none() && !raw.public_page {
-            return Err(make_fault("issuer", "name the OpenID provider of your staff"));
+        let has_links = raw.links || dev_site.is_some();
+        if login.is_none() && !has_links && !raw.public_page {
+            return Err(make_fault(
+                "issuer",
+                "name the OpenID provider of your staff, or set `links = true`",
+            ));
         }
         if raw
             .comment_url
@@ -115,6 +122,7 @@ impl TryFrom<&RawConsole> for ConsoleConfig {
         Ok(Self {
             origin,
             login,
+            has_links,
             has_public_page: raw.public_page,
             comment_url: raw.comment_url.clone(),
             dev_site,

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
-use bailiwick_auth::{LoginClient, LoginError, TokenScope, VerifiedToken};
+use bailiwick_auth::{LoginClient, LoginError, TokenScope, VerifiedToken, is_server_key};
 use bailiwick_ledger::sha256_hex;
 use bailiwick_pages::console::{PageQuery, StaffLogin, render_login};
+use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;
 use http::header::{AUTHORIZATION, SET_COOKIE};
 use http::{HeaderMap, StatusCode};
@@ -89,9 +90,11 @@ impl Console {
             self.config.login.iter().map(|_| (format!("/console/login?next={next}"), "Log in"));
         let dev =
             self.config.dev_site.iter().map(|site| (format!("{site}/staff"), "Choose a person"));
+        let hint =
+            if self.config.has_links { " `bailiwick console` prints a new link." } else { "" };
         (
             StatusCode::UNAUTHORIZED,
-            Html(render_login(message, &Vec::from_iter(provider.chain(dev)))),
+            Html(render_login(&format!("{message}{hint}"), &Vec::from_iter(provider.chain(dev)))),
         )
             .into_response()
     }
@@ -115,11 +118,25 @@ impl Console {
         Ok(session)
     }
 
-    /// Checks a token as the API does. Only a person who may read the law gets a session.
+    /// Checks a token or a server key as the API does. Only a person who may read the law gets a session.
     async fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
         let header = format!("Bearer {token}").parse().ok().map(|value| (AUTHORIZATION, value));
         self.router.tokens.fetch_missing_key(&HeaderMap::from_iter(header)).await;
-        let verified = self.router.tokens.verify(token, (self.router.clock)())?;
+        let tokens = &self.router.tokens;
+        let now = (self.router.clock)();
+        let verified = if is_server_key(token) {
+            if tokens.lacks_server_key(token) {
+                self.router.ask_for_key(token).await?;
+            }
+            tokens.verify_server_key(
+                token,
+                &NamedUser::default(),
+                &self.router.config.location,
+                now,
+            )?
+        } else {
+            tokens.verify(token, now)?
+        };
         verified.require_scope(TokenScope::PolicyRead).map(|()| verified)
     }
 
@@ -128,10 +145,15 @@ impl Console {
         access: String,
         refresh: Option<String>,
     ) -> Result<StaffSession, Failure> {
-        let VerifiedToken { issuer, subject, expires, .. } = self.verify_token(&access).await?;
+        let token = self.verify_token(&access).await?;
+        let (issuer, name) = match &token.server_key {
+            Some(key) => (&token.signer, key.name.as_str()),
+            None => (&token.issuer, token.subject.as_str()),
+        };
+        let expires = token.expires;
         let login = StaffLogin {
-            name: subject.as_str().to_owned(),
-            account: sha256_hex(format!("{}\n{}", issuer.as_str(), subject.as_str()).as_bytes()),
+            name: name.to_owned(),
+            account: sha256_hex(format!("{}\n{name}", issuer.as_str()).as_bytes()),
             csrf_token: generate_secret(),
             dev_site: None,
         };

@@ -1,12 +1,13 @@
 //! The console for staff, on the admin port.
 //!
 //! It has no rights of its own. It calls the public API with the token of the person who is logged in, and passes on
-//! what that person's browser has signed. No key reaches the router.
+//! what that person's browser has signed. No policy key reaches the router.
 
 mod api;
 mod dev;
 mod error;
 mod guard;
+mod links;
 mod login;
 mod product_pages;
 mod public_pages;
@@ -56,8 +57,8 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
         config,
         router: Arc::clone(router),
         api: crate::http::api::build_routes(router),
-        sessions: SessionStore::default(),
-        links: SessionStore::default(),
+        sessions: SessionStore::new(sessions::SESSION_LIFETIME),
+        links: SessionStore::new(links::LINK_LIFETIME),
         staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
         public_renderer: PageRenderer(Arc::new(Semaphore::new(1))),
     });
@@ -71,9 +72,12 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
         .route(CALLBACK_PATH, get(login::finish_login));
     if console.config.dev_site.is_some() {
         private = private.route("/console/dev/keys", post(dev::enrol_key));
+        entrance = entrance.route("/console/dev/links", post(links::create_link));
+    }
+    if console.config.has_links {
         entrance = entrance
-            .route("/console/dev/links", post(dev::create_link))
-            .route("/console/dev/links/{code}", get(dev::follow_link));
+            .route("/console/links", post(links::create_link))
+            .route("/console/links/{code}", get(links::follow_link));
     }
     let mut routes = private
         .route_layer(from_fn_with_state(Arc::clone(&console), guard::require_login))

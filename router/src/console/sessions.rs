@@ -34,17 +34,23 @@ struct SessionEntry {
 }
 
 /// The sessions, oldest first.
-#[derive(Default)]
-pub(super) struct SessionStore(Mutex<Vec<SessionEntry>>);
+pub(super) struct SessionStore {
+    entries: Mutex<Vec<SessionEntry>>,
+    lifetime: Duration,
+}
 
 pub(super) fn generate_secret() -> String {
     format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
 }
 
 impl SessionStore {
+    pub(super) fn new(lifetime: Duration) -> Self {
+        Self { entries: Mutex::default(), lifetime }
+    }
+
     fn lock_living(&self) -> MutexGuard<'_, Vec<SessionEntry>> {
-        let mut entries = self.0.lock();
-        entries.retain(|entry| entry.began.elapsed() < SESSION_LIFETIME);
+        let mut entries = self.entries.lock();
+        entries.retain(|entry| entry.began.elapsed() < self.lifetime);
         entries
     }
 

@@ -71,7 +71,7 @@ fn a_login_leads_only_into_the_console() {
 
 #[tokio::test(start_paused = true)]
 async fn sessions_are_bounded_by_person_number_and_time() {
-    let store = SessionStore::default();
+    let store = SessionStore::new(SESSION_LIFETIME);
     let log_in = |account: usize| {
         let login = StaffLogin { account: account.to_string(), ..StaffLogin::default() };
         let tokens = SessionTokens { access: String::new(), expires: UnixMillis(0), refresh: None };
