@@ -3,12 +3,15 @@
 use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
+use bailiwick_cli_client::RouterArgs;
 use bailiwick_demo::dev;
 use bailiwick_lab::eval;
 use clap::{Parser, Subcommand};
 
 use crate::telemetry::{LogFormat, Telemetry};
-use crate::{bench, cluster, import, learn, machine, pki, policy, rights, serve};
+use crate::{
+    bench, cluster, console, import, learn, machine, pki, policy, rights, serve, standalone,
+};
 
 /// An edge-distributed recommendation cluster with jurisdiction-aware routing.
 #[derive(Debug, Parser)]
@@ -25,6 +28,12 @@ struct Cli {
 enum CliCommand {
     /// Run a whole cluster on this machine, with users and items.
     Dev(Box<dev::DevArgs>),
+    /// Run a real domain on this machine: one node, its router and the console.
+    Serve(Box<standalone::StandaloneArgs>),
+    /// Print a link that opens the console once.
+    ///
+    /// Outside the folder of `dev` or `serve`, give the console's address as --router, and a server key as the token.
+    Console(RouterArgs),
     /// Import events or items from the file of another program.
     #[command(subcommand)]
     Import(import::ImportCommand),
@@ -74,7 +83,8 @@ pub fn main() -> ExitCode {
     crate::open_files::raise_limit();
     let Cli { command, log_format } = Cli::parse();
     let is_server =
-        matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_));
+        matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_))
+            || matches!(&command, CliCommand::Serve(args) if args.has_server_log());
     // It sends the last traces when it is dropped.
     let _telemetry = Telemetry::start(log_format, is_server);
     match command {
@@ -88,6 +98,8 @@ pub fn main() -> ExitCode {
         CliCommand::Backup(args) => block_on(args.run()),
         CliCommand::Restore(args) => block_on(args.run()),
         CliCommand::Join(args) => block_on(args.run()),
+        CliCommand::Serve(args) => block_on(args.run()),
+        CliCommand::Console(args) => block_on(console::print_link(args)),
         CliCommand::Doctor(args) => block_on(args.run()),
         CliCommand::Config(args) => result_to_exit_code(args.run()),
         CliCommand::Dev(args) => block_on(dev::run(*args)),

@@ -14,7 +14,7 @@ use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
 
 /// A process stops within this time.
-const STOP_TIMEOUT: Duration = Duration::from_secs(8);
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The arguments of `bailiwick node` and `bailiwick router`.
 #[derive(Debug, Clone, Args)]
@@ -95,7 +95,7 @@ fn notify_supervisor(state: NotifyState<'_>) {
 }
 
 /// Waits for the stop signal, or for the failure of a task that the process needs.
-async fn wait_for_shutdown(
+pub(crate) async fn wait_for_shutdown(
     stop: &CancellationToken,
     tasks: &TaskSupervisor,
 ) -> Result<(), ServeError> {
@@ -125,16 +125,16 @@ pub async fn run_node(args: ServeArgs) -> Result<(), ServeError> {
     serve_node(&args.config, &args.process, prepare_process(&args.process)?).await
 }
 
-pub(crate) async fn serve_node(
+pub(crate) async fn start_node(
     file: &Path,
     args: &ProcessArgs,
-    stop: CancellationToken,
-) -> Result<(), ServeError> {
+    stop: &CancellationToken,
+    tasks: &TaskSupervisor,
+) -> Result<Node, ServeError> {
     let config = node::RawConfig::load(file).and_then(node::NodeConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
-    let tasks = TaskSupervisor::new();
-    let node = match Node::start(config.clone(), &tasks).await {
-        Ok(node) => node,
+    match Node::start(config.clone(), tasks).await {
+        Ok(node) => Ok(node),
         Err(error) => {
             if args.explain_failure_seconds > 0 {
                 tracing::error!("this node can't start: {}", error.describe());
@@ -145,9 +145,18 @@ pub(crate) async fn serve_node(
                 let _ = stop.run_until_cancelled(tokio::time::timeout(limit, explained)).await;
                 tasks.shutdown(STOP_TIMEOUT).await;
             }
-            return Err(Box::new(error).into());
+            Err(Box::new(error).into())
         }
-    };
+    }
+}
+
+pub(crate) async fn serve_node(
+    file: &Path,
+    args: &ProcessArgs,
+    stop: CancellationToken,
+) -> Result<(), ServeError> {
+    let tasks = TaskSupervisor::new();
+    let node = start_node(file, args, &stop, &tasks).await?;
     let ended = wait_for_shutdown(&stop, &tasks).await;
     if ended.is_ok() {
         node.stop(STOP_TIMEOUT).await;
@@ -160,11 +169,15 @@ pub async fn run_router(args: ServeArgs) -> Result<(), ServeError> {
     serve_router(&args.config, prepare_process(&args.process)?).await
 }
 
-pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result<(), ServeError> {
+pub(crate) fn start_router(file: &Path, tasks: &TaskSupervisor) -> Result<Router, ServeError> {
     let config = RawConfig::read(file).and_then(bailiwick_router::RouterConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
+    Ok(Router::start(RouterResources::open(config)?, tasks)?)
+}
+
+pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result<(), ServeError> {
     let tasks = TaskSupervisor::new();
-    let router = Router::start(RouterResources::open(config)?, &tasks)?;
+    let router = start_router(file, &tasks)?;
     let ended = wait_for_shutdown(&stop, &tasks).await;
     router.stop(STOP_TIMEOUT).await;
     ended

@@ -79,6 +79,16 @@ pub(crate) struct PublicCertificate {
     cell: Arc<CertificateCell>,
 }
 
+impl RawTls {
+    /// Checks that a router would start with these files.
+    ///
+    /// # Errors
+    /// [`StartError::PublicTls`] with the file that does not fit.
+    pub fn check_files(&self) -> Result<(), StartError> {
+        PublicCertificate::load(self.clone()).map(drop)
+    }
+}
+
 impl PublicCertificate {
     pub(crate) fn load(files: RawTls) -> Result<Self, StartError> {
         let refused = |path: &Path, reason: &dyn std::fmt::Display| StartError::PublicTls {

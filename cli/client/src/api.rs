@@ -1,6 +1,7 @@
 //! Calls to one router, over HTTP or HTTPS. Connections are reused.
 
 use std::error::Error;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::ClientError;
+use crate::pinned_certificate::pin_certificate;
 use crate::response::{RawResponse, parse_response};
 use crate::token_source::TokenSource;
 
@@ -55,15 +57,27 @@ impl ApiClient {
         ca_pem: Option<Bytes>,
     ) -> Result<Self, ClientError> {
         let url = parse_address(address)?;
-        Ok(Self {
-            http: build_http_client(&url, ca_pem.as_deref()).map_err(ClientError::HttpSetup)?,
+        let http = build_http_client(&url, ca_pem.as_deref()).map_err(ClientError::HttpSetup)?;
+        Ok(Self { ca_pem, ..Self::from_http(http, &url) })
+    }
+
+    /// As [`ApiClient::new`], for a router on this machine that shows the certificate in `file`.
+    pub(crate) fn with_pinned_certificate(address: &str, file: &Path) -> Result<Self, ClientError> {
+        let tls = pin_certificate(file).map_err(ClientError::file_error(file))?;
+        let http = begin_http_client().no_proxy().use_preconfigured_tls(tls).build();
+        Ok(Self::from_http(http.map_err(ClientError::HttpSetup)?, &parse_address(address)?))
+    }
+
+    fn from_http(http: reqwest::Client, url: &Url) -> Self {
+        Self {
+            http,
             address: url.as_str().trim_end_matches('/').to_owned(),
-            ca_pem,
+            ca_pem: None,
             token: None,
             headers: HeaderMap::new(),
             deadline: DEADLINE,
             response_bytes_max: RESPONSE_BYTES_MAX,
-        })
+        }
     }
 
     /// Returns a client with the same token for another router of the cluster.
@@ -120,6 +134,12 @@ impl ApiClient {
     /// The CAs that the client trusts beside those of the system.
     pub fn ca_pem(&self) -> Option<&[u8]> {
         self.ca_pem.as_deref()
+    }
+
+    /// Trades this client's token for a link that opens `console` once.
+    pub async fn fetch_console_link(&self, console: &Self) -> Result<String, ClientError> {
+        let token = self.token.as_ref().map(|source| source.read_token()).transpose()?;
+        console.post("/console/links", &token).await
     }
 
     /// Sends `GET path`.
@@ -222,12 +242,16 @@ fn parse_address(address: &str) -> Result<Url, ClientError> {
     url.ok_or_else(|| ClientError::InvalidAddress { address: address.chars().take(200).collect() })
 }
 
-fn build_http_client(address: &Url, ca_pem: Option<&[u8]>) -> reqwest::Result<reqwest::Client> {
+fn begin_http_client() -> reqwest::ClientBuilder {
     // A redirect would carry the request to a router that the caller did not choose.
-    let mut builder = reqwest::Client::builder()
+    reqwest::Client::builder()
         .redirect(redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
-        .http1_only();
+        .http1_only()
+}
+
+fn build_http_client(address: &Url, ca_pem: Option<&[u8]>) -> reqwest::Result<reqwest::Client> {
+    let mut builder = begin_http_client();
     if address.scheme() == "http" {
         // A proxy could read the token. And reading the system's CAs takes longer than a call to a local router.
         builder = builder.no_proxy().tls_built_in_root_certs(false);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::api::ApiClient;
 use crate::dev::{DevRouter, DevTokenMinter, STAFF_SCOPES, StaffMember, StateLayout};
 use crate::error::ClientError;
+use crate::serve_folder::ServeFolder;
 use crate::token_source::TokenSource;
 
 const NO_TOKEN: ClientError = ClientError::Usage("--router needs --token or --token-file");
@@ -13,11 +14,11 @@ const NO_TOKEN: ClientError = ClientError::Usage("--router needs --token or --to
 #[derive(Clone, clap::Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct RouterArgs {
-    /// Address of a router, https://host:port. The default is the development cluster in --dir.
+    /// Address of a router, https://host:port. The default is that of `dev` or `serve` in --dir.
     #[allow(rustdoc::bare_urls, reason = "the text is that of --help")]
     #[arg(long, value_name = "URL", alias = "url")]
     pub router: Option<String>,
-    /// The token. A development cluster needs none.
+    /// The token. The folder of `dev` or `serve` needs none.
     #[arg(long)]
     token: Vec<String>,
     /// File with the token. It is read before each call, so it can be renewed meanwhile.
@@ -26,7 +27,7 @@ pub struct RouterArgs {
     /// PEM file with further CAs to trust.
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// State folder of the development cluster.
+    /// The folder of `serve`, or the state of `dev`. Both are found in the current folder.
     #[arg(long, default_value = ".bailiwick")]
     pub dir: PathBuf,
 }
@@ -58,11 +59,35 @@ impl RouterArgs {
         routers.find(|router| named.is_none_or(|named| named == router.api_url()))
     }
 
+    /// Returns the folder of `serve`, unless `--router` names another router. That one must not get the folder's key.
+    pub fn find_serve_folder(&self) -> Option<ServeFolder> {
+        let folder = ServeFolder::find(&self.dir)?;
+        let Some(named) = &self.router else { return Some(folder) };
+        (folder.connect_router().ok()?.address() == named.trim_end_matches('/')).then_some(folder)
+    }
+
+    /// Creates a client of the console of `dev` or `serve`. For another cluster, `--router` is the console's address.
+    ///
+    /// # Errors
+    /// [`ClientError::NoCluster`], or the fault of the router's settings.
+    pub fn connect_console(&self) -> Result<ApiClient, ClientError> {
+        if let Some(folder) = self.find_serve_folder() {
+            return folder.connect_console();
+        }
+        match self.find_dev_router() {
+            Some(router) => ApiClient::new(&router.admin_url()),
+            None => self.connect_without_token(),
+        }
+    }
+
     /// Creates a client without a token.
     ///
     /// # Errors
     /// [`ClientError::NoCluster`], or the fault of `--router` or `--ca-file`.
     pub fn connect_without_token(&self) -> Result<ApiClient, ClientError> {
+        if let Some(folder) = self.find_serve_folder() {
+            return folder.connect_router();
+        }
         let address = self.router.clone().or_else(|| Some(self.find_dev_router()?.api_url()));
         let address = address.ok_or_else(|| self.layout().no_cluster_error())?;
         let read = |file| std::fs::read(file).map_err(ClientError::file_error(file));
@@ -110,7 +135,7 @@ impl RouterArgs {
     /// of the development cluster calls that domain's router.
     pub fn connect_as_staff(&self) -> Result<Vec<ApiClient>, ClientError> {
         let client = self.connect_without_token()?;
-        if !self.token.is_empty() || !self.token_file.is_empty() {
+        if self.has_token_flag() || self.find_serve_folder().is_some() {
             return self.open_tokens().map(|token| Ok(client.with_token_source(token?))).collect();
         }
         self.find_dev_router().ok_or(NO_TOKEN)?;
@@ -144,9 +169,16 @@ impl RouterArgs {
         self.open_tokens().next().transpose()
     }
 
+    fn has_token_flag(&self) -> bool {
+        !self.token.is_empty() || !self.token_file.is_empty()
+    }
+
+    /// Opens the tokens of the flags, or else the key in the folder of `serve`.
     fn open_tokens(&self) -> impl Iterator<Item = Result<TokenSource, ClientError>> {
         let texts = self.token.iter().cloned().map(TokenSource::Text).map(Ok);
-        texts.chain(self.token_file.iter().map(|file| TokenSource::from_file(file)))
+        let folder = self.find_serve_folder().filter(|_| !self.has_token_flag());
+        let files = self.token_file.iter().cloned().chain(folder.map(|it| it.operator_key_file()));
+        texts.chain(files.map(|file| TokenSource::from_file(&file)))
     }
 
     fn open_dev_token(
@@ -216,6 +248,30 @@ mod tests {
             connect("--router http://dev:2", Some("ada")).unwrap_err().contains("--as works only")
         );
         assert_eq!(connect("--router https://shop --token t", None).unwrap(), "https://shop");
+    }
+
+    #[test]
+    fn the_key_of_serve_goes_only_to_its_own_router() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = ServeFolder::new(root.path());
+        for (file, text) in [
+            (folder.node_config(), ""),
+            (folder.router_config(), "listen = '0.0.0.0:1'\nadmin_listen = '127.0.0.1:2'"),
+            (folder.operator_key_file(), "own"),
+        ] {
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, text).unwrap();
+        }
+        for (flags, token) in [
+            ("", Some("own")),
+            ("--router http://127.0.0.1:1/", Some("own")),
+            ("--router https://shop", None),
+            ("--token other", Some("other")),
+        ] {
+            let words = ["test", "--dir", root.path().to_str().unwrap()];
+            let args = Line::parse_from(words.into_iter().chain(flags.split_whitespace())).args;
+            assert_eq!(args.read_token().unwrap().as_deref(), token, "{flags}");
+        }
     }
 
     #[test]

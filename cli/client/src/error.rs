@@ -13,9 +13,9 @@ pub enum ClientError {
     /// The flags don't fit together.
     #[error("{0}")]
     Usage(&'static str),
-    /// No router is named, and the folder has no development cluster.
+    /// No router is named, and the folder has no cluster.
     #[error(
-        "there is no cluster in {}: run this in the folder where `bailiwick dev` runs, name its state with --dir, or \
+        "there is no cluster in {}: run this in the folder where `bailiwick dev` or `serve` runs, name its state with --dir, or \
          give --router and --token-file",
         dir.display()
     )]

@@ -1,15 +1,17 @@
 //! The client of a router's HTTP+JSON API, for all commands and tests. Apps use the packages in `clients/`.
 //!
 //! [`RouterArgs`] are the flags that name a router and a token. Without them a command finds the cluster of
-//! `bailiwick dev` through [`dev`].
+//! `bailiwick dev` through [`dev`], and that of `bailiwick serve` through [`ServeFolder`].
 
 mod api;
 mod args;
 pub mod dev;
 mod error;
 pub mod learning;
+mod pinned_certificate;
 mod response;
 mod retry;
+mod serve_folder;
 pub mod staff_key;
 mod token_source;
 
@@ -18,3 +20,4 @@ pub use args::RouterArgs;
 pub use error::ClientError;
 pub use response::{RawResponse, parse_response};
 pub use retry::RetryBackoff;
+pub use serve_folder::ServeFolder;

@@ -58,8 +58,8 @@ pub(crate) struct RestoreArgs {
     options: RestoreOptions,
 }
 
-#[derive(Debug, Default, Args)]
-pub(super) struct RestoreOptions {
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub(crate) struct RestoreOptions {
     /// Restore items and events as of this time, in RFC 3339. Later erasures, choices, blocks and law still hold.
     #[arg(long)]
     until: Option<jiff::Timestamp>,

@@ -10,6 +10,7 @@
 use std::path::{Path, PathBuf};
 
 use bailiwick_base::secret;
+use bailiwick_cli_client::ServeFolder;
 use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::TrustBundle;
@@ -19,6 +20,7 @@ use bailiwick_node_users::crypto::KeyFolder;
 
 use super::args::AccessArgs;
 use super::roster::MachineRoster;
+use crate::setup::settings::find_identity;
 use crate::setup::{OperationError, read_or_empty};
 
 pub(super) const SETTINGS_FILE: &str = "settings.toml";
@@ -63,8 +65,13 @@ impl AccessArgs {
         if each.is_empty() { vec![self.clone()] } else { each }
     }
 
-    /// Names the first domain of a development cluster, if none is named.
-    pub(super) fn with_dev_domain(self) -> Self {
+    /// Names the domain of `serve`, or the first one of a development cluster, if none is named.
+    pub(super) fn with_local_domain(self) -> Self {
+        if let Some(node) =
+            ServeFolder::find(&self.dir).and_then(|it| find_identity(&it.node_dir()))
+        {
+            return Self { domain: self.domain.or(Some(node.domain)), ..self };
+        }
         if self.find_dir() == self.dir { self } else { self.with_any_domain() }
     }
 

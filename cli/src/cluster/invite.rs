@@ -51,8 +51,23 @@ fn plan_shard_split(settings: &Path, count: u32) -> Result<(), OperationError> {
     set_users_groups(settings, count)
 }
 
+pub(super) struct NewInvitation {
+    pub(super) line: String,
+    /// The words that tell the operator what to do with the line.
+    advice: String,
+}
+
 impl OperatorSession {
     pub(super) async fn invite(&self, args: &InviteArgs) -> Result<String, OperationError> {
+        let NewInvitation { line, advice } = self.create_invitation(args).await?;
+        eprintln!("{advice}");
+        Ok(line)
+    }
+
+    pub(super) async fn create_invitation(
+        &self,
+        args: &InviteArgs,
+    ) -> Result<NewInvitation, OperationError> {
         let folder = &self.folder;
         let home = self.folder.home();
         let is_first = self.check_first(args).await?;
@@ -113,11 +128,11 @@ impl OperatorSession {
         };
         self.record_invitation(&identity, &invitation)?;
         let secrets = if is_first { " It holds the domain's keys." } else { "" };
-        eprintln!(
+        let advice = format!(
             "Run `bailiwick join LINE` on the machine of {} within {minutes} minutes. Keep the line secret.{secrets}",
             identity.name
         );
-        Ok(invitation_to_line(&invitation))
+        Ok(NewInvitation { line: invitation_to_line(&invitation), advice })
     }
 
     fn record_invitation(

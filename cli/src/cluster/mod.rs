@@ -11,6 +11,7 @@ mod folder;
 mod init;
 mod invite;
 mod keys;
+mod local_operator;
 mod members;
 mod recover;
 mod revive;
@@ -23,7 +24,8 @@ mod survey;
 
 use self::args::ClusterCommand;
 pub(crate) use self::args::{ClusterArgs, StatusArgs};
-pub(crate) use self::backup::{BackupArgs, RestoreArgs, restore_invited};
+pub(crate) use self::backup::{BackupArgs, RestoreArgs, RestoreOptions, restore_invited};
+pub(crate) use self::local_operator::{LocalInvitee, LocalOperator};
 pub(crate) use self::server_keys::KeyArgs;
 use self::session::OperatorSession;
 use crate::setup::{OperationError, print_line};
@@ -67,6 +69,8 @@ impl ClusterArgs {
 
 impl StatusArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        OperatorSession::open(&self.access.with_any_domain())?.show_status(self.json).await
+        OperatorSession::open(&self.access.with_local_domain().with_any_domain())?
+            .show_status(self.json)
+            .await
     }
 }

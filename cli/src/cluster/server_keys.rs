@@ -18,6 +18,7 @@ use crate::setup::{OperationError, print_line};
 /// The time that a node gets to learn of a key. One that is down delays the command by as much.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(3);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+const QUOTA_DEFAULT: u32 = 1000;
 
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
@@ -51,7 +52,7 @@ struct CreateArgs {
     #[arg(long)]
     client: Option<String>,
     /// The requests a second that each router takes from the key. Each list of a batch counts.
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = QUOTA_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     quota: u32,
     /// The issuer whose users the key names. The default is the first one in [tokens].
     #[arg(long)]
@@ -87,7 +88,15 @@ impl KeyArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
         match self.command {
             KeyCommand::Create(args) => {
-                OperatorSession::open(&self.access.with_dev_domain())?.create_key(args).await
+                let session = OperatorSession::open(&self.access.with_local_domain())?;
+                let name = args.name.clone();
+                let secret = session.create_key(args).await?;
+                eprintln!(
+                    "The key {name} of domain {} is shown only now. Keep it on your servers.",
+                    session.domain()
+                );
+                print_line(secret);
+                Ok(())
             }
             KeyCommand::List => {
                 let domains = fetch_keys(&self.access).await?;
@@ -142,7 +151,27 @@ async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), Operatio
 }
 
 impl OperatorSession {
-    async fn create_key(&self, args: CreateArgs) -> Result<(), OperationError> {
+    /// Makes a key, and revokes an earlier one of its name. Returns the secret.
+    pub(super) async fn replace_server_key(
+        &self,
+        name: NodeName,
+        scope: String,
+    ) -> Result<String, OperationError> {
+        let keys = self.fetch_report().await?.report.server_keys;
+        if keys.iter().any(|key| key.name == name.as_str() && !key.is_revoked) {
+            self.state_at_all_nodes(Action::RevokeServerKey(name.to_string())).await?;
+        }
+        self.create_key(CreateArgs {
+            name,
+            scope,
+            client: None,
+            quota: QUOTA_DEFAULT,
+            users_of: None,
+        })
+        .await
+    }
+
+    async fn create_key(&self, args: CreateArgs) -> Result<String, OperationError> {
         let (secret, hash) = generate_server_key(&self.folder.domain)
             .ok_or_else(|| OperationError::refused("the system gives no random numbers"))?;
         let key = ServerKey {
@@ -155,13 +184,7 @@ impl OperatorSession {
             ..ServerKey::default()
         };
         self.state_at_all_nodes(Action::AddServerKey(key)).await?;
-        eprintln!(
-            "The key {} of domain {} is shown only now. Keep it on your servers.",
-            args.name,
-            self.domain()
-        );
-        print_line(secret);
-        Ok(())
+        Ok(secret)
     }
 
     /// Returns when each node that answers has applied the statement. The others learn of it from the ledger.

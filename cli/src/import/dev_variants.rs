@@ -1,6 +1,8 @@
-//! The SKUs of imported catalogs, which a development cluster remembers for the import of its orders.
+//! The SKUs of imported catalogs, which the folder of `dev` or `serve` remembers for the import of its orders.
 //!
 //! The catalog knows one SKU of each variant. This index also has their barcodes and row ids.
+
+use std::path::PathBuf;
 
 use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_cli_client::RouterArgs;
@@ -10,25 +12,27 @@ use super::error::ImportError;
 
 const VARIANTS_FILE: &str = "skus.json";
 
-/// Returns the SKUs that the development cluster remembers.
+fn find_file(cluster: &RouterArgs) -> Option<PathBuf> {
+    let served = cluster.find_serve_folder().map(|folder| folder.keys_dir());
+    let dir = served.or_else(|| cluster.find_dev_router().map(|_| cluster.dir.clone()))?;
+    Some(dir.join(VARIANTS_FILE))
+}
+
+/// Returns the SKUs that the folder remembers.
 pub(super) fn load_variants(cluster: &RouterArgs) -> Result<VariantIndex, ImportError> {
-    let file = cluster.dir.join(VARIANTS_FILE);
-    if cluster.find_dev_router().is_none() || !file.exists() {
+    let Some(file) = find_file(cluster).filter(|file| file.exists()) else {
         return Ok(VariantIndex::default());
-    }
+    };
     let bytes = std::fs::read(&file).map_err(ImportError::file_error(&file))?;
     serde_json::from_slice(&bytes).map_err(ImportError::file_error(&file))
 }
 
-/// Lets the development cluster remember SKUs. Any other cluster remembers none.
+/// Lets the folder remember SKUs. Any other cluster remembers none.
 pub(super) fn save_variants(
     cluster: &RouterArgs,
     variants: &VariantIndex,
 ) -> Result<(), ImportError> {
-    if cluster.find_dev_router().is_none() {
-        return Ok(());
-    }
-    let file = cluster.dir.join(VARIANTS_FILE);
+    let Some(file) = find_file(cluster) else { return Ok(()) };
     let bytes = serde_json::to_vec(variants).map_err(ImportError::file_error(&file))?;
     durable::replace_file(&file, FileAccess::Private, &bytes)
         .map_err(ImportError::file_error(&file))

@@ -28,8 +28,8 @@ impl HomeDirectory {
         for client in std::iter::once(&clients.first).chain(&clients.others) {
             let answer = ask_homes(client, Vec::new()).await?;
             let router = match &answer.edge {
-                Some(edge) => client.with_address(edge)?,
-                None => probe_router(client).await?,
+                Some(edge) if !clients.is_local => client.with_address(edge)?,
+                _ => probe_router(client).await?,
             };
             routers.entry(answer.domain).or_insert(router);
         }

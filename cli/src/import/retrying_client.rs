@@ -27,6 +27,8 @@ const JSON_LINES: &str = "application/x-ndjson";
 pub(super) struct ClusterClients {
     pub(super) first: RetryingClient,
     pub(super) others: Vec<RetryingClient>,
+    /// The router is that of `serve` on this machine. Its public address may not work yet.
+    pub(super) is_local: bool,
 }
 
 impl ClusterClients {
@@ -35,6 +37,7 @@ impl ClusterClients {
         Ok(Self {
             first: RetryingClient::new(&first),
             others: others.iter().map(RetryingClient::new).collect(),
+            is_local: cluster.find_serve_folder().is_some(),
         })
     }
 }

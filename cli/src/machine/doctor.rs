@@ -26,7 +26,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
-    /// The configuration of the node or router. The default is the one that `join` has written.
+    /// The configuration of the node or router. The default is the one that `join` or `serve` has written.
     #[arg(long)]
     config: Option<PathBuf>,
     /// Only say how this token is read, and why it fails. With `-` it comes from standard input.
@@ -186,6 +186,7 @@ fn describe_token(token: &VerifiedToken) -> String {
 impl DoctorArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
         let usual = [
+            "keys/node/node.toml",
             "/etc/bailiwick/node.toml",
             "/etc/bailiwick/router.toml",
             "/etc/bailiwick-router/router.toml",

@@ -23,7 +23,7 @@ use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
 use crate::setup::settings::{
     IDENTITY_DIR, MachineLayout, PERMIT_FILE, POLICIES_DIR, TRUST_DIR, advertised_addresses,
-    find_backup_place, parse_node_config,
+    find_backup_place, parse_node_config, read_host_name,
 };
 use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
@@ -35,29 +35,35 @@ const PENDING_KEY_FILE: &str = "joining.key";
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinArgs {
     /// The line of `bailiwick cluster invite`. Other users of the machine can see an argument; a file is safer.
-    #[arg(required_unless_present = "invitation_file", conflicts_with = "invitation_file")]
+    #[arg(required_unless_present_any = ["invitation_file", "host"], conflicts_with = "invitation_file")]
     line: Option<String>,
     /// A file with that line.
     #[arg(long)]
     invitation_file: Option<PathBuf>,
-    /// The folder for settings, certificates and keys. It must stay writable.
-    #[arg(long, default_value = "/etc/bailiwick")]
-    dir: PathBuf,
-    /// The folder for a node's data, best on a disk of its own.
-    #[arg(long, default_value = "/var/lib/bailiwick")]
-    data_dir: PathBuf,
-    /// The name under which others reach this machine. The default is the invitation's, or else the host name.
-    /// It also corrects the name of a node that has joined.
-    #[arg(long)]
-    host: Option<String>,
-    /// The IP address to listen on.
-    #[arg(long, default_value = "0.0.0.0")]
-    bind: IpAddr,
+    #[command(flatten)]
+    target: JoinTarget,
     /// Only write the files, for a service that starts afterwards.
     #[arg(long)]
     no_serve: bool,
     #[command(flatten)]
     process: ProcessArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct JoinTarget {
+    /// The folder for settings, certificates and keys. It must stay writable.
+    #[arg(long, default_value = "/etc/bailiwick")]
+    pub(crate) dir: PathBuf,
+    /// The folder for a node's data, best on a disk of its own.
+    #[arg(long, default_value = "/var/lib/bailiwick")]
+    pub(crate) data_dir: PathBuf,
+    /// The name under which others reach this machine. The default is the invitation's, or else the host name.
+    /// It also corrects the name of a node that has joined, and then needs no line.
+    #[arg(long)]
+    pub(crate) host: Option<String>,
+    /// The IP address to listen on.
+    #[arg(long, default_value = "0.0.0.0")]
+    pub(crate) bind: IpAddr,
 }
 
 fn write_file(path: &Path, text: &str) -> Result<(), FileError> {
@@ -106,10 +112,41 @@ impl JoinArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
         let stop = prepare_process(&self.process)?;
         let line = match (&self.line, &self.invitation_file) {
-            (_, Some(file)) => fs::read_to_string(file).map_err(FileError::io("read", file))?,
-            (line, None) => line.clone().unwrap_or_default(),
+            (_, Some(file)) => Some(fs::read_to_string(file).map_err(FileError::io("read", file))?),
+            (line, None) => line.clone(),
         };
-        let (invitation, invited) = line_to_invitation(&line)?;
+        let role = match line {
+            Some(line) => {
+                let joining = stop.run_until_cancelled(self.target.write_files(&line));
+                let Some(joined) = joining.await else { return Ok(()) };
+                joined?
+            }
+            None => self.target.correct_host().map(|()| ProcessRole::Node)?,
+        };
+        let config = self.target.dir.join(format!("{role}.toml"));
+        match (self.no_serve, role) {
+            (true, _) => Ok(()),
+            (false, ProcessRole::Node) => Ok(serve_node(&config, &self.process, stop).await?),
+            (false, _) => Ok(serve_router(&config, stop).await?),
+        }
+    }
+}
+
+impl JoinTarget {
+    fn correct_host(&self) -> Result<(), OperationError> {
+        let config = self.dir.join("node.toml");
+        if !config.exists() {
+            return Err(OperationError::refused(format!(
+                "no node has joined in {}: give the line of `bailiwick cluster invite`, or name its --dir",
+                self.dir.display()
+            )));
+        }
+        self.host.iter().try_for_each(|host| advertise_host(&config, host))
+    }
+
+    /// Joins with a line, and restores if the line says so. Returns the role that the folder then has.
+    pub(crate) async fn write_files(&self, line: &str) -> Result<ProcessRole, OperationError> {
+        let (invitation, invited) = line_to_invitation(line)?;
         let role = invited
             .identity()
             .role
@@ -126,10 +163,7 @@ impl JoinArgs {
             invited.details().first().map(|own| sha256_hex(&own.public_key)).unwrap_or_default();
         close_secrets(&joiner.layout.dir);
         if read_or_empty(&mark)?.trim() != key {
-            let Some(joined) = stop.run_until_cancelled(joiner.enroll(invited)).await else {
-                return Ok(());
-            };
-            joined?;
+            joiner.enroll(invited).await?;
             write_file(&mark, &key)?;
             let _ = fs::remove_file(joiner.layout.dir.join(PENDING_KEY_FILE));
             tracing::info!(
@@ -142,17 +176,9 @@ impl JoinArgs {
             advertise_host(&config, host)?;
         }
         if let Some(order) = joiner.invitation.founding.and_then(|founding| founding.restore) {
-            let Some(restored) = stop.run_until_cancelled(restore_invited(&config, order)).await
-            else {
-                return Ok(());
-            };
-            restored?;
+            restore_invited(&config, order).await?;
         }
-        match (self.no_serve, role) {
-            (true, _) => Ok(()),
-            (false, ProcessRole::Node) => Ok(serve_node(&config, &self.process, stop).await?),
-            (false, _) => Ok(serve_router(&config, stop).await?),
-        }
+        Ok(role)
     }
 
     fn choose_layout(&self, invitation: &Invitation) -> Result<MachineLayout, OperationError> {
@@ -166,8 +192,7 @@ impl JoinArgs {
         }
         let told =
             self.host.clone().or(Some(invitation.host.clone()).filter(|host| !host.is_empty()));
-        let host = told
-            .unwrap_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
+        let host = told.unwrap_or_else(read_host_name);
         Ok(MachineLayout { dir, data_dir, host, bind: self.bind })
     }
 }

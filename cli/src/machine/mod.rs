@@ -8,4 +8,4 @@ mod router_nodes;
 
 pub(crate) use doctor::DoctorArgs;
 pub(crate) use example_config::ExampleArgs;
-pub(crate) use join::JoinArgs;
+pub(crate) use join::{JoinArgs, JoinTarget};

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bailiwick_base::durable::{self, FileAccess};
+use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::{Invitation, KnownNode};
@@ -13,14 +14,14 @@ use toml::{Spanned, Table, Value};
 use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
 const NODE_PORT: u16 = 7000;
-const ROUTER_PORT: u16 = 8080;
+pub(crate) const ROUTER_PORT: u16 = 8080;
 pub(crate) const IDENTITY_DIR: &str = "identity";
 pub(crate) const TRUST_DIR: &str = "trust";
 pub(crate) const POLICIES_DIR: &str = "policies";
 pub(crate) const PERMIT_FILE: &str = "may-found";
 
 /// Returns the ports for peers, for routers and for health.
-fn node_ports(first: u32) -> [u16; 3] {
+pub(crate) fn node_ports(first: u32) -> [u16; 3] {
     let first = u16::try_from(first).ok().filter(|port| *port > 0).unwrap_or(NODE_PORT);
     [0, 100, 200].map(|offset| first.saturating_add(offset))
 }
@@ -39,6 +40,15 @@ pub(crate) fn advertised_addresses(
         })
     };
     Ok([join(peers)?, join(edge)?])
+}
+
+/// Returns the identity of the process that has joined into `dir`.
+pub(crate) fn find_identity(dir: &Path) -> Option<ProcessIdentity> {
+    Some(TlsCredentials::load(&dir.join(IDENTITY_DIR)).ok()?.identity().clone())
+}
+
+pub(crate) fn read_host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// The places and addresses of one machine.

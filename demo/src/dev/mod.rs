@@ -71,6 +71,11 @@ async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
     let stop = signal::shutdown_token()?;
     let layout = StateLayout::new(&args.dir);
     // Every check comes before the first change, so that no mistake costs the earlier state.
+    if bailiwick_cli_client::ServeFolder::find(&args.dir).is_some() {
+        let words =
+            "this is the folder of `bailiwick serve`, with real keys: run `dev` in another one";
+        return Err(DevError::Config(words.to_owned()));
+    }
     plan::check_netns(&args.places)?;
     configs::format_provider_section(&args)?;
     let data = load::read_dataset(&args, &layout)?;

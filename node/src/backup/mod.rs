@@ -13,6 +13,7 @@
 mod bucket_state;
 mod chains;
 mod files;
+mod place;
 mod reader;
 mod recovery_point;
 mod restore;

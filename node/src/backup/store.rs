@@ -13,14 +13,14 @@ use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::priority::BackgroundPriority;
 use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message;
 use ring::rand::SystemRandom;
 
 use super::bucket_state::BucketState;
-use super::{BackupError, BackupPlace, s3};
+use super::place::OpenedPlace;
+use super::{BackupError, BackupPlace};
 use crate::join::join_all;
 
 /// The plain bytes of an object that is a part of a file.
@@ -78,19 +78,7 @@ impl BackupStore {
         domain: &DomainId,
         secret: &DomainSecret,
     ) -> Result<Self, BackupError> {
-        let (objects, root, folder): (Arc<dyn ObjectStore>, _, _) = match place {
-            BackupPlace::Folder(path) => {
-                let folder = std::path::absolute(path).map_err(BackupError::refused)?;
-                let folder = folder.canonicalize().unwrap_or(folder).join(domain.as_str());
-                let root = ObjectPath::from_absolute_path(&folder)
-                    .map_err(BackupError::refused)?
-                    .to_string();
-                (Arc::new(LocalFileSystem::new().with_fsync(true)), root, Some(folder))
-            }
-            BackupPlace::Bucket(bucket, prefix) => {
-                (Arc::new(s3::open_bucket(bucket)?), format!("{prefix}/{domain}"), None)
-            }
-        };
+        let OpenedPlace { objects, root, folder } = place.open_objects(domain)?;
         let key = secret.backup_key().clone();
         let key_check = key.keyed_hash("check", &[]);
         Ok(Self { objects, root, folder, key_check, key, state: Arc::default() })

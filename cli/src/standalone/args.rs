@@ -1,0 +1,79 @@
+//! The arguments of `bailiwick serve`.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use bailiwick_core::ids::{ClusterName, Jurisdiction, RegionId};
+use bailiwick_node::backup::BackupPlace;
+
+use crate::cluster::RestoreOptions;
+use crate::serve::ProcessArgs;
+
+const FIRST_START: &str = "At the first start";
+
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "The folder remembers the flags, so `bailiwick serve` alone starts it again."
+)]
+pub(crate) struct StandaloneArgs {
+    /// The place where this machine stands, such as DE or US-CA. Its pack names the domain.
+    #[arg(long, help_heading = FIRST_START)]
+    pub(super) location: Option<Jurisdiction>,
+    /// Places without a domain of their own, whose people this domain stores too, such as UK,CH.
+    #[arg(long, value_delimiter = ',', value_name = "PLACES", help_heading = FIRST_START)]
+    pub(super) host_places: Vec<Jurisdiction>,
+    /// The OpenID provider of your users. Without one, backends use `bailiwick key`.
+    #[arg(long, help_heading = FIRST_START)]
+    pub(super) issuer: Option<String>,
+    /// The cluster's name.
+    #[arg(long, default_value = "shop", help_heading = FIRST_START)]
+    pub(super) cluster: ClusterName,
+    /// The machine's region. The default is the location, as in eu-de.
+    #[arg(long, help_heading = FIRST_START)]
+    pub(super) region: Option<RegionId>,
+    /// The folder for pki/, keys/ and data/.
+    #[arg(long, default_value = ".")]
+    pub(super) dir: PathBuf,
+    /// The router's port, 8080 by default. The console has PORT+1000, and the node +2000 (UDP), +2100 and +2200.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=63_335))]
+    pub(super) port: Option<u16>,
+    /// The IP address to listen on, 0.0.0.0 by default. The console and the metrics stay on localhost.
+    #[arg(long)]
+    pub(super) bind: Option<IpAddr>,
+    /// The name under which further nodes reach this machine. The default is its host name.
+    #[arg(long)]
+    pub(super) host: Option<String>,
+    /// The router's public URL. Links to My data begin with it, and other domains send travelers there.
+    #[arg(long, value_name = "URL")]
+    pub(super) edge: Option<String>,
+    /// The PEM file with the router's certificate chain. It is read again when it changes.
+    #[arg(long, value_name = "FILE", requires = "tls_key", alias = "tls-cert", value_parser = parse_path)]
+    pub(super) tls_certificate: Option<PathBuf>,
+    /// The PEM file with its private key.
+    #[arg(long, value_name = "FILE", requires = "tls_certificate", value_parser = parse_path)]
+    pub(super) tls_key: Option<PathBuf>,
+    /// The place of the backup: a folder, or s3://BUCKET/PREFIX with the AWS_ variables.
+    #[arg(long, value_name = "PLACE", value_parser = parse_place)]
+    pub(super) backup: Option<BackupPlace>,
+    /// Fill an empty data/ from the backup. The folder needs your copy of pki/.
+    #[arg(long)]
+    pub(super) restore: bool,
+    /// Only set the folder up, for a service that starts afterwards.
+    #[arg(long)]
+    pub(super) no_serve: bool,
+    #[command(flatten)]
+    pub(super) process: ProcessArgs,
+    #[command(flatten, next_help_heading = "With --restore")]
+    pub(super) restore_options: RestoreOptions,
+}
+
+fn parse_path(text: &str) -> Result<PathBuf, String> {
+    std::path::absolute(text).map_err(|error| error.to_string())
+}
+
+fn parse_place(text: &str) -> Result<BackupPlace, String> {
+    match text.parse::<BackupPlace>()? {
+        BackupPlace::Folder(_) => parse_path(text).map(BackupPlace::Folder),
+        bucket => Ok(bucket),
+    }
+}

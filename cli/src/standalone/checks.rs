@@ -1,0 +1,215 @@
+//! The checks before a start. They come before the first change, so the folder never remembers a wrong flag.
+
+use std::fs::{File, TryLockError};
+use std::io::ErrorKind;
+use std::net::{TcpListener, UdpSocket};
+use std::path::Path;
+
+use bailiwick_base::durable;
+use bailiwick_base::secret::FileError;
+use bailiwick_cli_client::dev::StateLayout;
+use bailiwick_net::resolve::resolve_address;
+use bailiwick_node::machine::{DiskSpace, Severity};
+use bailiwick_router::config::RawTls;
+
+use super::plan::{ProcessSettings, ServePlan};
+use super::settings_file::SettingsFile;
+use crate::cluster::RestoreOptions;
+use crate::setup::OperationError;
+use crate::setup::places::read_owners;
+use crate::setup::settings::{TRUST_DIR, advertised_addresses, check_settings};
+
+type CheckResult = Result<(), OperationError>;
+
+fn refuse(words: impl ToString) -> CheckResult {
+    Err(OperationError::refused(words))
+}
+
+fn has_files(dir: &Path) -> bool {
+    dir.read_dir().into_iter().flatten().flatten().any(|entry| entry.file_name() != "lost+found")
+}
+
+fn check_port<S>(address: Option<&str>, bind: fn(&str) -> std::io::Result<S>) -> CheckResult {
+    let Some(address) = address else { return Ok(()) };
+    let Err(error) = bind(address) else { return Ok(()) };
+    let remedy = match error.kind() {
+        ErrorKind::AddrInUse => "stop the process that has the port, or choose another --port",
+        ErrorKind::PermissionDenied => "choose a --port from 1024 on",
+        _ => "give --bind an address of this machine",
+    };
+    refuse(format!("cannot listen on {address}: {error}; {remedy}"))
+}
+
+impl ServePlan {
+    /// Checks all that can be known ahead. Returns the lock on the folder.
+    pub(super) async fn check_start(&self) -> Result<File, OperationError> {
+        self.check_dev()?;
+        self.check_disk()?;
+        let lock = self.lock_folder()?;
+        let stored = ProcessSettings::read(&self.folder)?;
+        self.check_flags()?;
+        self.check_first_flags(&stored)?;
+        self.check_folders()?;
+        self.check_addresses().await?;
+        self.check_backup(&stored).await?;
+        Ok(lock)
+    }
+
+    pub(super) fn lock_folder(&self) -> Result<File, OperationError> {
+        let root = self.folder.root();
+        durable::create_dir(root).map_err(FileError::io("create", root))?;
+        let folder = File::open(root).map_err(FileError::io("open", root))?;
+        // Some file systems have no locks. There the taken ports stop a second process.
+        if let Err(TryLockError::WouldBlock) = folder.try_lock() {
+            refuse(format!(
+                "`bailiwick serve` already runs in {}: stop it first, or name another --dir",
+                root.display()
+            ))?;
+        }
+        Ok(folder)
+    }
+
+    fn check_dev(&self) -> CheckResult {
+        let root = self.folder.root();
+        let has_dev = |dir: &Path| StateLayout::new(dir).token_key_file().exists();
+        if !self.is_set_up() && (has_dev(root) || has_dev(&root.join(".bailiwick"))) {
+            return refuse(format!(
+                "{} is a folder of `bailiwick dev`, whose keys are only for trials: name a new folder with --dir, and import your files there",
+                root.display()
+            ));
+        }
+        Ok(())
+    }
+
+    fn check_disk(&self) -> CheckResult {
+        let data = self.folder.data_dir();
+        match data.ancestors().find_map(DiskSpace::measure).and_then(DiskSpace::find_problem) {
+            Some(problem) if problem.severity == Severity::Blocking => {
+                refuse(format!("{}: {}", data.display(), problem.text))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_flags(&self) -> CheckResult {
+        let args = &self.args;
+        if !args.restore && args.restore_options != RestoreOptions::default() {
+            return refuse("--until, --whole-cluster, --skip-damaged and --groups need --restore");
+        }
+        if let (Some(certificate), Some(key)) = (args.tls_certificate.clone(), args.tls_key.clone())
+            && let Err(error) = (RawTls { certificate, key }).check_files()
+        {
+            return refuse(format!(
+                "{error}; give --tls-certificate a chain and --tls-key its key, both as PEM"
+            ));
+        }
+        let mut shared = SettingsFile::default();
+        shared.set_value("tokens", toml::Table::new());
+        self.edit_domain(&mut shared);
+        check_settings(&shared.table.to_string(), false)
+    }
+
+    /// Refuses a flag that only a new domain takes, unless it repeats the first start's.
+    fn check_first_flags(&self, stored: &ProcessSettings) -> CheckResult {
+        if let Some(former) = stored.find_location().filter(|it| it.to_canonical() != self.location)
+        {
+            return refuse(format!(
+                "this folder serves {former}: leave --location out, or name another --dir"
+            ));
+        }
+        let shared = SettingsFile::read(self.operator.settings_file())?;
+        let (settings, trust) = if self.has_data() && self.folder.node_config().exists() {
+            (&stored.node, self.folder.node_dir().join(TRUST_DIR))
+        } else if self.args.restore && self.operator.has_domain() {
+            (&shared, self.operator.trust_dir())
+        } else {
+            return Ok(());
+        };
+        let issuer = self.args.issuer.as_deref();
+        if issuer.is_some() && issuer != settings.find_text("tokens.issuer") {
+            return refuse(
+                "--issuer counts only at the first start: leave it out, and see `A provider, later` in docs/one-machine.md",
+            );
+        }
+        let owners = read_owners(&trust)?.domains.remove(&self.domain).unwrap_or_default();
+        match self.hosted.iter().find(|pack| !owners.hosts.contains(pack)) {
+            Some(pack) => refuse(format!(
+                "--host-places counts only at the first start: leave {pack} out, and see `Host a place` in docs/changing-the-law.md"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Keeps a start with one of the three folders missing from founding a second, empty domain.
+    fn check_folders(&self) -> CheckResult {
+        let Self { folder, domain, operator, .. } = self;
+        let root = folder.root().display();
+        let has_joined = folder.node_config().exists();
+        if self.has_data() && !has_joined {
+            return refuse(format!(
+                "{root} has data/, but not its keys/: put that back, or move data/ away and add --restore"
+            ));
+        }
+        if !has_joined && has_files(&folder.data_dir()) {
+            return refuse(format!(
+                "{root}/data holds other files: move them away, or name another --dir"
+            ));
+        }
+        if self.is_set_up() {
+            return Ok(());
+        }
+        let has_served = folder.operator_key_file().exists() || operator.is_founded()?;
+        if has_served && !self.has_data() && !self.args.restore {
+            return refuse(format!(
+                "domain {domain} exists, but {root}/data is empty: mount its disk, or add --restore to fill it from the backup"
+            ));
+        }
+        if !operator.has_domain()
+            && (self.args.restore || has_joined || has_files(&folder.pki_dir()))
+        {
+            return refuse(format!(
+                "{root}/pki lacks the keys of domain {domain}: put your copy of pki/ there, or correct --location"
+            ));
+        }
+        Ok(())
+    }
+
+    async fn check_addresses(&self) -> CheckResult {
+        let ProcessSettings { node, router } = self.build_settings()?;
+        for address in [
+            router.find_text("listen"),
+            router.find_text("admin_listen"),
+            node.find_text("listen.edge"),
+            node.find_text("listen.admin"),
+        ] {
+            check_port(address, |address| TcpListener::bind(address))?;
+        }
+        check_port(node.find_text("listen.peers"), |address| UdpSocket::bind(address))?;
+        let [own, _] = advertised_addresses(&self.host, self.node_port().into())?;
+        match resolve_address(&own).await {
+            Ok(_) => Ok(()),
+            Err(error) => refuse(format!("{error} with --host")),
+        }
+    }
+
+    /// Tries a new place. One that has worked before must not keep the shop down, and `status` tells of its failure.
+    async fn check_backup(&self, stored: &ProcessSettings) -> CheckResult {
+        let Some(place) = &self.args.backup else { return Ok(()) };
+        let domain = &self.domain;
+        if self.has_data()
+            && stored.node.find_text("storage.backup") == Some(place.to_string().as_str())
+        {
+            return Ok(());
+        }
+        let has_backup = place.has_backup(domain).await?;
+        if self.has_data() || has_backup == self.args.restore {
+            Ok(place.try_writing(domain).await?)
+        } else if has_backup {
+            refuse(format!(
+                "{place} already has a backup of domain {domain}: put its pki/ here and add --restore, or name another place"
+            ))
+        } else {
+            refuse(format!("{place} has no backup of domain {domain}: correct --backup"))
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! The flags together with what the folder remembers, and the settings that follow from both.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+
+use bailiwick_base::secret::FileError;
+use bailiwick_cli_client::ServeFolder;
+use bailiwick_core::ids::{DomainId, Jurisdiction};
+use bailiwick_node::backup::check_empty;
+use toml::Value;
+
+use super::StandaloneArgs;
+use super::settings_file::SettingsFile;
+use crate::cluster::LocalOperator;
+use crate::setup::OperationError;
+use crate::setup::places::{find_domain, find_hosted_packs};
+use crate::setup::settings::{
+    ROUTER_PORT, advertised_addresses, find_identity, node_ports, read_host_name,
+};
+
+const CONSOLE_PORT_OFFSET: u16 = 1000;
+const NODE_PORT_OFFSET: u16 = 2000;
+const SCOPES_OF_USERS: [&str; 4] = ["recommend", "events", "person", "guardian"];
+
+pub(super) struct ServePlan {
+    pub(super) args: StandaloneArgs,
+    pub(super) folder: ServeFolder,
+    pub(super) operator: LocalOperator,
+    pub(super) location: Jurisdiction,
+    pub(super) domain: DomainId,
+    pub(super) hosted: BTreeSet<Jurisdiction>,
+    /// The router's public port.
+    pub(super) listen: SocketAddr,
+    pub(super) host: String,
+}
+
+pub(super) struct ProcessSettings {
+    pub(super) node: SettingsFile,
+    pub(super) router: SettingsFile,
+}
+
+impl ProcessSettings {
+    pub(super) fn read(folder: &ServeFolder) -> Result<Self, OperationError> {
+        let mut node = SettingsFile::read(folder.node_config())?;
+        let mut router = SettingsFile::read(folder.router_config())?;
+        node.follow_root("trust_dir", folder.root());
+        router.follow_root("trust", folder.root());
+        Ok(Self { node, router })
+    }
+
+    pub(super) fn find_location(&self) -> Option<Jurisdiction> {
+        self.router.find_text("location")?.parse().ok()
+    }
+
+    fn find_listen(&self) -> Option<SocketAddr> {
+        self.router.find_text("listen")?.to_socket_addrs().ok()?.min()
+    }
+
+    fn find_host(&self) -> Option<&str> {
+        self.node.find_text("advertise.edge")?.rsplit_once(':').map(|(host, _)| host)
+    }
+}
+
+/// The router dials its node under this name too. So the host name counts only if it leads to this machine alone.
+fn choose_host(bind: IpAddr) -> String {
+    if !bind.is_unspecified() {
+        return bind.to_string();
+    }
+    let name = read_host_name();
+    let found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten();
+    let found = BTreeSet::from_iter(found.filter(SocketAddr::is_ipv4));
+    let is_own = found.len() == 1 && found.iter().all(|address| UdpSocket::bind(address).is_ok());
+    if is_own { name } else { Ipv4Addr::LOCALHOST.to_string() }
+}
+
+fn format_local(port: u16) -> String {
+    SocketAddr::from((Ipv4Addr::LOCALHOST, port)).to_string()
+}
+
+impl ServePlan {
+    pub(super) fn new(args: StandaloneArgs) -> Result<Self, OperationError> {
+        let root = std::path::absolute(&args.dir).map_err(FileError::io("find", &args.dir))?;
+        let folder = ServeFolder::new(&root.canonicalize().unwrap_or(root));
+        let stored = ProcessSettings::read(&folder)?;
+        let location = args.location.clone().or_else(|| stored.find_location());
+        let location = location.ok_or_else(|| {
+            OperationError::refused("name the place where this machine stands, as in --location DE")
+        })?;
+        let domain = match find_identity(&folder.node_dir()) {
+            Some(node) if args.location.is_none() => node.domain,
+            _ => find_domain(&location)?,
+        };
+        let former = stored.find_listen().unwrap_or((Ipv4Addr::UNSPECIFIED, ROUTER_PORT).into());
+        let listen =
+            SocketAddr::new(args.bind.unwrap_or(former.ip()), args.port.unwrap_or(former.port()));
+        // The former name may not lead to a new address.
+        let former_host = stored.find_host().filter(|_| listen.ip() == former.ip());
+        let host = args.host.as_deref().or(former_host);
+        Ok(Self {
+            operator: LocalOperator::new(&folder.pki_dir(), &domain),
+            hosted: find_hosted_packs(&domain, &args.host_places)?,
+            host: host.map_or_else(|| choose_host(listen.ip()), str::to_owned),
+            location: location.to_canonical(),
+            args,
+            folder,
+            domain,
+            listen,
+        })
+    }
+
+    pub(super) fn node_port(&self) -> u16 {
+        self.listen.port().saturating_add(NODE_PORT_OFFSET)
+    }
+
+    pub(super) fn has_data(&self) -> bool {
+        check_empty(&self.folder.data_dir()).is_err()
+    }
+
+    pub(super) fn is_set_up(&self) -> bool {
+        self.has_data() && self.folder.operator_key_file().exists()
+    }
+
+    /// Applies the flags that hold for all nodes of the domain.
+    pub(super) fn edit_domain(&self, file: &mut SettingsFile) {
+        if let Some(edge) = &self.args.edge {
+            file.set_value("edge", edge.as_str());
+        }
+        if let Some(place) = &self.args.backup {
+            file.set_value("storage.backup", place.to_string());
+        }
+        if let (Some(issuer), None) = (&self.args.issuer, file.find_text("tokens.issuer")) {
+            file.set_value("tokens.issuer", issuer.as_str());
+            file.set_value("tokens.scopes", SCOPES_OF_USERS.to_vec());
+        }
+    }
+
+    /// Returns the settings with the flags applied. An address that was set by hand stays until its flag changes.
+    pub(super) fn build_settings(&self) -> Result<ProcessSettings, OperationError> {
+        let stored = ProcessSettings::read(&self.folder)?;
+        let has_new_ports = stored.find_listen() != Some(self.listen);
+        let has_new_host = stored.find_host() != Some(self.host.as_str());
+        let ProcessSettings { mut node, mut router } = stored;
+        self.edit_domain(&mut node);
+        if has_new_ports {
+            let [peers, edge, admin] = node_ports(self.node_port().into());
+            node.set_value("listen.peers", SocketAddr::new(self.listen.ip(), peers).to_string());
+            node.set_value("listen.edge", SocketAddr::new(self.listen.ip(), edge).to_string());
+            node.set_value("listen.admin", format_local(admin));
+            router.set_value("listen", self.listen.to_string());
+        }
+        if has_new_ports || has_new_host {
+            let [peers, edge] = advertised_addresses(&self.host, self.node_port().into())?;
+            node.set_value("advertise.peers", peers.to_string());
+            node.set_value("advertise.edge", edge.to_string());
+        }
+        if has_new_ports || !router.table.contains_key("console") {
+            self.edit_console(&mut router);
+        }
+        if let (Some(certificate), Some(key)) = (&self.args.tls_certificate, &self.args.tls_key) {
+            router.set_value("tls.certificate", certificate.display().to_string());
+            router.set_value("tls.key", key.display().to_string());
+        }
+        Ok(ProcessSettings { node, router })
+    }
+
+    fn edit_console(&self, router: &mut SettingsFile) {
+        let address = format_local(self.listen.port().saturating_add(CONSOLE_PORT_OFFSET));
+        if !router.table.contains_key("console") {
+            router.set_value("console.links", true);
+        }
+        if router.find_text("console.url").is_none_or(|url| url.starts_with("http:")) {
+            router.set_value("console.url", format!("http://{address}"));
+        }
+        router.set_value("admin_listen", address);
+    }
+
+    /// Writes the flags into those settings that exist: the node's, the router's, and those of later invitations.
+    pub(super) fn save_settings(&self) -> Result<(), OperationError> {
+        let ProcessSettings { node, mut router } = self.build_settings()?;
+        let own = find_identity(&self.folder.node_dir());
+        if let (Some(own), Some(edge)) = (own, node.find_text("advertise.edge")) {
+            let seeds = router.table.get_mut("nodes").and_then(Value::as_array_mut);
+            for seed in seeds.into_iter().flatten().filter_map(Value::as_table_mut) {
+                let has =
+                    |key: &str, text: &str| seed.get(key).and_then(Value::as_str) == Some(text);
+                if has("name", own.name.as_str()) && has("domain", own.domain.as_str()) {
+                    seed.insert("address".to_owned(), edge.into());
+                }
+            }
+            if self.operator.has_domain() {
+                self.operator.record_address(&own.name, edge)?;
+            }
+        }
+        let mut shared = SettingsFile::read(self.operator.settings_file())?;
+        self.edit_domain(&mut shared);
+        [shared, node, router].iter().try_for_each(SettingsFile::save_changes)
+    }
+}
