@@ -1,4 +1,4 @@
-"""Checks the compose file, and that its script invites every service."""
+"""Checks the compose files, and that the script invites every service."""
 
 import json
 import os
@@ -12,7 +12,20 @@ from monitoring import DEPLOY
 from region import write_login_options
 
 
+def check_serve(program: str) -> None:
+    """Checks that each folder has a volume, and that the program knows the flags."""
+    command = ["docker-compose", "--file=serve.yaml", "config", "--format=json"]
+    env = os.environ | {"BAILIWICK_LOCATION": "XX"}
+    project = json.loads(subprocess.check_output(command, cwd=DEPLOY / "compose", env=env))
+    service = project["services"]["serve"]
+    folders = {f"{service['working_dir']}/{name}" for name in ("pki", "keys", "data")}
+    assert folders <= {volume["target"] for volume in service["volumes"]}
+    done = subprocess.run([program, *service["command"]], capture_output=True, text=True)
+    assert "no pack knows the place XX" in done.stderr, done.stderr
+
+
 def main(program: str) -> None:
+    check_serve(program)
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         for file in ("compose.yaml", "invite"):

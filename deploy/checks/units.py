@@ -79,6 +79,24 @@ def run_unit(program: str, role: str, invitation: Path, scratch: Path) -> Iterat
     systemd.expect_message("STOPPING=1", 1)
 
 
+def check_serve_unit(program: str, scratch: Path) -> None:
+    """Sets the folder up as docs/one-machine.md says, then runs ExecStart without pki/."""
+    unit = (DEPLOY / "systemd/bailiwick-serve.service").read_text()
+    unit = unit.replace("/var/lib/", f"{scratch}/var/lib/")
+    settings = dict(re.findall(r"^(\w+)=-?(.*)$", unit, re.MULTILINE))
+    command = [program, *shlex.split(settings["ExecStart"])[1:]]
+    subprocess.run([*command, "--location=DE", "--no-serve"], check=True, timeout=120)
+    assert Path(settings["AssertPathExists"]).exists(), "the setup has not finished"
+    Path(settings["InaccessiblePaths"]).rename(scratch / "hidden")
+    systemd = NotifySocket(scratch / "serve.notify")
+    env = {"NOTIFY_SOCKET": systemd.path, "WATCHDOG_USEC": "4000000"}
+    with run_process(command, env, scratch / "serve.log"):
+        systemd.expect_message("READY=1", 60)
+        assert fetch(8080, "/v1/recommendations", "{}"), "READY=1 came before the first list"
+        systemd.expect_message("WATCHDOG=1", 4)
+    systemd.expect_message("STOPPING=1", 1)
+
+
 def check_metrics(router: Process) -> None:
     # Metrics with labels appear with the first request.
     wait_until(router, "a recommendation", lambda: bool(fetch(8080, "/v1/recommendations", "{}")))
@@ -96,7 +114,8 @@ def main(program: str) -> None:
             run_unit(program, "router", invitations["router"], scratch) as router,
         ):
             check_metrics(router)
-    print("both units notify systemd, and serve every metric that is monitored")
+        check_serve_unit(program, scratch)
+    print("all units notify systemd, and serve every metric that is monitored")
 
 
 if __name__ == "__main__":

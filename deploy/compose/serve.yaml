@@ -1,0 +1,28 @@
+# A real domain on one machine. docs/one-machine.md has the steps.
+name: bailiwick-serve
+
+services:
+  serve:
+    image: ${BAILIWICK_IMAGE:-bailiwick:0.5.0}
+    # Further flags go here, such as --host-places, --edge and --backup.
+    command: [serve, --location, "${BAILIWICK_LOCATION:?name the place of this machine, such as DE}", --host, 127.0.0.1]
+    environment: [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT]
+    working_dir: /srv/bailiwick
+    volumes:
+      - pki:/srv/bailiwick/pki
+      - keys:/srv/bailiwick/keys
+      - data:/srv/bailiwick/data
+      - ./import:/import:ro
+    # Open the first port to others once it has TLS. The second has the console and the metrics.
+    ports: ["127.0.0.1:8080:8080", "127.0.0.1:9080:9080"]
+    restart: unless-stopped
+    read_only: true
+    tmpfs: [/tmp]
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    stop_grace_period: 20s
+
+volumes:
+  pki:
+  keys:
+  data:
