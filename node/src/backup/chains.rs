@@ -8,6 +8,7 @@ use bailiwick_node_cluster::replication::{RaftGroup, TERM_JUMP};
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_node_users::read::read_lineage;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
+use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::state::AppliedState;
 use bailiwick_raft::types::{LogId, raft_id_to_node};
 use bailiwick_raft::wal::LogPosition;
@@ -15,7 +16,7 @@ use prost::Message as _;
 
 use super::recovery_point::read_mark;
 use super::restore::INDEX_JUMP;
-use super::store::{PART_BYTES, run_blocking};
+use super::store::PART_BYTES;
 use super::{BackupError, BackupWriter};
 use crate::upkeep::{find_clock_jump, take_snapshot};
 
@@ -155,7 +156,9 @@ impl BackupWriter {
             let name = group.id().to_string();
             let first = chain.last_index + 1;
             let range = first..(first + ENTRIES_PER_OBJECT_MAX).min(upto.index + 1);
-            let entries = run_blocking(move || log.read(&name, range, PART_BYTES as usize)).await?;
+            let read =
+                BlockingExecutor::Pool.call(move || log.read(&name, range, PART_BYTES as usize));
+            let entries = read.await.map_err(BackupError::other)?.map_err(BackupError::other)?;
             let last = entries
                 .first()
                 .filter(|entry| entry.at.index == first)

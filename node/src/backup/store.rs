@@ -11,7 +11,6 @@ use bailiwick_node_users::crypto::{DataKey, DomainSecret, SealContext};
 use bailiwick_proto::store::{BackupManifest, Sealed};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::data_dir::remove_tree;
-use bailiwick_raft::store::priority::BackgroundPriority;
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path as ObjectPath;
 use object_store::{ObjectStore, ObjectStoreExt as _};
@@ -49,11 +48,12 @@ fn seal_context(name: &str) -> SealContext {
     SealContext::new(&GroupId::Control, "backup", name.as_bytes())
 }
 
+/// Runs work on files and ciphers in the background.
 pub(super) async fn run_blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, BackupError> {
     BlockingExecutor::Pool
-        .call_in_background(BackgroundPriority::Low, work)
+        .call_in_background(work)
         .await
         .map_err(BackupError::other)?
         .map_err(BackupError::other)

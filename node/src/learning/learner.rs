@@ -19,7 +19,6 @@ use bailiwick_proto::peer::{LearnKey, LearnKeyRequest, Serving, ServingRequest};
 use bailiwick_proto::store::LearningRun;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_raft::store::blocking::BlockingExecutor;
-use bailiwick_raft::store::priority::BackgroundPriority;
 use parking_lot::Mutex;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
@@ -159,8 +158,8 @@ impl FederatedLearning {
         self.order.commit_action(action, "the learning of a node").await
     }
 
-    /// Runs work that blocks, and that a request may wait for: by a call, or by the catalog's lock.
-    pub(crate) async fn run_urgently<T: Send + 'static>(
+    /// Runs work that blocks on the disk, or takes locks that requests need.
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
@@ -168,16 +167,20 @@ impl FederatedLearning {
         self.offload.call(move || work(&learning)).await.map_err(Failure::broken)?
     }
 
-    /// Runs work that blocks on the disk or computes for long. It gives way to requests.
-    pub(crate) async fn run_blocking<T: Send + 'static>(
-        self: &Arc<Self>,
-        work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
+    /// Runs a long computation that takes no such lock. It gives way to requests.
+    pub(crate) async fn run_in_background<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
-        let learning = Arc::clone(self);
-        self.offload
-            .call_in_background(BackgroundPriority::Idle, move || work(&learning))
-            .await
-            .map_err(Failure::broken)?
+        self.offload.call_in_background(work).await.map_err(Failure::broken)?
+    }
+
+    /// Does the same from within [`Self::run_blocking`].
+    pub(crate) fn block_on_background<T: Send>(
+        &self,
+        work: impl FnOnce() -> T + Send,
+    ) -> Result<T, Failure> {
+        self.offload.block_on_background(work).map_err(Failure::broken)
     }
 
     pub(crate) fn control_group(

@@ -23,7 +23,6 @@ use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::store::DataDir;
-use bailiwick_raft::store::priority::BackgroundPriority;
 use bailiwick_raft::wal::WriteAheadLog;
 use tokio::time::sleep;
 
@@ -88,12 +87,7 @@ impl Upkeep {
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let upkeep = Arc::clone(self);
-        self.parts
-            .learning
-            .offload
-            .call_in_background(BackgroundPriority::Low, move || work(&upkeep))
-            .await
-            .map_err(Failure::broken)?
+        self.parts.learning.offload.call(move || work(&upkeep)).await.map_err(Failure::broken)?
     }
 
     /// Tells the operator of a failure until the work succeeds, and waits for the next look.

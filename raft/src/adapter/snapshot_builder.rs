@@ -16,7 +16,6 @@ use crate::snapshot::part::PartFile;
 use crate::snapshot::table::SnapshotTable;
 use crate::snapshot::{Snapshot, SnapshotFile, SnapshotWriter};
 use crate::store::error::StoreError;
-use crate::store::priority::BackgroundPriority;
 use crate::store::rows::FIRST_KEY;
 use crate::types::{SnapshotMeta, TypeConfig};
 
@@ -138,12 +137,7 @@ impl RaftSnapshotBuilder<TypeConfig> for GroupSnapshotBuilder {
             drop(lock);
             built
         };
-        Ok::<_, io::Error>(
-            self.machine
-                .blocking_executor()
-                .call_in_background(BackgroundPriority::Low, build)
-                .await??,
-        )
+        Ok::<_, io::Error>(self.machine.blocking_executor().call(build).await??)
     }
 }
 

@@ -8,7 +8,7 @@ use bailiwick_core::ids::GroupId;
 use tokio::task::JoinHandle;
 
 use crate::store::error::StoreError;
-use crate::store::priority::{BackgroundPriority, run_with_priority};
+use crate::store::priority::run_in_background;
 use crate::types::MembershipRefusal;
 
 /// The executor for work that blocks on the disk.
@@ -44,22 +44,28 @@ impl BlockingExecutor {
         done.downcast().map(|done| *done).map_err(|_| io::Error::other("work changed its type"))
     }
 
-    /// Does the same for long work that no request waits for. It should hold no lock for long that a request needs.
+    /// Does the same for a long computation, at a lower priority. It must not read a group's log or state, nor the
+    /// catalog: requests would wait for their locks.
     pub async fn call_in_background<T: Send + 'static>(
         self,
-        priority: BackgroundPriority,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
+        self.call(move || self.block_on_background(work)).await?
+    }
+
+    /// Does the same from within blocking work. The caller must hold no lock meanwhile.
+    pub fn block_on_background<T: Send>(self, work: impl FnOnce() -> T + Send) -> io::Result<T> {
         if self == Self::Inline {
             return Ok(work());
         }
-        let work = Box::new(move || Box::new(work()) as AnyResult);
-        let done = self.call(move || run_with_priority(priority, work)).await??;
-        done.downcast().map(|done| *done).map_err(|_| io::Error::other("work changed its type"))
+        let mut work = Some(work);
+        let mut done = None;
+        run_in_background(&mut || done = work.take().map(|work| work()))?;
+        done.ok_or_else(|| io::Error::other("the work did not run"))
     }
 }
 
-pub(super) type AnyResult = Box<dyn Any + Send>;
+type AnyResult = Box<dyn Any + Send>;
 
 /// Spawns work of any type, so that tokio's code for a task is compiled once, and not for each closure.
 fn spawn_erased(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {

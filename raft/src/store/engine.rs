@@ -4,6 +4,7 @@
 //! - `flush` does not promise durability. A power cut may leave an older state, or a damaged one.
 //! - A page of more than a quarter of a segment is written to a file of its own, which a deleted layer would lose. A page holds
 //!   up to 19 rows side by side. So the segments are large enough for a page of the largest rows.
+//! - All databases of a process share one lock. A batch takes it to write, and each read takes it to read.
 //! - Iterators are not snapshots.
 //! - Its file keeps replaced and deleted values. Only deleting the directory removes them.
 //! - The pages that a batch replaces are freed only by later calls. So large batches in a row fill the memory.
@@ -21,6 +22,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::error::StoreError;
+use super::priority::assert_foreground;
 use super::rows::KeyValue;
 use super::view::KeyRange;
 
@@ -96,6 +98,7 @@ impl StateDatabase {
 
     /// The value of `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        assert_foreground();
         let value = self.0.get(key).map_err(convert_sled_error("read"))?;
         Ok(value.as_ref().map(ivec_to_bytes))
     }
@@ -105,6 +108,7 @@ impl StateDatabase {
         &self,
         range: KeyRange<'k>,
     ) -> impl Iterator<Item = Result<KeyValue, StoreError>> + use<'k> {
+        assert_foreground();
         self.0.range::<&[u8], _>(range).map(|row| {
             let (key, value) = row.map_err(convert_sled_error("scan"))?;
             Ok(KeyValue { key: ivec_to_bytes(&key), value: ivec_to_bytes(&value) })
@@ -116,6 +120,7 @@ impl StateDatabase {
         &self,
         rows: impl Iterator<Item = (&'c [u8], Vec<u8>)>,
     ) -> Result<(), StoreError> {
+        assert_foreground();
         let mut batch = sled::Batch::default();
         rows.for_each(|(key, value)| batch.insert(key, value));
         self.0.apply_batch(batch).map_err(convert_sled_error("write"))

@@ -1,83 +1,71 @@
-//! The priorities of work that gives way to requests. Only Linux has them for a single thread.
+//! The lower priority of long computations. Only Linux has priorities for a single thread.
+//!
+//! No lock passes a waiter's priority on to its holder. So a background thread takes no lock that a request needs.
 
 use std::io;
 
-use tokio::runtime::Handle;
-
-use super::blocking::AnyResult;
-
-/// The share of the processor that long work gets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BackgroundPriority {
-    /// A tenth of a busy core. So the work ends under any load, but a request may wait some milliseconds for it.
-    Low,
-    /// Only the time that no other thread wants. A request takes the core at once.
-    Idle,
-}
-
+const THREAD_NAME: &str = "background";
+/// Gives a seventh of a core that another thread keeps busy. So the work ends under any load.
 #[cfg(target_os = "linux")]
-impl BackgroundPriority {
-    #[expect(unsafe_code, reason = "rustix can't set a thread's policy")]
-    fn lower_thread(self) {
-        // A sandbox may refuse. The work then runs as any other.
-        let _ = rustix::process::nice(10);
-        if self == Self::Idle {
-            // SAFETY: the parameters are integers, for which zeros are valid, and the call only reads them.
-            unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &std::mem::zeroed()) };
-        }
-    }
+const NICENESS: i32 = 8;
+
+fn lower_thread() {
+    // A sandbox may refuse. The work then runs as any other.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::nice(NICENESS);
 }
 
-#[cfg(not(target_os = "linux"))]
-impl BackgroundPriority {
-    fn lower_thread(self) {}
+/// Stands before a lock that requests need.
+///
+/// # Panics
+/// On a background thread, in the tests' build.
+pub fn assert_foreground() {
+    debug_assert!(
+        std::thread::current().name() != Some(THREAD_NAME),
+        "background work takes a lock that requests need"
+    );
 }
 
 /// Runs work on a thread of its own, since a thread without privileges can't get its priority back.
-pub(super) fn run_with_priority(
-    priority: BackgroundPriority,
-    work: Box<dyn FnOnce() -> AnyResult + Send>,
-) -> io::Result<AnyResult> {
-    let runtime = Handle::current();
-    let thread = std::thread::Builder::new().name("background".into()).spawn(move || {
-        let _runtime = runtime.enter();
-        // In the tests' build, the work would give way to other tests too, and miss its own test's deadlines.
-        if !cfg!(debug_assertions) {
-            priority.lower_thread();
-        }
-        work()
-    })?;
-    Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+pub(super) fn run_in_background(work: &mut (dyn FnMut() + Send)) -> io::Result<()> {
+    std::thread::scope(|scope| {
+        let thread =
+            std::thread::Builder::new().name(THREAD_NAME.into()).spawn_scoped(scope, || {
+                // In the tests' build, the work would give way to other tests too, and miss its own test's deadlines.
+                if !cfg!(debug_assertions) {
+                    lower_thread();
+                }
+                work();
+            })?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        Ok(())
+    })
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
     use crate::store::blocking::BlockingExecutor;
 
-    /// Returns the thread's niceness and policy.
-    fn read_priority() -> [i32; 2] {
-        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
-        let fields = Vec::from_iter(stat.rsplit_once(") ").unwrap().1.split(' '));
-        [16, 38].map(|place| fields[place].parse().unwrap())
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn background_work_lowers_no_thread_but_its_own() {
+        let read_niceness = || rustix::process::getpriority_process(None).unwrap();
+        let pool = BlockingExecutor::Pool;
+        let before = read_niceness();
+        let lower = move || {
+            lower_thread();
+            read_niceness()
+        };
+        assert!(pool.call_in_background(lower).await.unwrap() >= (before + NICENESS).min(19));
+        assert_eq!([read_niceness(), pool.call(read_niceness).await.unwrap()], [before; 2]);
     }
 
     #[tokio::test]
-    async fn background_work_lowers_no_thread_but_its_own() {
+    async fn background_work_that_takes_a_shared_lock_fails_its_test() {
         let pool = BlockingExecutor::Pool;
-        let before = read_priority();
-        let low = BackgroundPriority::Low;
-        let idle = BackgroundPriority::Idle;
-        for (priority, policy) in [(low, before[1]), (idle, libc::SCHED_IDLE)] {
-            let lower = move || {
-                priority.lower_thread();
-                read_priority()
-            };
-            let [niceness, found] = pool.call_in_background(priority, lower).await.unwrap();
-            assert!(niceness >= (before[0] + 10).min(19) && found == policy, "{niceness} {found}");
-        }
-        assert_eq!([read_priority(), pool.call(read_priority).await.unwrap()], [before; 2]);
-        assert!(pool.call_in_background(low, || panic!("planted")).await.is_err());
+        pool.call(assert_foreground).await.unwrap();
+        let taken = pool.call_in_background(assert_foreground).await;
+        assert_eq!(taken.is_err(), cfg!(debug_assertions));
     }
 }

@@ -20,6 +20,7 @@ use super::replay::ReplayedLog;
 use super::segment::SegmentFile;
 use super::segment_log::{DurabilityCallback, WriterMode};
 use super::writer::{Durability, SegmentWriter};
+use crate::store::priority::assert_foreground;
 
 /// A record that waits to be written.
 pub(crate) struct PendingWrite {
@@ -128,6 +129,7 @@ impl SharedLog {
     }
 
     pub(crate) fn lock_state(&self) -> MutexGuard<'_, SharedLogState> {
+        assert_foreground();
         self.state.lock()
     }
 

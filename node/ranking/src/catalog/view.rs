@@ -14,6 +14,7 @@ use bailiwick_proto::v1;
 use bailiwick_proto::validate::{NamedRow, validate_item};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
+use bailiwick_raft::store::priority::assert_foreground;
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWriteGuard};
 
@@ -45,6 +46,7 @@ impl ItemCatalog {
     /// Returns a consistent view for one request. Writers wait while it exists, so no code may hold it across
     /// an await.
     pub fn view(&self) -> CatalogView<'_> {
+        assert_foreground();
         CatalogView(self.state.read())
     }
 

@@ -98,7 +98,7 @@ impl SessionParties {
             Self::Home { users, terms } => {
                 let users = Arc::clone(users);
                 let terms = *terms;
-                let computed = learning.run_blocking(move |_| {
+                let computed = learning.run_in_background(move || {
                     terms
                         .compute_update(&users, &work.round, &work.model, work.user_count)
                         .map_err(Failure::broken)

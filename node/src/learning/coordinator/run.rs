@@ -258,7 +258,10 @@ impl RunCoordinator {
             let origin = ModelOrigin { terms: manifest.terms.clone(), blend, item_support_min };
             let dimensions = count_to_u32(model.dimensions());
             let file = ModelFile { origin, ..ModelFile::new((*numbering).clone(), model) };
-            let bytes = file.with_index().map_err(Failure::broken)?.encode();
+            let bytes = learning
+                .block_on_background(|| file.with_index())?
+                .map_err(Failure::broken)?
+                .encode();
             let sha256 = sha256_of(&bytes).to_vec();
             let length = bytes.len() as u64;
             learning.models.expect_file(&manifest.run, &sha256);

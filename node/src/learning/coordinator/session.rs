@@ -14,7 +14,6 @@ use bailiwick_learning::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{LearningPhase, PrivacySpent, SpendPrivacy};
-use bailiwick_raft::store::priority::BackgroundPriority;
 
 use super::parties::{RoundSum, SessionParties};
 use crate::learning::coordinator::participant_client::{ParticipantError, RoundWork, SessionSetup};
@@ -263,20 +262,19 @@ impl RunCoordinator {
         let numbering = Arc::clone(&self.numbering);
         let run = self.run.run.clone();
         let options = self.options;
-        let stepped =
-            self.learning.offload.call_in_background(BackgroundPriority::Idle, move || {
-                let counts = total.into_update().and_then(|total| training.apply_update(&total));
-                if checkpoint
-                    && counts.is_ok()
-                    && let Err(error) =
-                        writer.checkpoints.write(&run, &options, &numbering, &training)
-                {
-                    tracing::warn!(%error, "a checkpoint of learning was not written");
-                }
-                (training, counts)
-            });
+        let stepped = self.learning.offload.call(move || {
+            let step = || total.into_update().and_then(|total| training.apply_update(&total));
+            let counts = writer.offload.block_on_background(step)?;
+            if checkpoint
+                && counts.is_ok()
+                && let Err(error) = writer.checkpoints.write(&run, &options, &numbering, &training)
+            {
+                tracing::warn!(%error, "a checkpoint of learning was not written");
+            }
+            Ok((training, counts))
+        });
         let broken = |error: std::io::Error| Failure::broken(error);
-        let (training, counts) = stepped.await.map_err(broken)?;
+        let (training, counts) = stepped.await.map_err(broken)?.map_err(broken)?;
         if checkpoint && counts.is_ok() {
             (self.last_checkpoint_round, _) = training.progress();
         }

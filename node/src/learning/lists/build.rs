@@ -75,25 +75,29 @@ impl FederatedLearning {
             let numbering = ItemNumbering::new(items.iter().map(|item| item.id.clone()).collect());
             Ok((items, blends, Arc::new(numbering)))
         };
-        let (items, blends, numbering) = self.run_urgently(read_catalog).await?;
+        let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
         let (counts, popularity) = self.collect_counts(&shards).await?.into_iter().unzip();
         let users = self.collect_histories(shards, &numbering, None).await?;
         let sources = ListSources { items, blends, numbering, users, counts, popularity };
-        self.run_blocking(move |_| Self::build_lists(sources, floors, stamp)).await
+        self.run_blocking(move |learning| learning.build_lists(sources, floors, stamp)).await
     }
 
     /// Computes for long.
     fn build_lists(
+        &self,
         sources: ListSources,
         floors: CountFloors,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
         let ListSources { items, blends, numbering, mut users, counts, popularity } = sources;
-        let release = CountRelease::new(&items, &numbering, &counts, &mut users, floors);
+        let release = self.block_on_background(|| {
+            CountRelease::new(&items, &numbering, &counts, &mut users, floors)
+        })?;
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
-        let lists = release.build_lists(&histories, &customers)?;
-        let trends = release.build_trends(&histories, UnixMillis(stamp.built_ms));
+        let lists = self.block_on_background(|| release.build_lists(&histories, &customers))??;
+        let trends = self
+            .block_on_background(|| release.build_trends(&histories, UnixMillis(stamp.built_ms)))?;
         let is_trainable = |user: &&UserHistory| {
             user.items.iter().filter(|item| lists.count_users(**item) > 0).count() > 1
         };
@@ -132,7 +136,8 @@ impl FederatedLearning {
         };
         let histories = Vec::from_iter(split.earlier.iter().map(UserHistory::timed));
         let customers = Vec::from_iter(split.earlier.iter().map(|user| user.purchases.clone()));
-        let lists = draft.release.build_lists(&histories, &customers)?;
+        let lists =
+            self.block_on_background(|| draft.release.build_lists(&histories, &customers))??;
         let lesson = OrderLesson {
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             orders: split.held_back,
@@ -153,7 +158,8 @@ impl FederatedLearning {
             let left_out = user.items.get(known.items.len()..).unwrap_or_default();
             user.purchases.iter().copied().filter(|line| !left_out.contains(&line.item)).collect()
         }));
-        let lists = draft.release.build_lists(&known, &customers)?;
+        let lists =
+            self.block_on_background(|| draft.release.build_lists(&known, &customers))??;
         let groups = draft.popularity.iter().map(Arc::as_ref);
         let lesson = BlendLesson {
             timeline: &draft.release.build_timeline(&histories),

@@ -142,7 +142,7 @@ impl ListsBuilder {
             learning.catalog.serve_lists(lists);
             Ok(())
         };
-        learning.run_urgently(serve).await?;
+        learning.run_blocking(serve).await?;
         self.terms = Some(terms);
         self.latest = Some(LatestBuild { positions, ended_at: Instant::now(), pause });
         Ok(())

@@ -58,7 +58,8 @@ impl FederatedLearning {
         let Some(lists) = lists.filter(|lists| lists.stamp.built_ms != request.built_ms) else {
             return Ok(());
         };
-        let bytes = self.run_blocking(move |_| Ok(lists_to_proto(&lists).encode_to_vec())).await?;
+        let bytes =
+            self.run_in_background(move || Ok(lists_to_proto(&lists).encode_to_vec())).await?;
         for chunk in bytes.chunks(CHUNK_BYTES) {
             tx.send_pinned(&Pinned::new(self.domain().clone(), chunk))
                 .await
@@ -74,11 +75,11 @@ impl FederatedLearning {
         if bytes.is_empty() {
             return Ok(());
         }
-        let decode = move |_: &Self| {
+        let decode = move || {
             let lists = SharedLists::decode(bytes.as_slice()).ok().and_then(lists_from_proto);
             lists.ok_or_else(|| Failure::broken("the lists are not well-formed"))
         };
-        let lists = self.run_blocking(decode).await?;
+        let lists = self.run_in_background(decode).await?;
         // A new leader has older lists until its first build. They may hold a user who is erased.
         let is_lower = |(group, index)| lists.stamp.positions.get(group) < Some(index);
         if own.positions.iter().any(is_lower)
@@ -95,7 +96,7 @@ impl FederatedLearning {
             learning.catalog.serve_lists(Arc::new(lists));
             Ok(())
         };
-        self.run_urgently(serve).await
+        self.run_blocking(serve).await
     }
 
     async fn receive_lists(&self, built_ms: i64) -> Result<Vec<u8>, Failure> {

@@ -9,7 +9,6 @@ use bailiwick_learning::{ContrastiveParams, EmbeddingModel, ItemNumbering, Train
 use bailiwick_node_cluster::control;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
-use bailiwick_raft::store::priority::BackgroundPriority;
 use ring::rand::SystemRandom;
 
 use crate::learning::circles::terms_from_proto;
@@ -140,11 +139,10 @@ impl Participant {
         // If this future is dropped while the update is computed, the contributor is lost, and so is the session.
         let lost = || Failure::new(ErrorKind::Broken, "the session is lost");
         let mut contributor = self.contributor.take().ok_or_else(lost)?;
-        let computed =
-            self.learning.offload.call_in_background(BackgroundPriority::Idle, move || {
-                let update = contributor.compute_update(at, &round, &model, people);
-                (contributor, update)
-            });
+        let computed = self.learning.offload.call_in_background(move || {
+            let update = contributor.compute_update(at, &round, &model, people);
+            (contributor, update)
+        });
         let (contributor, update) = computed.await.map_err(Failure::broken)?;
         self.contributor = Some(contributor);
         self.check_law()?;

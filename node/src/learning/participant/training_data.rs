@@ -174,7 +174,7 @@ impl FederatedLearning {
             };
             all.add_group(group.scan(read).await?);
         }
-        self.run_blocking(move |_| {
+        self.run_in_background(move || {
             Ok(all.into_users((*audience).as_ref().map(RunAudience::departed)))
         })
         .await

@@ -76,7 +76,7 @@ impl FederatedLearning {
                 StoredModelCard::decode(std::fs::read(path).ok()?.as_slice()).ok()
             }))
         };
-        if let Ok(Some(found)) = self.run_urgently(read).await {
+        if let Ok(Some(found)) = self.run_blocking(read).await {
             return Some(found);
         }
         let fetch = self.blob_transfer.fetch_blob(
@@ -86,6 +86,6 @@ impl FederatedLearning {
             None,
         );
         timeout(FETCH_TIMEOUT, fetch).await.ok()?.ok()?;
-        self.run_urgently(read).await.ok()?
+        self.run_blocking(read).await.ok()?
     }
 }

@@ -8,7 +8,7 @@ use bailiwick_learning::{
     ProbeSampler, RankingQuality, UserComparison, UserItems, compare_by_group,
 };
 use bailiwick_node_ranking::models::{NumberedItems as _, ServedModel};
-use bailiwick_node_users::training::{TrainingDataError, UserHistory, build_matrix};
+use bailiwick_node_users::training::{UserHistory, build_matrix};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
 
@@ -78,7 +78,7 @@ impl FederatedLearning {
         let numbering = Arc::new(ItemNumbering::new(new.numbering().item_ids().to_vec()));
         let users = self.collect_histories(shards, &numbering, None).await?;
         self.run_blocking(move |learning| {
-            Ok(learning.compare_on_users(&users, &new, old.as_deref(), test)?)
+            learning.compare_on_users(&users, &new, old.as_deref(), test)
         })
         .await
     }
@@ -89,7 +89,7 @@ impl FederatedLearning {
         new: &ServedModel,
         old: Option<&ServedModel>,
         test: TestItems,
-    ) -> Result<Vec<GroupComparison>, TrainingDataError> {
+    ) -> Result<Vec<GroupComparison>, Failure> {
         let numbering = new.numbering();
         let splits = split_histories(users, numbering, test);
         let tested = users.iter().zip(&splits).filter(|(_, split)| !split.hidden.is_empty());
@@ -115,15 +115,15 @@ impl FederatedLearning {
         model: &ServedModel,
         numbering: &ItemNumbering,
         splits: &[HistorySplit],
-    ) -> Result<Vec<RankingQuality>, TrainingDataError> {
+    ) -> Result<Vec<RankingQuality>, Failure> {
         let numbers: Vec<_> =
             numbering.item_ids().iter().map(|item| model.numbering().number_of(item)).collect();
         let renumber = |item: &u32| numbers.get(*item as usize).copied().flatten();
         let list_known =
             |split: &HistorySplit| split.known.iter().filter_map(renumber).collect::<Vec<_>>();
         let users = build_matrix(model.numbering(), (0..).zip(splits.iter().map(list_known)))?;
-        let neighbors =
-            HomeNeighbors::build(&users.with_support_floor(self.domain_floors().support));
+        let users = users.with_support_floor(self.domain_floors().support);
+        let neighbors = self.block_on_background(|| HomeNeighbors::build(&users))?;
         let texts = self.index_texts(model.numbering());
         let scorer = CatalogScorer::new(model.embeddings(), model.embeddings().score_weights());
         let measure = |batch: &[&HistorySplit]| -> Vec<RankingQuality> {
@@ -141,6 +141,8 @@ impl FederatedLearning {
                 .collect()
         };
         let tested: Vec<_> = splits.iter().filter(|split| !split.hidden.is_empty()).collect();
-        Ok(tested.chunks(CatalogScorer::BATCH_USERS).flat_map(measure).collect())
+        self.block_on_background(|| {
+            tested.chunks(CatalogScorer::BATCH_USERS).flat_map(measure).collect()
+        })
     }
 }
