@@ -170,7 +170,7 @@ impl ReplicaHost {
             GroupStay { has_ended: true, ..self.machine.incarnations.last_incarnation(id) };
         self.store_incarnation(id, incarnation).await?;
         self.groups.remove(id);
-        group.raft().shutdown().await.map_err(|error| raft_error(id, &error))?;
+        group.stop().await;
         group.state_machine().wait_for_snapshots().await;
         self.delete_files(id).await
     }

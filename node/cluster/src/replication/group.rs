@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId, UnixMillis};
@@ -139,6 +140,15 @@ impl RaftGroup {
     /// The group's Raft.
     pub fn raft(&self) -> &Raft {
         &self.raft
+    }
+
+    /// Stops the group's Raft. The stop goes on if the caller gives up.
+    pub async fn stop(&self) {
+        let raft = self.raft.clone();
+        // Once openraft's `shutdown` is dropped, later calls panic. So it gets a supervisor that aborts nothing.
+        let stopping = TaskSupervisor::new()
+            .spawn(format!("stop of {}", self.id), async move { raft.shutdown().await });
+        let _ = stopping.join().await;
     }
 
     /// The group's state machine.
