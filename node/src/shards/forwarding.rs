@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::rpc;
+use bailiwick_net::{MeshConfig, rpc};
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_proto::edge::Caller;
 use bailiwick_proto::failure::Failure;
@@ -80,5 +80,26 @@ pub(crate) async fn answer_forwarded(
     }
     let response = answer.await?;
     let applied = *group.reader().watch_applied_index().borrow();
-    Ok(ForwardedAnswer { response, applied })
+    require_one_frame(ForwardedAnswer { response, applied })
+}
+
+/// Declines a list that is too long for the link. The link's own failure would cast doubt on this node.
+fn require_one_frame(answer: ForwardedAnswer) -> Result<ForwardedAnswer, Failure> {
+    if answer.encoded_len() > MeshConfig::default().frame_bytes_max {
+        return Err(Failure::invalid("the answer is too long to be forwarded"));
+    }
+    Ok(answer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_that_is_longer_than_a_frame_is_no_fault_of_its_holder() {
+        let reply =
+            |bytes| require_one_frame(ForwardedAnswer { response: vec![0; bytes], applied: 1 });
+        assert!(reply(7 << 20).is_ok());
+        assert_eq!(reply(8 << 20).err().map(|failure| failure.kind), Some(ErrorKind::Invalid));
+    }
 }
