@@ -6,7 +6,8 @@ use bailiwick_raft::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
 use crate::fault::ClusterFault;
 use crate::report::ScenarioReport;
 use crate::sim::checks::{
-    ACKNOWLEDGED_LAW, NEW_ID_EACH_INCARNATION, OPERATORS_OBEYED, OWN_DOMAIN_ONLY, REBORN_EQUAL,
+    ACKNOWLEDGED_LAW, MAJORITY_SERVES, NEW_ID_EACH_INCARNATION, OPERATORS_OBEYED, OWN_DOMAIN_ONLY,
+    REBORN_EQUAL,
 };
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
@@ -95,6 +96,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::SkipApply => (Scenario::Calm, "replicas agree"),
         Mutant::StaleRead => (Scenario::Partitions, "histories are linearizable"),
         Mutant::GiveUp => (Scenario::Partitions, "heals"),
+        Mutant::KeepSlowLeader => (Scenario::Lasting, MAJORITY_SERVES),
         Mutant::ShowExcluded => (Scenario::Calm, "filters hold"),
         Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),

@@ -30,6 +30,8 @@ pub enum Mutant {
     StaleRead,
     /// A replica that once failed to confirm its state does not try again.
     GiveUp,
+    /// A leader that is slow, or has lost its quorum, goes on leading.
+    KeepSlowLeader,
     /// A slate contains items that the app excludes.
     ShowExcluded,
     /// A slate ignores the minimums that the packs require.
@@ -78,7 +80,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -92,6 +94,7 @@ impl Mutant {
         Self::SkipApply,
         Self::StaleRead,
         Self::GiveUp,
+        Self::KeepSlowLeader,
         Self::ShowExcluded,
         Self::ForgetFloors,
         Self::NoCountRelease,
@@ -132,6 +135,7 @@ impl Mutant {
             Self::SkipApply => "skip-apply",
             Self::StaleRead => "stale-read",
             Self::GiveUp => "give-up",
+            Self::KeepSlowLeader => "keep-slow-leader",
             Self::ShowExcluded => "show-excluded",
             Self::ForgetFloors => "forget-floors",
             Self::NoCountRelease => "no-count-release",

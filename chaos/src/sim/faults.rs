@@ -4,6 +4,7 @@ mod damage;
 mod days;
 mod false_snapshot;
 mod forgeries;
+mod lasting;
 mod long_cut;
 mod lost_quorum;
 mod missed_members;
@@ -164,6 +165,7 @@ impl FaultInjector {
                 Ok(())
             }
             FaultKind::LongCut => self.cut_for_long(cluster).await,
+            FaultKind::Lasting => self.inject_lasting_fault(cluster).await,
             FaultKind::BitRot => self.bit_rot(cluster).await,
             FaultKind::MemberAbroad => self.member_abroad(cluster).await,
             FaultKind::Upgrade => self.upgrade_node(cluster).await,

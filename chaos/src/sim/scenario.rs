@@ -31,6 +31,8 @@ pub enum FaultKind {
     DomainCut,
     /// A domain is cut off for longer than a lease. Meanwhile it may lose its power, drift in time, or replace its keys.
     LongCut,
+    /// A leader's links, disk or process stay slow, or its links work one way.
+    Lasting,
     /// Links delay and lose data, and connections break.
     Storm,
     /// Leaders are cut off while links are slow, so that several candidates stand for election at once.
@@ -104,6 +106,8 @@ pub enum Scenario {
     Moves,
     /// A domain is alone, while staff change the law.
     Alone,
+    /// A fault of one node lasts, and its domain must serve meanwhile.
+    Lasting,
     /// Each of two domains is alone for three days.
     DaysOfTwo,
     /// The same with three domains.
@@ -122,8 +126,9 @@ pub enum Scenario {
 
 impl Scenario {
     /// The scenarios that have steps of their own. They run only by their names.
-    pub const LONG: [Self; 6] = [
+    pub const LONG: [Self; 7] = [
         Self::LostQuorum,
+        Self::Lasting,
         Self::DaysOfTwo,
         Self::DaysOfThree,
         Self::HundredNodes,
@@ -167,6 +172,7 @@ impl Scenario {
             Self::Operations => "operations",
             Self::Moves => "moves",
             Self::Alone => "alone",
+            Self::Lasting => "lasting",
             Self::DaysOfTwo => "days-of-two",
             Self::DaysOfThree => "days-of-three",
             Self::LostQuorum => "lost-quorum",
@@ -251,6 +257,7 @@ impl Scenario {
                 K::PowerCutOfAll,
             ],
             Self::Alone => &[K::LongCut],
+            Self::Lasting => &[K::Lasting],
             Self::Everything => &[
                 K::PowerCut,
                 K::PowerCutAtCall,
@@ -282,7 +289,7 @@ impl Scenario {
         match self {
             Self::Upgrade | Self::LateUpgrade => dice.random_range(5..9),
             Self::Authority | Self::Operations => 2,
-            Self::Alone | Self::LostQuorum => 1,
+            Self::Alone | Self::LostQuorum | Self::Lasting => 1,
             _ => dice.random_range(2..5),
         }
     }

@@ -179,7 +179,8 @@ impl SimLinks {
                 Duration::ZERO
             };
             let spread = faults.delay_max.saturating_sub(faults.delay_min);
-            sleep(faults.delay_min + spread.mul_f64(dice.random()) + late).await;
+            let delay_min = faults.delay_min + self.0.net.delay_of(&from, &to);
+            sleep(delay_min + spread.mul_f64(dice.random()) + late).await;
             self.wait_until_connected(&from, &to).await;
             if sink.write_all(bytes).await.is_err() {
                 return;

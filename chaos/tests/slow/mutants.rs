@@ -41,6 +41,7 @@ mutants! {
     a_command_that_some_skip: "skip-apply",
     a_read_that_is_not_confirmed: "stale-read",
     a_replica_that_gives_up: "give-up",
+    a_slow_leader_that_stays: "keep-slow-leader",
     an_excluded_item_that_is_shown: "show-excluded",
     a_floor_that_is_forgotten: "forget-floors",
     counts_that_no_step_releases: "no-count-release",

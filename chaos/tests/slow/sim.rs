@@ -32,6 +32,11 @@ fn a_seed_of_each_scenario_holds_every_promise_second_half() {
 }
 
 #[test]
+fn a_domain_serves_while_its_former_leader_stays_slow() {
+    check(&["sim", "lasting", "--seed", "2"]);
+}
+
+#[test]
 fn a_seed_gives_the_same_bytes_twice() {
     check(&["meta", "everything", "--seed", "1"]);
     check(&["meta", "partitions", "--seed", "7"]);

@@ -33,7 +33,7 @@ const DOUBT_TIME: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(super) struct GroupHolder {
     pub(super) node: NodeId,
-    /// It serves the group, has a link, and has not failed lately.
+    /// It serves the group without lag, has a link, and has not failed lately.
     pub(super) is_healthy: bool,
 }
 
@@ -63,7 +63,10 @@ impl HolderClient {
     /// begins at another one.
     pub(super) fn list_holders(&self, name: &String) -> Vec<GroupHolder> {
         let peers = self.statuses.select_peers(|hello| {
-            hello.stays.contains_key(name).then(|| hello.served_groups.contains(name))
+            hello
+                .stays
+                .contains_key(name)
+                .then(|| hello.served_groups.contains(name) && !hello.is_lagging)
         });
         let own = self.mesh.local_identity();
         let view = self.control.view();

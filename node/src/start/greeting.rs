@@ -71,6 +71,7 @@ impl StartContext<'_> {
                 cluster_id: view.cluster_id,
                 holds_upgrade: machine.upgrade.is_held(),
                 is_stopping: machine.is_stopping.load(Ordering::Relaxed),
+                is_lagging: statuses.own_speed.is_lagging(&groups),
                 retired_ids: view.ledger.retired_ids(peer).collect(),
                 peer_addresses: view
                     .nodes
@@ -88,6 +89,7 @@ impl StartContext<'_> {
             Hello {
                 stays: incarnations,
                 served_groups,
+                round_trip_ms: Some(statuses.own_speed.round_trip_ms()),
                 epoch_checks: machine.key_ring.check_values(),
                 epoch_in_use: machine.key_ring.current_epoch(),
                 setting_hashes: machine.setting_hashes.clone(),

@@ -68,7 +68,10 @@ impl GroupMover {
                 format!("members of {id}"),
                 Arc::clone(&self.keeper).run(group()),
             ),
-            tasks.spawn_cancellable(format!("pulse of {id}"), run_heartbeat(group(), started_at)),
+            tasks.spawn_cancellable(
+                format!("pulse of {id}"),
+                run_heartbeat(group(), Arc::clone(&self.parts.peer_statuses), started_at),
+            ),
         ];
         running.push(match self.backup.clone() {
             // The backup purges the log once it has the entries.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bailiwick_core::ids::NodeId;
 use bailiwick_node_cluster::control::NodeRecord;
 use bailiwick_node_cluster::replication::{
-    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop,
+    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop, watch_own_speed,
 };
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::types::GroupMember;
@@ -62,6 +62,13 @@ impl NodeCore {
             Arc::clone(&parts.context.clock),
         );
         tasks.spawn_cancellable("hello", greeting);
+        let measuring = watch_own_speed(
+            Arc::clone(&parts.mesh),
+            Arc::clone(&running.hello_builder),
+            Arc::clone(&parts.peer_statuses),
+            Arc::clone(&parts.context.clock),
+        );
+        tasks.spawn_cancellable("speed", measuring);
         let statuses = Arc::clone(&parts.peer_statuses);
         let environment = running.host.environment.clone();
         let disk = Arc::clone(&parts.machine.disk_history);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bailiwick_core::ids::GroupId;
 use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_testkit::network::LinkFaults;
+use futures::FutureExt as _;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 
@@ -22,6 +23,11 @@ async fn a_node_that_slept_knows_that_its_state_is_old() {
     let hour = Duration::from_secs(3600);
     world.pass(hour);
     assert!(group.staleness().unwrap() >= hour);
+
+    // A stop that its caller gives up lets no later call panic.
+    assert!(group.stop().now_or_never().is_none());
+    group.stop().await;
+    assert!(group.read_index_locally(hour).await.is_err());
     world.stop().await;
 }
 

@@ -49,6 +49,9 @@ pub struct Hello {
     /// True once the node has begun to stop. No leader hands it a group any more.
     #[prost(bool, tag = "21")]
     pub is_stopping: bool,
+    /// True while the node is much slower than its domain, or no quorum confirms one of its users groups.
+    #[prost(bool, tag = "22")]
+    pub is_lagging: bool,
     /// The fields from here on go only to nodes of the same domain.
     /// A value derived from each epoch key that the node has, by epoch.
     #[prost(btree_map = "uint32, bytes", tag = "12")]
@@ -77,6 +80,9 @@ pub struct Hello {
     /// The users groups whose rows the node gives to its peers.
     #[prost(string, repeated, tag = "18")]
     pub served_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time in which half of the domain's other nodes have lately answered the node. 0 if it had no cause to measure.
+    #[prost(uint32, optional, tag = "23")]
+    pub round_trip_ms: ::core::option::Option<u32>,
 }
 /// A user's call, for a node of the same domain that holds the user's group. That node verifies the caller again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -18,8 +18,9 @@ pub const KEPT_ENTRIES_DIVISOR: u64 = 5;
 /// # Errors
 /// [`ConfigError`] when openraft finds that the values contradict each other.
 pub fn build_raft_config(group: &GroupId, snapshot_every: u64) -> Result<Config, ConfigError> {
+    // openraft drops an answer that is later than `heartbeat_interval`. So a domain has nearly the longest one allowed.
     let (heartbeat_interval, election_timeout_min, election_timeout_max) = match group.pinned_to() {
-        Some(_) => (100, 500, 1000),
+        Some(_) => (400, 500, 1000),
         None => (500, 1500, 3000),
     };
     let config = Config {

@@ -341,6 +341,8 @@ impl SimFrameSink {
         let receiver = self.guard.connection.identity(self.guard.side.other());
         match faults.draw_delivery([self.guard.identity(), receiver], &mut self.rng) {
             Delivery::Delayed(delay) => {
+                let network = &self.guard.connection.network;
+                let delay = delay + network.delay_of(&self.guard.identity().name, &receiver.name);
                 // A stream keeps its order, so a late frame delays the frames behind it.
                 self.last_due = self.last_due.max(Instant::now() + delay);
                 let payload = FramePayload::Frame(frame, permit);

@@ -88,6 +88,8 @@ pub(crate) struct SimState {
     pub(crate) idle_timeout: Duration,
     pub(crate) faults: watch::Sender<LinkFaults>,
     pub(crate) partitions: watch::Sender<Partitions>,
+    /// The extra delay from one process to another.
+    way_delays: Mutex<BTreeMap<(NodeName, NodeName), Duration>>,
     pub(crate) tap: OnceLock<FrameTap>,
     endpoints: Mutex<BTreeMap<SocketAddr, SimEndpoint>>,
     /// The number of dials so far from one process to another.
@@ -127,6 +129,7 @@ impl SimNetwork {
             idle_timeout: IDLE_TIMEOUT,
             faults: watch::Sender::new(faults),
             partitions: watch::Sender::default(),
+            way_delays: Mutex::default(),
             tap: OnceLock::new(),
             endpoints: Mutex::default(),
             dial_counts: Mutex::default(),
@@ -172,6 +175,16 @@ impl SimNetwork {
         self.0.partitions.send_modify(|partitions| partitions.cut_one_way(from, to));
     }
 
+    /// Adds a delay to the direction from one process to another, until all is healed.
+    pub fn delay_one_way(&self, from: &NodeName, to: &NodeName, delay: Duration) {
+        self.0.way_delays.lock().insert((from.clone(), to.clone()), delay);
+    }
+
+    /// Returns the delay that was added to a direction.
+    pub fn delay_of(&self, from: &NodeName, to: &NodeName) -> Duration {
+        self.0.delay_of(from, to)
+    }
+
     /// Cuts both directions between two processes.
     pub fn partition(&self, a: &NodeName, b: &NodeName) {
         self.0.partitions.send_modify(|partitions| {
@@ -191,6 +204,7 @@ impl SimNetwork {
 
     /// Heals every direction.
     pub fn heal_all(&self) {
+        self.0.way_delays.lock().clear();
         self.0.partitions.send_modify(Partitions::heal_all);
     }
 
@@ -224,6 +238,12 @@ fn revoked_certificate() -> Disconnect {
 }
 
 impl SimState {
+    fn delay_of(&self, from: &NodeName, to: &NodeName) -> Duration {
+        let delays = self.way_delays.lock();
+        let found = delays.iter().find(|((one, other), _)| one == from && other == to);
+        found.map_or(Duration::ZERO, |(_, delay)| *delay)
+    }
+
     fn next_dial_number(&self, from: &NodeName, to: &NodeName) -> u64 {
         let mut dials = self.dial_counts.lock();
         let dial = dials.entry((from.clone(), to.clone())).or_default();
@@ -247,7 +267,7 @@ impl SimState {
     ) -> Result<(), Disconnect> {
         let faults = *self.faults.borrow();
         match faults.draw_delivery([from, to], rng) {
-            Delivery::Delayed(delay) => sleep(delay).await,
+            Delivery::Delayed(delay) => sleep(delay + self.delay_of(&from.name, &to.name)).await,
             Delivery::Disconnected => return Err(Disconnect::TimedOut),
         }
         self.wait_path_open(&from.name, &to.name).await;

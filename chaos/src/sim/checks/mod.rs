@@ -22,3 +22,7 @@ pub const STANDS_ALONE: &str = "a domain stands alone";
 pub const SURVIVOR_SERVES: &str = "a survivor serves";
 /// The promise that a node with an empty disk gets ready by snapshots, and then equals its peers.
 pub const REBORN_EQUAL: &str = "a reborn node equals its peers";
+/// The promise that a domain serves in full again within 15 seconds, while one of its three nodes stays slow.
+pub const MAJORITY_SERVES: &str = "a healthy majority serves";
+/// The promise that leaders stay where all nodes are equally slow.
+pub const LEADERS_STAY: &str = "leaders stay without a better one";

@@ -41,7 +41,7 @@ struct MonitorState {
 /// Compares this node's clock with the clocks that its peers named in their hellos.
 pub struct ClockMonitor {
     clock: Clock,
-    peers: Arc<PeerStatuses>,
+    pub(super) peers: Arc<PeerStatuses>,
     state: Mutex<MonitorState>,
 }
 

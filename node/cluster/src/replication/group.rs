@@ -4,6 +4,7 @@
 //! a scalar field counts. So the leader never decodes the sealed command.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
@@ -22,10 +23,10 @@ use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use prost::Message as _;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::freshness::Freshness;
-use super::heartbeat::heartbeat_interval;
+use super::heartbeat::{HEALTHY_AGE_MAX, heartbeat_interval};
 use super::lag::LagNotes;
 use super::wire;
 
@@ -104,6 +105,8 @@ pub struct RaftGroup {
     clock: Clock,
     pub(super) freshness: Freshness,
     pub(super) lag: LagNotes,
+    /// True while this leader makes way for an election.
+    pub(super) is_silent: AtomicBool,
 }
 
 impl RaftGroup {
@@ -129,6 +132,7 @@ impl RaftGroup {
             clock,
             freshness,
             lag: LagNotes::default(),
+            is_silent: AtomicBool::new(false),
         }
     }
 
@@ -274,12 +278,19 @@ impl RaftGroup {
         command: Bytes,
         within: Duration,
     ) -> Result<CommittedCommand, GroupError> {
+        self.refuse_if_silent()?;
+        let deadline = Instant::now() + within;
+        // After a stall, openraft refuses writes until the next answer to a heartbeat.
+        if !self.has_live_leader() && self.freshness.was_leader_heard(HEALTHY_AGE_MAX) {
+            let _ =
+                Box::pin(self.read_index_locally(LEADER_TRANSFER_WAIT_MAX.min(within / 2))).await;
+        }
         (self.proposal_check)(&command).map_err(GroupError::Refused)?;
         if matches!(self.raft.metrics().borrow_watched().running_state, Err(Fatal::Stopped)) {
             return Err(GroupError::NoLeader { group: self.id.clone() });
         }
         let command = EncodedCommand::new(stamp_command(&command, (self.clock)()));
-        let written = timeout(within, self.raft.client_write(command)).await;
+        let written = timeout_at(deadline, self.raft.client_write(command)).await;
         match written {
             Err(_) => Err(GroupError::Uncertain { group: self.id.clone() }),
             Ok(Ok(done)) => Ok(CommittedCommand {

@@ -14,7 +14,8 @@ use bailiwick_raft::types::raft_id_to_node;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-use super::RaftGroup;
+use super::quorum_loss::FAILED_CONFIRMATIONS_MAX;
+use super::{GroupError, OwnSpeed, PeerStatuses, RaftGroup};
 
 /// Twice this is within consent's second, and three times within the 1.5 s after which followers elect.
 const USERS_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
@@ -34,7 +35,11 @@ pub(super) fn heartbeat_interval(group: &GroupId) -> Duration {
 }
 
 /// Keeps a replica confirmed, and its ticks off while the leader is heard. Runs until it is cancelled.
-pub async fn run_heartbeat(group: Arc<RaftGroup>, started_at: Instant) {
+pub async fn run_heartbeat(
+    group: Arc<RaftGroup>,
+    statuses: Arc<PeerStatuses>,
+    started_at: Instant,
+) {
     // Nodes that start together would ask together for ever, and hold up requests each time. Raft ids are random.
     let phase = u32::try_from(raft_id_to_node(*group.raft().node_id()) % 100).unwrap_or_default();
     let beats = || {
@@ -48,7 +53,7 @@ pub async fn run_heartbeat(group: Arc<RaftGroup>, started_at: Instant) {
     // A confirmation can wait for a dead leader. That must not hold up the election.
     tokio::join!(
         switch_ticks(&group, beats()),
-        confirm_state(&group, beats()),
+        confirm_state(&group, &statuses.own_speed, beats()),
         inform_learners(&group, beats())
     );
 }
@@ -65,9 +70,8 @@ async fn inform_learners(group: &RaftGroup, mut beats: Interval) {
         for _ in 0..LEARNER_BEATS {
             beats.tick().await;
         }
-        if has_learners() && group.is_leader() && group.raft().trigger().heartbeat().await.is_err()
-        {
-            return;
+        if has_learners() && group.is_leader() {
+            group.send_heartbeat().await;
         }
     }
 }
@@ -79,9 +83,10 @@ async fn switch_ticks(group: &RaftGroup, mut beats: Interval) {
     }
 }
 
-async fn confirm_state(group: &RaftGroup, mut beats: Interval) {
+async fn confirm_state(group: &RaftGroup, speed: &OwnSpeed, mut beats: Interval) {
+    let mut failures = 0;
     loop {
-        beats.tick().await;
+        let due_at = beats.tick().await;
         let is_due = group.recent_read_age().is_some()
             || group
                 .staleness()
@@ -91,7 +96,22 @@ async fn confirm_state(group: &RaftGroup, mut beats: Interval) {
             false if is_due => heartbeat_interval(group.id()) * 5 / 4,
             false => continue,
         };
-        if let Err(error) = group.confirm_state(age_max, CONFIRMATION_TIMEOUT).await {
+        let confirmed = group.confirm_state(age_max, CONFIRMATION_TIMEOUT).await;
+        if group.id().pinned_to().is_some() {
+            speed.note_round_trip(if confirmed.is_ok() {
+                due_at.elapsed()
+            } else {
+                CONFIRMATION_TIMEOUT
+            });
+        }
+        let lacks_quorum =
+            group.is_leader() && matches!(confirmed, Err(GroupError::NoLeader { .. }));
+        failures = if lacks_quorum { failures + 1 } else { 0 };
+        if failures == FAILED_CONFIRMATIONS_MAX {
+            group.make_way_for_election().await;
+            failures = 0;
+        }
+        if let Err(error) = confirmed {
             tracing::debug!(group = %group.id(), %error, "not confirmed");
             if is_planted(Mutant::GiveUp) {
                 return;

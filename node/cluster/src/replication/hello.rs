@@ -15,6 +15,8 @@ use prost::Message as _;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use super::OwnSpeed;
+
 /// The time limit of one hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two rounds of hellos once all peers have answered. Later rounds notice clock skew and new
@@ -37,11 +39,15 @@ pub struct PeerStatuses {
     peers: Mutex<BTreeMap<NodeId, ReceivedHello>>,
     /// Wakes the leaders of groups when a peer is ready to receive one.
     pub(super) incarnations_changed: Notify,
+    /// This node's speed beside that of its peers.
+    pub own_speed: OwnSpeed,
 }
 
 impl PeerStatuses {
     /// Records the hello that a peer sent at `now`.
     pub fn record_hello(&self, site: NodeLocation, hello: Hello, now: UnixMillis) {
+        // A late peer needs this node's time to compare with.
+        self.own_speed.note_round_trip(Duration::from_millis(hello.round_trip_ms().into()));
         let mut peers = self.peers.lock();
         if peers.get(&site.node_id()).is_none_or(|(_, before, _)| before.stays != hello.stays) {
             self.incarnations_changed.notify_waiters();
@@ -71,6 +77,11 @@ impl PeerStatuses {
     ) -> Option<T> {
         let peers = self.peers.lock();
         peers.get(peer).map(|(_, hello, at)| read(hello, *at))
+    }
+
+    /// Returns whether a peer has asked that requests and groups go to others first.
+    pub fn is_lagging(&self, peer: &NodeId) -> bool {
+        self.read_hello(peer, |hello, _| hello.is_lagging) == Some(true)
     }
 
     /// Forgets a peer that has left the cluster.

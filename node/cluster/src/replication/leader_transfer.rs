@@ -82,7 +82,7 @@ impl RaftGroup {
     }
 
     /// Hands the group to the voter with the longest log among those that `may_lead`, if this node leads. A voter that
-    /// stops gets none: the group would have no leader until an election.
+    /// stops gets none: the group would have no leader until an election. One that lags is the last choice.
     pub async fn hand_over(&self, statuses: &PeerStatuses, may_lead: impl Fn(&NodeId) -> bool) {
         let metrics = self.raft().metrics().borrow_watched().clone();
         let (members, Some(replication)) =
@@ -90,16 +90,18 @@ impl RaftGroup {
         else {
             return;
         };
-        let others = members.voter_ids().filter(|id| *id != metrics.id);
-        let fit = others.filter(|id| {
-            let node = members.get_node(id).map(|member| member.node_id());
-            node.is_some_and(|node| {
-                let is_stopping = statuses.read_hello(&node, |hello, _| hello.is_stopping);
-                self.mesh.is_connected(&node) && is_stopping != Some(true) && may_lead(&node)
-            })
-        });
-        let matched = fit.filter_map(|id| Some((*replication.get(&id)?.as_ref()?, id)));
-        let Some((_, successor)) = matched.max() else { return };
+        let is_fit = |node: &NodeId| {
+            let is_stopping = statuses.read_hello(node, |hello, _| hello.is_stopping);
+            *node != self.mesh.local_identity().node_id()
+                && self.mesh.is_connected(node)
+                && is_stopping != Some(true)
+                && may_lead(node)
+        };
+        let log_index = |id| Some(replication.get(&id)?.as_ref()?.index);
+        let successor =
+            choose_successor(members, log_index, |node| is_fit(node) && !statuses.is_lagging(node))
+                .or_else(|| choose_successor(members, log_index, is_fit));
+        let Some(successor) = successor else { return };
         tracing::info!(group = %self.id(), "handing over");
         if self.raft().trigger().transfer_leader(successor).await.is_err() {
             return;
@@ -120,35 +122,20 @@ impl RaftGroup {
 
     /// Hands the group over to a voter whose clock is right, if this node leads the group.
     pub async fn yield_leadership(&self, clock_monitor: &ClockMonitor) {
-        let raft = self.raft();
-        if !self.is_leader() {
-            return;
-        }
-        let metrics = raft.metrics().borrow_watched().clone();
-        let replication = metrics.replication.unwrap_or_default();
-        let successor = choose_successor(
-            metrics.membership_config.membership(),
-            |id| Some(replication.get(&id)?.as_ref()?.index),
-            |name| clock_monitor.is_peer_right(name),
-        );
-        let Some(successor) = successor else { return };
-        tracing::warn!(group = %self.id(), successor, "hands over, since its clock is wrong");
-        if let Err(error) = raft.trigger().transfer_leader(successor).await {
-            tracing::debug!(group = %self.id(), %error, "the group was not handed over");
-        }
+        self.hand_over(&clock_monitor.peers, |node| clock_monitor.is_peer_right(node)).await;
     }
 }
 
-/// Returns the voter with the newest log among those whose clock is right. `log_index` returns the last entry that a
+/// Returns the voter with the newest log among those that `may_lead`. `log_index` returns the last entry that a
 /// member is known to have.
 fn choose_successor(
     membership: &Membership,
     log_index: impl Fn(RaftId) -> Option<u64>,
-    is_clock_right: impl Fn(&NodeId) -> bool,
+    may_lead: impl Fn(&NodeId) -> bool,
 ) -> Option<RaftId> {
-    let is_right =
-        |id: &RaftId| membership.get_node(id).is_some_and(|m| is_clock_right(&m.node_id()));
-    membership.voter_ids().filter(is_right).max_by_key(|id| log_index(*id))
+    let is_fit = |id: &RaftId| membership.get_node(id).is_some_and(|it| may_lead(&it.node_id()));
+    let matched = membership.voter_ids().filter(is_fit).filter_map(|id| Some((log_index(id)?, id)));
+    matched.max().map(|(_, id)| id)
 }
 
 #[cfg(test)]

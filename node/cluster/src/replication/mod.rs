@@ -10,8 +10,10 @@ mod hello;
 mod lag;
 mod leader_transfer;
 mod membership;
+mod quorum_loss;
 mod reads;
 mod recovery;
+mod slowness;
 pub mod wire;
 
 pub use clock_monitor::ClockMonitor;
@@ -34,3 +36,4 @@ pub use membership::seeds::{SeedList, SeedPeer};
 pub use membership::upgrade_hold::UpgradeHold;
 pub use recovery::TERM_JUMP;
 pub use recovery::{GroupRecovery, RecoveryRefusal, plan_recovery};
+pub use slowness::{OwnSpeed, watch_own_speed};

@@ -5,11 +5,12 @@ use std::time::Duration;
 use bailiwick_net::RpcMethod;
 use bailiwick_proto::peer::{ReadIndex, ReadIndexAnswer};
 use bailiwick_raft::mutant::{Mutant, is_planted};
-use openraft::ReadPolicy;
+use openraft::{LinearizerOption, ReadPolicy};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 
 use super::group::{FORMAT, call_leader};
+use super::heartbeat::heartbeat_interval;
 use super::{GroupError, RaftGroup};
 
 /// A group counts as read for this long after a read. Its followers then stay fresh in advance.
@@ -21,17 +22,20 @@ impl RaftGroup {
     /// # Errors
     /// [`GroupError::NoLeader`] when this node does not lead or can't reach a quorum.
     pub async fn read_index_locally(&self, within: Duration) -> Result<u64, GroupError> {
-        let raft = self.raft();
-        // openraft drops an answer that is later than a heartbeat, and only its ticks send the next one.
-        let resume_ticks = async {
-            sleep(Duration::from_millis(raft.config().heartbeat_interval)).await;
-            raft.runtime_config().tick(true);
-            std::future::pending().await
+        self.refuse_if_silent()?;
+        // Without a time of its own, the read would fail after one lease.
+        let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(within);
+        // openraft sends one heartbeat for a read, which may be lost or answered too late.
+        let repeat_heartbeat = async {
+            loop {
+                sleep(heartbeat_interval(self.id()) / 3).await;
+                self.send_heartbeat().await;
+            }
         };
         let asked = tokio::select! {
             biased;
-            asked = timeout(within, raft.get_read_linearizer(ReadPolicy::ReadIndex)) => asked,
-            never = resume_ticks => never,
+            asked = timeout(within, self.raft().get_read_linearizer(option)) => asked,
+            never = repeat_heartbeat => never,
         };
         let Ok(Ok(linearizer)) = asked else {
             return Err(GroupError::NoLeader { group: self.id().clone() });

@@ -1,5 +1,6 @@
 //! Reports the state of the cluster to operators and routers.
 
+mod lagging;
 mod merge;
 mod problems;
 mod warm_up;
@@ -124,6 +125,7 @@ impl ClusterService {
         } else {
             self.context.policy.lease_left()
         };
+        let lagging = self.list_lagging_nodes(&view);
         let nodes = view.nodes.values().map(|node| edge::TopologyNode {
             name: node.site.name.to_string(),
             domain: node.site.domain.to_string(),
@@ -131,6 +133,7 @@ impl ClusterService {
             address: node.edge_address.to_string(),
             reachable: self.is_reachable(&node.site.node_id()),
             draining: view.ledger.is_draining(&node.site.node_id())
+                || lagging.contains(&node.site.node_id())
                 || self.sends_routers_on(&node.site.node_id()),
         });
         let mut topology = edge::Topology {

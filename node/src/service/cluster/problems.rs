@@ -55,6 +55,7 @@ impl ClusterService {
             found.extend(self.compare_settings(peer, hello));
         }
         found.extend(self.find_key_problems());
+        found.extend(self.find_slowness());
         found.extend(self.find_start_problems());
         found.extend(self.find_cut_problems());
         found.sort_by_key(|problem| (problem.is_symptom(), problem.topic != "peers"));

@@ -88,6 +88,9 @@ impl MembershipKeeper {
         let view = self.control.view();
         if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
             group.hand_over(&self.statuses, |successor| !view.should_rest(successor)).await;
+        } else if self.statuses.own_speed.is_slow() && !is_planted(Mutant::KeepSlowLeader) {
+            let is_fit = |node: &NodeId| !view.should_rest(node) && !self.statuses.is_late(node);
+            group.hand_over(&self.statuses, is_fit).await;
         }
         let membership = current_membership(group);
         let caught_up = caught_up_members(group);
@@ -124,6 +127,7 @@ impl MembershipKeeper {
             successors.iter().any(|site| site.node_id() == *successor)
                 && wanted.nodes.get(successor).is_some_and(|node| caught_up.contains(&node.raft_id))
                 && self.clock.is_peer_right(successor)
+                && !self.statuses.is_lagging(successor)
                 && !view.should_rest(successor)
         };
         group.hand_over(&self.statuses, is_fit).await;

@@ -1,0 +1,67 @@
+//! A leader without its quorum falls silent, so that the followers who still hear it can elect another.
+//!
+//! openraft's `quorum_loss_probe_interval` does so as soon as the lease ends. Each stall of 600 ms would then cost an
+//! election, and a quorum that returns would wait for the end of the silence.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bailiwick_raft::mutant::{Mutant, is_planted};
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::{Instant, sleep};
+
+use super::{GroupError, RaftGroup};
+
+/// A leader has lost its quorum after this many failed confirmations in a row.
+pub(super) const FAILED_CONFIRMATIONS_MAX: u32 = 3;
+/// The silence, in election timeouts: one for the followers' lease, and two for their election.
+const SILENT_TIMEOUTS: u64 = 3;
+const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+
+impl RaftGroup {
+    /// Sends no heartbeat until another node leads, a voter returns, or the others had their time to elect.
+    pub(super) async fn make_way_for_election(&self) {
+        let linked_voters = self.count_linked_voters();
+        if linked_voters == 0 || is_planted(Mutant::KeepSlowLeader) {
+            return;
+        }
+        tracing::debug!(group = %self.id(), "falls silent, since no quorum answers");
+        let silence_ms = self.raft().config().election_timeout_max * SILENT_TIMEOUTS;
+        let until = Instant::now() + Duration::from_millis(silence_ms);
+        self.set_silent(true);
+        while Instant::now() < until
+            && self.is_leader()
+            && (1..=linked_voters).contains(&self.count_linked_voters())
+        {
+            sleep(LOOK_INTERVAL).await;
+        }
+        self.set_silent(false);
+    }
+
+    /// Fails while this leader is silent. A read or a write would renew the followers' lease.
+    pub(super) fn refuse_if_silent(&self) -> Result<(), GroupError> {
+        if self.is_silent.load(Ordering::Relaxed) {
+            return Err(GroupError::NoLeader { group: self.id().clone() });
+        }
+        Ok(())
+    }
+
+    /// Sends a heartbeat now, unless this leader is silent.
+    pub(super) async fn send_heartbeat(&self) {
+        if self.refuse_if_silent().is_ok() {
+            let _ = self.raft().trigger().heartbeat().await;
+        }
+    }
+
+    fn set_silent(&self, is_silent: bool) {
+        self.is_silent.store(is_silent, Ordering::Relaxed);
+        self.raft().runtime_config().heartbeat(!is_silent);
+    }
+
+    fn count_linked_voters(&self) -> usize {
+        let members = self.raft().metrics().borrow_watched().membership_config.clone();
+        let others = members.voter_ids().filter(|id| id != self.raft().node_id());
+        let others = others.filter_map(|id| members.membership().get_node(&id));
+        others.filter(|member| self.mesh.has_link(&member.node_id())).count()
+    }
+}
