@@ -68,7 +68,18 @@ pub fn may_train_on(
             .is_none_or(|most| total_epsilon.is_some_and(|epsilon| epsilon <= most))
 }
 
-/// Users who have left in any way since the served model was learned. The difference between two models would
+/// The law's answer to whether training may read a user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TrainingPermission {
+    /// Training may read the user.
+    Granted,
+    /// The law allowed it when the served model was learned, and has changed since.
+    Ended,
+    /// Neither law allows it, with the user's present choices.
+    Denied,
+}
+
+/// The users who have left in any way since the served model was learned. The difference between two models would
 /// reveal these few. So the next model leaves out others too, until `missing_users_min` users are missing together.
 #[derive(Debug, Clone, Copy)]
 pub struct DepartedUsers<'a> {
@@ -82,7 +93,11 @@ pub struct DepartedUsers<'a> {
 
 impl DepartedUsers<'_> {
     /// Returns whether a user who may not be trained on now could have been in the served model.
-    fn weigh_user(&self, person: &TrainingProfile) -> ErasedLearning {
+    fn weigh_user(
+        &self,
+        person: &TrainingProfile,
+        permission: TrainingPermission,
+    ) -> ErasedLearning {
         let taken = !person.profile.explicit.is_empty() || !person.profile.behavior.is_empty();
         let Some(since) = self.model_learned_at.filter(|_| taken) else {
             return ErasedLearning::No;
@@ -90,8 +105,8 @@ impl DepartedUsers<'_> {
         let weight = read::weigh_departure(person.role, person.created_at, since);
         if person.consent.changed_at > since {
             weight
-        } else if person.restated_at > Some(since) {
-            // The earlier facts may have barred the user too.
+        } else if person.restated_at > Some(since) || permission == TrainingPermission::Ended {
+            // The earlier facts, or the terms of that run, may have barred the user too.
             weight.min(ErasedLearning::Perhaps)
         } else {
             ErasedLearning::No
@@ -161,7 +176,7 @@ impl DomainHistories {
         GroupRows { reader, cipher, group_count }: GroupRows<'_>,
         local_domain: &LocalDomain,
         numbering: &ItemNumbering,
-        permits: &dyn Fn(&TrainingProfile) -> bool,
+        permits: &dyn Fn(&TrainingProfile) -> TrainingPermission,
         permits_item: &dyn Fn(&TrainingProfile, &ItemId) -> bool,
         departed: Option<DepartedUsers<'_>>,
     ) -> Result<Self, TrainingDataError> {
@@ -177,7 +192,8 @@ impl DomainHistories {
         {
             let Some(person) = &person else { continue };
             let person = person.get_local(local_domain)?;
-            if permits(person) {
+            let permission = permits(person);
+            if permission == TrainingPermission::Granted {
                 let find_number = |item: &ItemId| {
                     let number = numbering.number_of(item)?;
                     permits_item(person, item).then_some(number)
@@ -194,7 +210,7 @@ impl DomainHistories {
                     times,
                 });
             } else if let Some(departed) = departed {
-                found.gone.count_user(departed.weigh_user(person));
+                found.gone.count_user(departed.weigh_user(person, permission));
             }
         }
         Ok(found)
@@ -223,7 +239,7 @@ fn exclude_random_users(kept: &mut Vec<UserHistory>, departed: &DepartedUsers<'_
     if others == 0 {
         return;
     }
-    // A user without items is in no model, and so hides nobody.
+    // A user without items is in no model, so leaving that user out hides no departure.
     kept.retain(|user| !user.items.is_empty());
     let mut draws: Vec<_> = kept.iter().map(|user| departed.draw_hash(user.tag)).collect();
     draws.sort_unstable();

@@ -1,11 +1,12 @@
 //! Turns the histories of a domain's users into the data of a run: without the test items, and weighted by group.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::{Signal, decide_with};
+use bailiwick_core::policy::{PackSet, Signal, decide_with};
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_learning::{
     CircleTerms, InteractionMatrix, ItemNumbering, ProbeSampler, TasteGroups, TextIndex,
@@ -13,8 +14,8 @@ use bailiwick_learning::{
 };
 use bailiwick_node_users::read::RowReader;
 use bailiwick_node_users::training::{
-    DepartedUsers, DomainHistories, GroupRows, TrainingDataError, UserHistory, build_matrix,
-    may_train_on,
+    DepartedUsers, DomainHistories, GroupRows, TrainingDataError, TrainingPermission, UserHistory,
+    build_matrix, may_train_on,
 };
 use bailiwick_node_users::{RowCipher, TrainingProfile};
 use bailiwick_proto::failure::Failure;
@@ -31,19 +32,27 @@ const TEXTS_PER_VIEW: usize = 2000;
 /// The fewest items of a user who gives a training example.
 const EXAMPLE_ITEMS_MIN: usize = 2;
 
+/// The law and the terms under which the served model was learned.
+struct ModelOrigin {
+    learned_at: UnixMillis,
+    packs: PackSet,
+    terms: CircleTerms,
+}
+
 /// The conditions of a run on the users that it reads.
 pub(crate) struct RunAudience {
     terms: CircleTerms,
     /// The epsilon of the year's runs, with this one. `None` without noise.
     total_epsilon: Option<f64>,
-    model_learned_at: Option<UnixMillis>,
+    served: Option<ModelOrigin>,
     run: Vec<u8>,
     missing_users_min: u32,
 }
 
 impl RunAudience {
     fn departed(&self) -> DepartedUsers<'_> {
-        let Self { model_learned_at, ref run, missing_users_min, .. } = *self;
+        let Self { ref run, missing_users_min, .. } = *self;
+        let model_learned_at = self.served.as_ref().map(|model| model.learned_at);
         DepartedUsers { model_learned_at, run, missing_users_min }
     }
 }
@@ -92,15 +101,18 @@ impl FederatedLearning {
 
     fn describe_audience(&self, run: &LearningRun, options: &TrainingOptions) -> RunAudience {
         let view = self.circle_view();
-        let model_learned_at =
-            view.lawful_models(self.domain()).active.map(|model| UnixMillis(model.learned_ms));
+        let served = view.lawful_models(self.domain()).active.map(|model| ModelOrigin {
+            learned_at: UnixMillis(model.learned_ms),
+            packs: self.policy.read_ledger().restore_law(UnixMillis(model.learned_ms)),
+            terms: terms_from_proto(model.terms.as_ref()),
+        });
         RunAudience {
             terms: terms_from_proto(run.terms.as_ref()),
             // The ledger includes this run: the coordinator records its cost before it requests anything.
             total_epsilon: options
                 .budget
                 .map(|budget| view.spent_privacy(self.domain()).to_epsilon(budget.delta())),
-            model_learned_at,
+            served,
             run: run.run.clone(),
             missing_users_min: options.people_min,
         }
@@ -192,13 +204,31 @@ impl FederatedLearning {
             let home = &person.facts.home;
             self.policy.apply_leases(&self.policy.resolve(home, home, view.now), home, home)
         };
+        let epsilon = audience.and_then(|run| run.total_epsilon);
+        let former_laws = RefCell::new(BTreeMap::new());
+        let was_lawful = |model: &ModelOrigin, person: &TrainingProfile| {
+            let home = &person.facts.home;
+            let day = model.learned_at.utc_date().unwrap_or_default();
+            let mut laws = former_laws.borrow_mut();
+            let law = laws
+                .entry(home.clone())
+                .or_insert_with(|| model.packs.resolve_law(home, home, day));
+            may_train_on(law, person, &self.local_domain, epsilon)
+        };
         let permits = |person: &TrainingProfile| {
-            may_train_on(
-                &resolve_law(person),
-                person,
-                &self.local_domain,
-                audience.and_then(|run| run.total_epsilon),
-            ) && audience.is_none_or(|run| view.law().may_take_part(&run.terms, &person.facts.home))
+            let is_lawful = may_train_on(&resolve_law(person), person, &self.local_domain, epsilon);
+            let can_join =
+                |terms: &CircleTerms| view.law().may_take_part(terms, &person.facts.home);
+            if is_lawful && audience.is_none_or(|run| can_join(&run.terms)) {
+                TrainingPermission::Granted
+            } else if let Some(model) = audience.and_then(|run| run.served.as_ref())
+                && was_lawful(model, person)
+                && (!is_lawful || can_join(&model.terms))
+            {
+                TrainingPermission::Ended
+            } else {
+                TrainingPermission::Denied
+            }
         };
         let sensitive: BTreeSet<_> = self
             .catalog

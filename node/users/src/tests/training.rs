@@ -14,7 +14,9 @@ use bailiwick_learning::{
 use bailiwick_proto::store::{Expire, ExpireUser};
 
 use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
-use crate::training::{DepartedUsers, DomainHistories, GroupRows, build_matrix, may_train_on};
+use crate::training::{
+    DepartedUsers, DomainHistories, GroupRows, TrainingPermission, build_matrix, may_train_on,
+};
 use crate::{
     ConsentPatch, ConsentState, CountingPolicy, StoredRequestFacts, UserErasure, UserEvent,
 };
@@ -101,8 +103,21 @@ fn read_by(
     let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
     let day = NOW.utc_date().unwrap().checked_add(jiff::Span::new().years(2)).unwrap();
     let law = |home: &Jurisdiction| -> ApplicableLaw { packs.resolve_law(home, home, day) };
+    let former_packs = self::packs();
     let permits = |person: &crate::TrainingProfile| {
-        may_train_on(&law(&person.facts.home), person, &local_domain, total_epsilon)
+        let home = &person.facts.home;
+        if may_train_on(&law(home), person, &local_domain, total_epsilon) {
+            TrainingPermission::Granted
+        } else if may_train_on(
+            &former_packs.resolve_law(home, home, day),
+            person,
+            &local_domain,
+            total_epsilon,
+        ) {
+            TrainingPermission::Ended
+        } else {
+            TrainingPermission::Denied
+        }
     };
     let people = DomainHistories::read_group(
         GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
@@ -422,4 +437,20 @@ fn one_pack_raises_the_floors_of_its_whole_domain_even_after_it_has_lapsed() {
             ["eu", "us"].map(|domain| packs.find_floors(&domain.parse().unwrap(), day).k_min);
         assert_eq!(floors, [100, 20]);
     }
+}
+
+#[test]
+fn a_user_whom_a_new_law_bars_is_not_the_only_one_missing() {
+    let france = "schema = 2\npack = 'EU-FR'\nversion = 1\ntitle = 'France'\ninherits = 'EU'\n\
+        effective_from = 2026-01-01\n[[rules]]\nat_most = 'contextual'\ncite = 'a test'\nstatus = 'firm'";
+    let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
+    let stricter = PackSet::compile_lenient([PACKS[0], PACKS[1], france].map(read)).0;
+    let mut replica = adults();
+    let french = StoredRequestFacts { home: "EU-FR".parse().unwrap(), ..facts(AgeBand::Adult) };
+    add(&mut replica, "marie", 7, Some(&french), choice(Consent::Granted));
+    let departed =
+        DepartedUsers { model_learned_at: Some(LEARNED_AT), run: b"run", missing_users_min: 10 };
+    let counts =
+        [packs(), stricter].map(|law| read_by(&replica, law, None, Some(departed)).user_count());
+    assert_eq!(counts, [31, 20]);
 }
