@@ -26,7 +26,7 @@ use crate::rows::command_batch::CommandBatch;
 use crate::rows::counters::{counter_key, set_users_aside};
 use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::UsersRowKind;
+use crate::rows::schema::{SEALED_NAME_MARK, UsersRowKind};
 
 /// The rows of one kind that a page has. A key row brings all rows of its user along.
 const ROWS_PER_PAGE: usize = 256;
@@ -104,6 +104,8 @@ pub struct ShardSplit<'a> {
     kinds: Vec<UsersRowKind>,
     last_key: Option<Bytes>,
     erasure_groups: BTreeMap<ErasureMoment, u16>,
+    /// True if the parent seals the ids in its counters. Plain ones would show in a child's files what each user took.
+    has_sealed_counters: bool,
 }
 
 impl<'a> ShardSplit<'a> {
@@ -111,7 +113,15 @@ impl<'a> ShardSplit<'a> {
     pub fn new(parent: &'a RowCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
         let kinds = UsersRowKind::ALL.into_iter().rev();
         let kinds = kinds.filter(|kind| choose_fate(*kind) != RowFate::Untouched).collect();
-        Self { parent, secret, lineage, kinds, last_key: None, erasure_groups: BTreeMap::new() }
+        Self {
+            parent,
+            secret,
+            lineage,
+            kinds,
+            last_key: None,
+            erasure_groups: BTreeMap::new(),
+            has_sealed_counters: false,
+        }
     }
 
     /// Returns the numbers of the parent's child shards.
@@ -130,6 +140,8 @@ impl<'a> ShardSplit<'a> {
         let mut page =
             SplitPage::from_iter(self.list_child_shards().map(|it| (it, Default::default())));
         let Some(kind) = self.kinds.last().copied() else { return page };
+        let sealed_counters = UsersRowKind::Counter.named_key([SEALED_NAME_MARK]);
+        self.has_sealed_counters |= !view.scan_prefix(&sealed_counters, None, 1).is_empty();
         let rows = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), ROWS_PER_PAGE);
         self.last_key = rows.get(ROWS_PER_PAGE - 1).map(|row| row.key.clone());
         if self.last_key.is_none() {
@@ -157,7 +169,11 @@ impl<'a> ShardSplit<'a> {
         child_shard: &RowCipher,
         view: &mut StateView<'_>,
     ) {
-        inheritance.put_into(view, self.parent, child_shard, self.first_position());
+        let mut at = self.first_position();
+        if self.has_sealed_counters {
+            at.log_version = LogVersion::COUNT_RELEASE;
+        }
+        inheritance.put_into(view, self.parent, child_shard, at);
     }
 
     fn first_position(&self) -> CommandPosition {
