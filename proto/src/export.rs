@@ -104,6 +104,7 @@ macro_rules! exports {
 // - A token and a receipt are the user's own statements, on their way to or from the user's home.
 // - So are instructions: consent, switches and blocks. A migration to a new home also names the domains with slices,
 //   and says whether there is a history.
+// - An undo names an item, so the outbox sends it only within the reach of the user's pack.
 // - A domain's update for a training run is masked, and shows only its shape.
 // - A model is made of sums over at least `k_min` users. Files of the item index are made of items.
 // - All other messages are about machines.

@@ -6,9 +6,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::{AnySender, FrameReceiver, PeerCall, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{
-    ForwardedCall, HomeNoticeAnswer, ReceiptAnswer, SliceErasureAnswer, SliceNoticeAnswer,
-};
+use bailiwick_proto::peer::{ForwardedCall, HomeNoticeAnswer, ReceiptAnswer, SliceErasureAnswer};
 use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::v1::{RecommendRequest, RecordEventsRequest};
 use bytes::{Buf, Bytes};
@@ -113,8 +111,7 @@ impl PeerCallHandler {
             },
             SliceNotice(notice) => {
                 // The domain is the one in the sender's certificate, not one that it names.
-                users.record_visitor_slice(&notice.token, from.domain()).await?;
-                SliceNoticeAnswer {}
+                users.record_visitor_slice(&notice.token, from.domain()).await?
             },
             SliceErasure(request) => {
                 erasures.receive_erasure(from, &request, ErasureTarget::Slice).await?;
@@ -127,7 +124,7 @@ impl PeerCallHandler {
             FormerHome(request) => users.tell_former_home(from, request).await?,
             FormerErasure(request) => users.erase_former_user(from, request).await?,
             HomeNotice(notice) => {
-                Box::pin(erasures.receive_notice(from, notice)).await?;
+                Box::pin(users.receive_notice(from, notice)).await?;
                 HomeNoticeAnswer {}
             },
             VisitorInstructions(notice) => users.events.receive_instructions(notice).await?,

@@ -8,7 +8,7 @@ use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::{Mesh, PeerCall, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ReceiptRequest, SliceNotice};
+use bailiwick_proto::peer::{ReceiptRequest, SliceNotice, SliceNoticeAnswer};
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;
@@ -40,10 +40,14 @@ impl RemoteDomainClient {
         Some(self.call_domain::<rpc::ConsentReceipt>(home, &request).await.ok()?.receipt)
     }
 
-    /// Reports to home that this domain holds a slice. Returns true once home has recorded it.
-    pub(super) async fn report_visitor_slice(&self, home: &DomainId, token: &str) -> bool {
+    /// Reports to home that this domain holds a slice. Returns the answer once home has recorded it.
+    pub(super) async fn report_visitor_slice(
+        &self,
+        home: &DomainId,
+        token: &str,
+    ) -> Option<SliceNoticeAnswer> {
         let notice = SliceNotice { format: FORMAT, token: token.to_owned() };
-        self.call_domain::<rpc::SliceNotice>(home, &notice).await.is_ok()
+        self.call_domain::<rpc::SliceNotice>(home, &notice).await.ok()
     }
 
     /// Returns whether this node is connected to a node of the domain.

@@ -7,8 +7,9 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Consent, SensitiveConsent};
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests, KnownUser};
+use bailiwick_node_users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::SliceNoticeAnswer;
 use bailiwick_proto::store::UserRole;
 use bailiwick_proto::v1::person_server::Person;
 use bailiwick_proto::{v1, validate};
@@ -144,6 +145,7 @@ impl UserService {
         self.revisions.wait_for(request.revision.as_deref()).await?;
         let user = self.users.require_stored_user(caller).await?;
         self.users.ensure_fresh(&user).await?;
+        self.erasures.resume_nameless_erasure(caller, &user).await;
         let consent = self.users.read_known(&user)?.choices;
         Ok(self.consent_to_proto(caller, &user, &consent, None))
     }
@@ -170,9 +172,7 @@ impl UserService {
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
         let before = self.users.read_known(&user).ok();
-        if before.as_ref().is_some_and(KnownUser::has_left) {
-            Box::pin(self.users.pass_on_refusals(caller, &user, &patch)).await?;
-        }
+        Box::pin(self.users.pass_on_refusals(caller, &user, &patch)).await?;
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
         let (committed, applied) = self.users.propose_with_retry(&user.shard, &build).await?;
         let consent = applied.consent.unwrap_or_default();
@@ -184,6 +184,7 @@ impl UserService {
             .await?;
         self.users.note_token_of_change(caller, &user).await;
         self.users.share_word(&user).await?;
+        self.erasures.resume_nameless_erasure(caller, &user).await;
         // The refusal of a guest's account has overruled this choice.
         let guest = self.users.read_known(&user).ok().filter(|it| it.role == UserRole::Guest);
         let consent = guest.map_or(consent, |known| known.choices);
@@ -256,6 +257,7 @@ impl UserService {
         let caller = self.context.caller_from_token(token)?;
         let user = self.users.require_local_user(&caller).await?;
         self.users.ensure_fresh(&user).await?;
+        self.erasures.resume_nameless_erasure(&caller, &user).await;
         let receipt = self.users.issue_local_receipt(&caller, &user);
         receipt.ok_or_else(|| Failure::new(ErrorKind::Broken, "no receipt could be signed"))
     }
@@ -265,13 +267,15 @@ impl UserService {
         &self,
         token: &str,
         domain: &DomainId,
-    ) -> Result<(), Failure> {
+    ) -> Result<SliceNoticeAnswer, Failure> {
         let caller = self.context.caller_from_token(token)?;
         caller.require_scope(TokenScope::Events)?;
         let user = self.users.require_local_user(&caller).await?;
         self.record_slice(&user, domain).await?;
         self.users.note_token_of_change(&caller, &user).await;
-        Ok(())
+        Ok(SliceNoticeAnswer {
+            is_merged_guest: self.users.read_links(&user).await?.account.is_some(),
+        })
     }
 
     /// Records that an erasure of the user must reach `domain`.

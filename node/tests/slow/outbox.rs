@@ -11,7 +11,7 @@ use bailiwick_node_users::{
     CommandOutcome, ConsentPatch, GUESTS_MAX, UserErasure, UserRecord, read,
 };
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{MergedRow, OutboxChange, OutboxRow, UsersCommand};
+use bailiwick_proto::store::{MergedRow, OutboxChange, OutboxRow, UserRole, UsersCommand};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::person_server::Person as _;
@@ -67,6 +67,41 @@ async fn erase(world: &TestCluster, name: &str) {
     world.services(US).users.erase(call).await.unwrap();
 }
 
+async fn log_in(world: &TestCluster, guest: &str, account: &str) {
+    let guest = v1::MergeRequest { token: world.caller(guest, "US-CA", "person").token.unwrap() };
+    let call = request(world.caller(account, "US-CA", "person"), guest);
+    world.services(US).users.merge(call).await.unwrap();
+}
+
+async fn move_to(world: &TestCluster, name: &str, at: (&str, &str)) {
+    let (domain, home) = at;
+    let call = request(world.caller(name, home, "person"), v1::MoveRequest::default());
+    world.services(TestCluster::of_domain(domain)).users.move_home(call).await.unwrap();
+}
+
+fn build_event(kind: &str) -> v1::Event {
+    v1::Event { id: kind.into(), item: "a".into(), kind: kind.into(), ..Default::default() }
+}
+
+fn undo_like() -> v1::Event {
+    v1::Event { of: Some("like".into()), ..build_event("undo") }
+}
+
+/// Sends the event of a Californian who is in the node's domain.
+async fn send_event(world: &TestCluster, name: &str, node: &str, event: v1::Event) {
+    let mut caller = world.caller(name, "US-CA", "events");
+    if node != US {
+        caller.location = "EU-DE".into();
+    }
+    let batch = v1::RecordEventsRequest { events: vec![event], receipt: None };
+    let answer = world.services(node).events.record(request(caller, batch)).await.unwrap();
+    assert_eq!(answer.into_inner().errors, []);
+}
+
+fn count_likes(world: &TestCluster, node: &str, name: &str) -> usize {
+    read_record(world, node, name).unwrap().profile.explicit.len()
+}
+
 /// A busy home may fail to confirm the consent in time, so it sends until the slice is there.
 async fn like_in_germany(world: &TestCluster, name: &str) {
     choose(world, name, "granted").await;
@@ -116,21 +151,16 @@ async fn has_warning(world: &TestCluster) -> bool {
 async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
     let mut world = TestCluster::start().await;
     let mut erased = Vec::from_iter((0..TRAVELERS).map(|number| format!("traveler-{number}")));
-    let guest = v1::MergeRequest { token: world.caller("guest", "US-CA", "person").token.unwrap() };
-    world
-        .services(US)
-        .users
-        .merge(request(world.caller("merged", "US-CA", "person"), guest))
-        .await
-        .unwrap();
-    for name in erased.iter().map(String::as_str).chain(["merged", "nameless"]) {
+    log_in(&world, "guest", "merged").await;
+    for name in
+        erased.iter().map(String::as_str).chain(["merged", "nameless", "returning", "regretful"])
+    {
         like_in_germany(&world, name).await;
     }
     world.put_person("emigrant", HOMES[0], &["a".into()]).await;
     erased.push("emigrant".into());
     choose(&world, "mover", "granted").await;
-    let arrival = request(world.caller("mover", "EU-DE", "person"), v1::MoveRequest::default());
-    world.services(EU[0]).users.move_home(arrival).await.unwrap();
+    move_to(&world, "mover", HOMES[0]).await;
 
     for node in EU {
         world.kill(node).await;
@@ -140,6 +170,8 @@ async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
     erase_without_name(&world, "merged").await;
     erased.push("merged".into());
     let id = erase_without_name(&world, "nameless").await;
+    erase_without_name(&world, "returning").await;
+    send_event(&world, "regretful", US, undo_like()).await;
     let backup = list_waiting(&world);
     assert!(backup.len() > TRAVELERS);
     for node in [US, "in-south-1"] {
@@ -165,10 +197,18 @@ async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
     let report = request(world.caller("nameless", "US-CA", "person"), v1::GetErasureRequest { id });
     world.services(US).users.get_erasure(report).await.unwrap();
     until("the id has come", || read_record(&world, EU[0], "nameless").is_none()).await;
+    choose(&world, "returning", "granted").await;
+    until("a choice has brought the id", || read_record(&world, EU[0], "returning").is_none())
+        .await;
+    until("the undo has come", || count_likes(&world, EU[0], "regretful") == 0).await;
     until("all rows are answered", || list_waiting(&world).is_empty()).await;
     assert!(!has_warning(&world).await);
 
     check_second_delivery(&world, backup).await;
+    check_forwarding(&world).await;
+    check_guest_slices(&world).await;
+    check_rows_left_behind(&world).await;
+    check_delayed_block(&mut world).await;
     world.stop().await;
 }
 
@@ -191,6 +231,77 @@ async fn check_second_delivery(world: &TestCluster, backup: Vec<OutboxRow>) {
     }
 }
 
+/// A refusal finds the new home from a guest that the move has erased, and after a new consent at the former home.
+async fn check_forwarding(world: &TestCluster) {
+    log_in(world, "old-phone", "paula").await;
+    for [account, speaker] in [["paula", "old-phone"], ["rita", "rita"]] {
+        choose(world, account, "granted").await;
+        move_to(world, account, HOMES[0]).await;
+        until("the move has erased", || read_record(world, US, speaker).is_none()).await;
+        if speaker == account {
+            choose(world, speaker, "granted").await;
+        }
+        choose(world, speaker, "withdrawn").await;
+        until("the new home has the refusal", || has_withdrawn(world, EU[0], account)).await;
+    }
+    assert!(read_record(world, EU[0], "old-phone").is_none());
+    move_to(world, "rita", ("us", "US-CA")).await;
+    let (key, shard) = locate(world, US, "rita");
+    assert_eq!(read::read_forwarding(shard.group.reader(), &key).unwrap(), None);
+}
+
+/// A guest's slice is no person, whether it is older than the login or not. The account's undo reaches it.
+async fn check_guest_slices(world: &TestCluster) {
+    like_in_germany(world, "early").await;
+    for guest in ["early", "late"] {
+        log_in(world, guest, "tom").await;
+    }
+    like_in_germany(world, "late").await;
+    send_event(world, "tom", US, undo_like()).await;
+    for guest in ["early", "late"] {
+        until("the slice is a guest's", || {
+            read_record(world, EU[0], guest).unwrap().role == UserRole::Guest
+        })
+        .await;
+        until("the undo has come", || count_likes(world, EU[0], guest) == 0).await;
+    }
+}
+
+/// An undo reaches what a move has left behind, but that of a German does not go to `us`.
+async fn check_rows_left_behind(world: &TestCluster) {
+    world.put_person("uwe", HOMES[0], &["a".into()]).await;
+    move_to(world, "uwe", ("us", "US-CA")).await;
+    assert_eq!(count_likes(world, EU[0], "uwe"), 1);
+    send_event(world, "uwe", US, undo_like()).await;
+    until("the undo has come", || count_likes(world, EU[0], "uwe") == 0).await;
+
+    send_event(world, "sam", US, build_event("like")).await;
+    move_to(world, "sam", HOMES[0]).await;
+    let batch = v1::RecordEventsRequest { events: vec![undo_like()], receipt: None };
+    world
+        .services(EU[0])
+        .events
+        .record(request(world.caller("sam", "EU-DE", "events"), batch))
+        .await
+        .unwrap();
+    for node in EU {
+        world.services(node).operator.upkeep.flush_outbox().await;
+    }
+    assert_eq!(count_likes(world, US, "sam"), 1);
+}
+
+async fn check_delayed_block(world: &mut TestCluster) {
+    world.kill(US).await;
+    send_event(world, "vera", EU[0], build_event("block")).await;
+    world.pass(Duration::from_secs(2 * 86_400));
+    world.revive(US).await;
+    world.until_ready().await;
+    until("home has the block", || {
+        read_record(world, US, "vera").is_some_and(|it| it.blocked_items.len() == 1)
+    })
+    .await;
+}
+
 async fn link(world: &TestCluster, name: &str, row: MergedRow) {
     let (key, shard) = locate(world, US, name);
     let command =
@@ -201,7 +312,7 @@ async fn link(world: &TestCluster, name: &str, row: MergedRow) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refusal_whose_request_broke_off_and_an_erasure_reach_1000_guests() {
     let world = TestCluster::with_one_node().await;
-    let guests = Vec::from_iter((0..GUESTS_MAX).map(|number| format!("guest-{number}")));
+    let mut guests = Vec::from_iter((0..GUESTS_MAX).map(|number| format!("guest-{number}")));
     let (account, shard) = locate(&world, US, "anna");
     let to_account = MergedRow { account: Some(account.as_bytes().into()), ..Default::default() };
     for names in guests.chunks(50) {
@@ -210,6 +321,13 @@ async fn a_refusal_whose_request_broke_off_and_an_erasure_reach_1000_guests() {
     until("no guest's own row is left", || list_waiting(&world).is_empty()).await;
     let keys = guests.iter().map(|name| locate(&world, US, name).0.as_bytes().into());
     link(&world, "anna", MergedRow { guests: keys.collect(), ..Default::default() }).await;
+
+    // One more guest displaces the oldest that has nothing of its own.
+    send_event(&world, "guest-0", US, build_event("like")).await;
+    guests[1] = "one more".into();
+    log_in(&world, &guests[1], "anna").await;
+    assert_eq!(count_likes(&world, US, "guest-0"), 1);
+    assert!(read_record(&world, US, "guest-1").is_none());
 
     let patch = ConsentPatch { consent: Some(Consent::Withdrawn), ..Default::default() };
     let refusal = shard.builder.put_consent(shard.group.reader(), &account, patch, world.clock()());

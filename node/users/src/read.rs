@@ -42,7 +42,8 @@ pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::moving_profile::read_moving_profile;
 pub use self::orders::read_line_states;
 pub use self::outbox::{
-    OutboxPage, read_last_home, read_outbox_page, read_sealed_name, read_user_outbox,
+    OutboxPage, read_forwarding, read_last_home, read_outbox_page, read_sealed_name,
+    read_user_outbox,
 };
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
@@ -226,7 +227,7 @@ pub fn read_known_user(
         known.erased_at =
             Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0);
         known.forgotten_at = find_forgotten_at(&row);
-        known.choices = tombstone_to_choices(&row);
+        known.choices = tombstone_to_choices(cipher, user, &row)?;
     }
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
         known.has_rows = true;

@@ -289,7 +289,11 @@ pub struct SliceNotice {
     pub token: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SliceNoticeAnswer {}
+pub struct SliceNoticeAnswer {
+    /// True if the user is the guest of an account, and so no further person.
+    #[prost(bool, tag = "1")]
+    pub is_merged_guest: bool,
+}
 /// Asks a member of a users group for its progress with an erasure. The erasure's index in the group's log identifies
 /// it, so the message names no user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -384,6 +388,9 @@ pub struct HandoverRequest {
     /// With `has_moved`: the time of the last reset or erasure in any home.
     #[prost(int64, optional, tag = "5")]
     pub forgotten_ms: ::core::option::Option<i64>,
+    /// With `has_moved`: the `sealed_key` of the user's forwarding address.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub address: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// The instructions that a user gave a former home. Without a fingerprint, they are at most those of a tombstone.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -507,6 +514,9 @@ pub struct FormerErasureRequest {
     /// After a move: the handover's fingerprint. If the state has changed since, nothing is erased.
     #[prost(bytes = "vec", optional, tag = "2")]
     pub fingerprint: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// After a move: as in HandoverRequest.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub address: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FormerErasureAnswer {
@@ -528,20 +538,20 @@ pub struct FormerHomeAnswer {
     #[prost(bool, tag = "2")]
     pub is_erasable: bool,
 }
-/// Brings a user's word from a home, or a former one, to another domain.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+/// Brings a user's word to another domain. Only `blocks` come from a domain that never was the user's home.
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HomeNotice {
     #[prost(string, tag = "1")]
     pub token: ::prost::alloc::string::String,
     /// The time of the user's request.
     #[prost(int64, tag = "2")]
     pub asked_ms: i64,
-    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5")]
+    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5, 6, 7, 8")]
     pub content: ::core::option::Option<home_notice::Content>,
 }
 /// Nested message and enum types in `HomeNotice`.
 pub mod home_notice {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Content {
         #[prost(message, tag = "3")]
         Refusals(super::PassedRefusals),
@@ -550,8 +560,29 @@ pub mod home_notice {
         /// The code of the place to which the user has moved.
         #[prost(string, tag = "5")]
         NewHome(::prost::alloc::string::String),
+        #[prost(message, tag = "6")]
+        Retractions(super::Retractions),
+        #[prost(message, tag = "7")]
+        Blocks(super::DelayedBlocks),
+        #[prost(message, tag = "8")]
+        Merged(super::GuestMerged),
     }
 }
+/// Undos and unblocks, each a bailiwick.store.v1.EventRow. They go only where the pack of the user's home reaches.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Retractions {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// The instructions of a visitor whose home did not answer.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DelayedBlocks {
+    #[prost(message, repeated, tag = "1")]
+    pub instructions: ::prost::alloc::vec::Vec<Instruction>,
+}
+/// Says that a slice is that of an account's guest. It does not name the account.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestMerged {}
 /// The refusals that a user has told a former home.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PassedRefusals {
@@ -567,6 +598,9 @@ pub struct PassedRefusals {
     /// True if the user has moved to the receiver. Earlier releases did not note where a user went.
     #[prost(bool, tag = "5")]
     pub is_to_new_home: bool,
+    /// The `sealed_key` of a forwarding address. The notice then has no token.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub address: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FreshStart {}

@@ -1054,7 +1054,7 @@ pub struct UsersCommand {
     pub tenant: u32,
     #[prost(
         oneof = "users_command::Change",
-        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18"
+        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19"
     )]
     pub change: ::core::option::Option<users_command::Change>,
 }
@@ -1094,6 +1094,9 @@ pub mod users_command {
         /// From log version 14 on.
         #[prost(message, tag = "18")]
         Outbox(super::OutboxChange),
+        /// From log version 14 on.
+        #[prost(message, tag = "19")]
+        Forwarding(super::ForwardingChange),
     }
 }
 /// A statement in the order of its domain. It is both the command and its row.
@@ -1445,6 +1448,9 @@ pub struct OutboxRow {
     /// True after OUTBOX_OUTCOME_ERASED.
     #[prost(bool, tag = "7")]
     pub awaits_files: bool,
+    /// True for a notice that names items. An erasure of its user deletes it.
+    #[prost(bool, tag = "12")]
+    pub has_items: bool,
     #[prost(oneof = "outbox_row::Message", tags = "8, 9, 10, 11")]
     pub message: ::core::option::Option<outbox_row::Message>,
 }
@@ -1499,6 +1505,23 @@ pub struct OutboxChange {
     pub queued: ::prost::alloc::vec::Vec<OutboxRow>,
     #[prost(message, repeated, tag = "2")]
     pub answers: ::prost::alloc::vec::Vec<OutboxAnswer>,
+}
+/// Sets or clears the forwarding address in the tombstones of some users.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardingChange {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub row_keys: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(message, optional, tag = "2")]
+    pub address: ::core::option::Option<ForwardingAddress>,
+}
+/// The way to a person who has moved. It has no id.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardingAddress {
+    #[prost(string, tag = "1")]
+    pub domain: ::prost::alloc::string::String,
+    /// The account's row key in that domain, which alone can open it.
+    #[prost(bytes = "vec", tag = "2")]
+    pub sealed_key: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OutboxAnswer {
@@ -1939,6 +1962,9 @@ pub struct MergedRow {
     /// For an account that had no history: the guest whose arms of experiments it keeps. From log version 13 on.
     #[prost(bytes = "vec", optional, tag = "5")]
     pub first_guest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// In a command, from log version 14 on: the erased guest that makes room in a full account.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub dropped_guest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// The id of a user. Other domains find their rows only by it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2301,15 +2327,19 @@ pub struct TombstoneRow {
     /// From log version 14 on: the domain in which the user lived by then, or to which the user moved.
     #[prost(string, optional, tag = "15")]
     pub home_domain: ::core::option::Option<::prost::alloc::string::String>,
-    /// This field and the next two exist from log version 14 on. The refusals, until the user has rows again.
-    #[prost(message, optional, tag = "10")]
-    pub refusals: ::core::option::Option<KeptRefusals>,
+    /// This field and the next two exist from log version 14 on. KeptRefusals, sealed under a key of the domain, until the
+    /// user has rows again.
+    #[prost(message, optional, tag = "13")]
+    pub refusals: ::core::option::Option<Sealed>,
     /// The time up to which a reset has deleted the history.
     #[prost(int64, optional, tag = "11")]
     pub reset_ms: ::core::option::Option<i64>,
     /// The time at which a reset was last applied, by the leader's clock.
     #[prost(int64, optional, tag = "12")]
     pub reset_applied_ms: ::core::option::Option<i64>,
+    /// From log version 14 on: the receiver of later refusals, until the user is erased or moves back.
+    #[prost(message, optional, tag = "14")]
+    pub forwarding: ::core::option::Option<ForwardingAddress>,
 }
 /// The time of each refusal of an erased user.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2599,6 +2629,9 @@ pub struct BufferedBody {
     /// The places for whose users the token's signer may speak. Empty if it may speak for all.
     #[prost(string, repeated, tag = "8")]
     pub signer_homes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The UserName, if an event may have to reach another domain.
+    #[prost(message, optional, tag = "9")]
+    pub name: ::core::option::Option<Sealed>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionFacts {
@@ -2910,6 +2943,8 @@ pub enum ChangeOrigin {
     Transfer = 2,
     /// The word of another id of the same person. It makes no user, and is no use by this one.
     Link = 3,
+    /// From log version 14 on: the outbox of another domain. Its messages come late, and in any order.
+    Outbox = 4,
 }
 impl ChangeOrigin {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2922,6 +2957,7 @@ impl ChangeOrigin {
             Self::Import => "CHANGE_ORIGIN_IMPORT",
             Self::Transfer => "CHANGE_ORIGIN_TRANSFER",
             Self::Link => "CHANGE_ORIGIN_LINK",
+            Self::Outbox => "CHANGE_ORIGIN_OUTBOX",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2931,6 +2967,7 @@ impl ChangeOrigin {
             "CHANGE_ORIGIN_IMPORT" => Some(Self::Import),
             "CHANGE_ORIGIN_TRANSFER" => Some(Self::Transfer),
             "CHANGE_ORIGIN_LINK" => Some(Self::Link),
+            "CHANGE_ORIGIN_OUTBOX" => Some(Self::Outbox),
             _ => None,
         }
     }

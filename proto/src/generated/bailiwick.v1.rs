@@ -4931,7 +4931,7 @@ pub mod person_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Person", "Complain"));
             self.inner.unary(req, path, codec).await
         }
-        /// POST /v1/me/reset: deletes events, profile and interests at home. Choices and blocks stay
+        /// POST /v1/me/reset: deletes events, profile and interests, also abroad. Choices and blocks stay
         pub async fn reset(
             &mut self,
             request: impl tonic::IntoRequest<super::ResetRequest>,
@@ -5022,7 +5022,7 @@ pub mod person_server {
             &self,
             request: tonic::Request<super::ComplaintRequest>,
         ) -> std::result::Result<tonic::Response<super::Complaint>, tonic::Status>;
-        /// POST /v1/me/reset: deletes events, profile and interests at home. Choices and blocks stay
+        /// POST /v1/me/reset: deletes events, profile and interests, also abroad. Choices and blocks stay
         async fn reset(
             &self,
             request: tonic::Request<super::ResetRequest>,

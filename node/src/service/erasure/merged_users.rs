@@ -7,7 +7,7 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{
     has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure,
 };
-use bailiwick_node_users::{ErasureProgress, GUESTS_MAX, UserErasure};
+use bailiwick_node_users::{ErasureProgress, UserErasure};
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::{GuestsErasure, LinkedErasure};
 use futures::FutureExt as _;
@@ -225,20 +225,14 @@ impl ErasureService {
     }
 
     /// Erases the guest that a full account is about to forget. No later erasure or refusal would find it.
-    pub(in crate::service) async fn make_room_for_guest(
+    pub(in crate::service) async fn erase_dropped_guest(
         &self,
         account: &LocalUser,
         guest: UserKey,
         asked: UnixMillis,
     ) -> Result<(), Failure> {
-        let guests = self.users.read_merged(account).await?.guests;
-        let is_full = guests.len() >= GUESTS_MAX && !guests.contains(&guest);
-        if !is_full {
-            return Ok(());
-        }
-        let Some(oldest) = guests.first() else { return Ok(()) };
         let erasure = GuestsErasure { asked_ms: asked.0, ..GuestsErasure::default() };
-        self.erase_guest(oldest.as_bytes(), account.key, &erasure).await?;
+        self.erase_guest(guest.as_bytes(), account.key, &erasure).await?;
         Ok(())
     }
 }

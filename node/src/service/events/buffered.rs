@@ -106,6 +106,7 @@ impl EventService {
             asked_at: pending.asked_at,
             issued_by: pending.issued_by,
             is_from_backend: pending.sender == EventSender::Backend,
+            name: pending.name,
             request_facts: pending.facts,
             events: pending.events,
         };
@@ -162,6 +163,7 @@ impl EventService {
             shard,
             events: batch.events,
             sender: if batch.is_from_backend { EventSender::Backend } else { EventSender::Browser },
+            name: batch.name,
             facts: batch.request_facts,
             asked_at: batch.asked_at,
             issued_by: batch.issued_by,

@@ -20,8 +20,10 @@ impl EventService {
         &self,
         caller: &VerifiedCaller,
         instructions: &[Instruction],
+        origin: ChangeOrigin,
     ) -> Result<CommandOutcome, Failure> {
-        let pending = self.begin_at_home(caller).await?;
+        let mut pending = self.begin_at_home(caller).await?;
+        pending.shard = pending.shard.with_origin(origin);
         let now = self.clock_monitor.now()?;
         let mut total = Default::default();
         for part in instructions.chunks(limits::EVENTS_MAX) {
@@ -55,9 +57,16 @@ impl EventService {
     }
 
     async fn begin_at_home(&self, caller: &VerifiedCaller) -> Result<PendingEvents, Failure> {
-        let LocalUser { key, shard } = self.users.require_local_user(caller).await?;
-        shard.group.require_log_version(LogVersion::INSTRUCTIONS)?;
-        Ok(PendingEvents {
+        let user = self.users.require_local_user(caller).await?;
+        user.shard.group.require_log_version(LogVersion::INSTRUCTIONS)?;
+        Ok(self.begin_batch(caller, user))
+    }
+
+    /// Returns an empty batch for events from another domain.
+    pub(super) fn begin_batch(&self, caller: &VerifiedCaller, user: LocalUser) -> PendingEvents {
+        let LocalUser { key, shard } = user;
+        PendingEvents {
+            name: None,
             key,
             shard,
             events: Vec::new(),
@@ -67,7 +76,7 @@ impl EventService {
             issued_by: caller.issued_by(),
             linked_from: None,
             timeout: self.context.time_limits.write_timeout,
-        })
+        }
     }
 }
 

@@ -29,6 +29,7 @@ use tonic::{Request, Response, Streaming};
 
 use super::from_abroad::error_to_failure;
 use super::orders::OrderLines;
+use super::retractions::is_retraction;
 use super::store::StoredEvents;
 use super::{EventSender, EventService, PendingEvents, RecordError};
 use crate::service::grpc::{RpcResult, collect_stream};
@@ -280,6 +281,7 @@ impl ImportService {
             shard,
             events,
             facts,
+            name: None,
             asked_at: clock_monitor.now()?,
             sender: EventSender::Import,
             issued_by: None,
@@ -333,12 +335,16 @@ impl ImportService {
             leave_out_all("an undo needs `cluster finalize-upgrade` first", lines, &mut report);
         }
         let days = i64::from(law.policy.limits.get(LimitKind::EventsDays));
+        let needs_name = rows.events.iter().any(|(_, event)| is_retraction(event.kind));
+        let name =
+            needs_name.then(|| users.seal_subject(token, &subject, &facts.home)).transpose()?;
         let (lines, events): (Vec<_>, _) = rows.events.into_iter().unzip();
         let pending = PendingEvents {
             key,
             shard,
             events,
             facts,
+            name,
             asked_at: if rows.lacks_times { BEFORE_ANY_CHOICE } else { now },
             sender: EventSender::Import,
             issued_by: None,

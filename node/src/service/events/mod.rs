@@ -8,9 +8,9 @@
 
 mod buffered;
 mod from_abroad;
-mod guest_undos;
 mod import;
 mod orders;
+mod retractions;
 mod revenue;
 mod sorting;
 mod store;
@@ -29,7 +29,9 @@ use bailiwick_core::policy::{
 };
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::SliceNoticeAnswer;
 use bailiwick_proto::routes::PublicRequest as _;
+use bailiwick_proto::store::Sealed;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events;
 use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
@@ -74,6 +76,8 @@ struct PendingEvents {
     shard: UserShard,
     events: Vec<UserEvent>,
     sender: EventSender,
+    /// The user's sealed id, if retractions are to reach other domains.
+    name: Option<Sealed>,
     facts: StoredRequestFacts,
     /// The time when the router received the events.
     asked_at: UnixMillis,
@@ -280,7 +284,10 @@ impl EventService {
         events: Vec<CheckedEvent>,
     ) -> Result<PendingEvents, Failure> {
         let now = self.clock_monitor.now()?;
+        let needs_name = events.iter().any(|event| retractions::is_retraction(event.kind))
+            && self.users.find_other_domain(caller.home()).is_none();
         Ok(PendingEvents {
+            name: needs_name.then(|| self.users.seal_caller(caller)).transpose()?,
             shard,
             key,
             events: events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
@@ -352,11 +359,12 @@ impl EventService {
         decision: &Decision,
     ) -> Result<v1::RecordEventsResponse, RecordError> {
         let placement = self.place_batch(decision, &pending.events);
+        let mut is_guest_slice = false;
         match &placement {
             EventPlacement::None | EventPlacement::Aggregate => {}
             EventPlacement::Linked(domain) if domain == self.context.domain() => {
                 if !self.is_home(law) {
-                    self.notify_home(caller, law).await?;
+                    is_guest_slice = self.notify_home(caller, law).await?.is_merged_guest;
                 }
                 if is_planted(Mutant::TellAbroad) {
                     self.catalog.tell_abroad(&pending.key).await?;
@@ -373,7 +381,12 @@ impl EventService {
             }
         }
         let mut stored = self.store_once(pending, decision).await?;
-        self.send_instructions_home(caller, &pending.events, decision, &mut stored).await;
+        if is_guest_slice
+            && let Err(failure) = Box::pin(self.users.mark_guest_slice(&pending.user())).await
+        {
+            tracing::debug!(%failure, "a guest's slice counts until its next event");
+        }
+        self.send_instructions_home(caller, pending, decision, &mut stored).await;
         let (outcome, log_index) = stored.total();
         let revision = if log_index > 0 {
             self.revisions.mint(pending.shard.group.id(), log_index)
@@ -396,14 +409,14 @@ impl EventService {
         &self,
         caller: &VerifiedCaller,
         law: &ApplicableLaw,
-    ) -> Result<(), Failure> {
+    ) -> Result<SliceNoticeAnswer, Failure> {
         let unavailable = || {
             Failure::new(ErrorKind::Unavailable, "the person's home can't be told of this event")
         };
         let home = law.home.domain.as_ref().ok_or_else(unavailable)?;
         let token = caller.token.as_deref().ok_or_else(unavailable)?;
         let noted = self.users.remote_domains.report_visitor_slice(home, token).await;
-        noted.then_some(()).ok_or_else(unavailable)
+        noted.ok_or_else(unavailable)
     }
 }
 

@@ -36,7 +36,7 @@ impl EventService {
                 is_refund,
                 ..RevenueChange::default()
             };
-            // The mark has the cell and the price. So whoever sets it first adds the very amount that it keeps out later.
+            // The mark has the cell and the price. So it keeps out only an amount that is booked already.
             let secret = &self.users.shards.secret;
             change.sale_mark = line.map(|line| {
                 secret.hash_sale(&[&line[..], &id[..1], &change.encode_to_vec()].concat()).into()

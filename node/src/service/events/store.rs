@@ -20,6 +20,7 @@ use futures::future::poll_immediate;
 use tokio::time::timeout;
 
 use super::orders::OrderLines;
+use super::retractions::is_retraction;
 use super::sorting::{PlannedMark, SortedEvents};
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::UserShard;
@@ -148,7 +149,9 @@ impl EventService {
                 stored.has_lost_instructions = true
             }
         }
-        self.undo_for_guests(pending, &mut stored.linked.0).await?;
+        if pending.events.iter().any(|event| is_retraction(event.kind)) {
+            Box::pin(self.share_retractions(pending, &mut stored.linked.0)).await?;
+        }
         if !has_links && decision.home_domain.as_ref() == Some(here) {
             let user = pending.user();
             let is_stored = stored.linked.0.accepted > 0;

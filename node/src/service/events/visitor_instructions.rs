@@ -3,16 +3,19 @@
 use std::time::Duration;
 
 use bailiwick_auth::TokenScope;
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Decision, EventPlacement};
 use bailiwick_net::rpc;
 use bailiwick_node_users::{CommandOutcome, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};
+use bailiwick_proto::peer::{DelayedBlocks, Instruction, InstructionAnswer, InstructionNotice};
+use bailiwick_proto::store::ChangeOrigin;
 
-use super::EventService;
 use super::store::StoredEvents;
+use super::{EventService, PendingEvents};
 use crate::service::caller::VerifiedCaller;
+use crate::service::outbox::NoticeSource;
 use crate::service::remote_domain::FORMAT;
 
 /// The time for the way home and a write there. A router gives the whole request one second.
@@ -23,13 +26,13 @@ impl EventService {
     pub(super) async fn send_instructions_home(
         &self,
         caller: &VerifiedCaller,
-        events: &[UserEvent],
+        pending: &PendingEvents,
         decision: &Decision,
         stored: &mut StoredEvents,
     ) {
         let here = self.context.domain();
         let Some(home) = decision.home_domain.as_ref().filter(|home| *home != here) else { return };
-        let events = Vec::from_iter(events.iter().filter(|event| {
+        let events = Vec::from_iter(pending.events.iter().filter(|event| {
             // At home an undo lifts any block of its item. So one that may mean another event goes only if it found one.
             event.undo.as_ref().map_or(event.kind.is_instruction(), |target| match target.kind {
                 EventKind::Block if target.event.is_none() => true,
@@ -47,7 +50,12 @@ impl EventService {
             asked_ms: caller.asked_at.0,
         };
         let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT);
-        let answer = client.call_domain::<rpc::VisitorInstructions>(home, &notice).await;
+        let answer = match client.call_domain::<rpc::VisitorInstructions>(home, &notice).await {
+            Err(failure) if !is_final(&failure) => {
+                Box::pin(self.delay_instructions(caller, pending, home, &notice.instructions)).await
+            }
+            answer => answer,
+        };
         stored.has_lost_instructions = answer.is_err();
         // The events in the slice are in the outcome already.
         let in_slice = EventPlacement::Linked(here.clone());
@@ -67,6 +75,52 @@ impl EventService {
         }
     }
 
+    /// Leaves instructions to the outbox, if the user's pack lets this domain store them.
+    async fn delay_instructions(
+        &self,
+        caller: &VerifiedCaller,
+        pending: &PendingEvents,
+        home: &DomainId,
+        instructions: &[Instruction],
+    ) -> Result<InstructionAnswer, Failure> {
+        let law = self.context.resolve_law(caller.home(), caller.home());
+        if !pending.shard.has_outbox() || !law.home.reach.contains(self.context.domain()) {
+            return Err(Failure::unavailable("the instructions can't wait in this domain"));
+        }
+        let user = pending.user();
+        let source = NoticeSource {
+            user: &user,
+            name: self.users.seal_caller(caller)?,
+            asked_at: caller.stated_at,
+        };
+        self.users.queue_blocks(&source, home, instructions).await?;
+        let accepted = u32::try_from(instructions.len()).unwrap_or(u32::MAX);
+        Ok(InstructionAnswer { accepted, ..InstructionAnswer::default() })
+    }
+
+    /// Stores instructions from another domain's outbox. Their token may have expired, so none is later than its request.
+    pub(in crate::service) async fn receive_delayed_blocks(
+        &self,
+        token: &str,
+        mut blocks: DelayedBlocks,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        for instruction in &mut blocks.instructions {
+            instruction.at_ms = Some(instruction.at_ms().min(asked_at.0));
+        }
+        let store = async {
+            let caller = self.context.caller_from_token_at(token, asked_at)?;
+            let caller = VerifiedCaller { asked_at, stated_at: asked_at, ..caller };
+            caller.require_scope(TokenScope::Events)?;
+            self.store_foreign_instructions(&caller, &blocks.instructions, ChangeOrigin::Outbox)
+                .await
+        };
+        match store.await {
+            Err(failure) if !is_final(&failure) => Err(failure),
+            _ => Ok(()),
+        }
+    }
+
     pub(in crate::service) async fn receive_instructions(
         &self,
         notice: InstructionNotice,
@@ -74,10 +128,16 @@ impl EventService {
         let mut caller = self.context.caller_from_token(&notice.token)?;
         caller.require_scope(TokenScope::Events)?;
         caller.asked_at = UnixMillis(notice.asked_ms);
-        let CommandOutcome { accepted, duplicates, erased, .. } =
-            self.store_foreign_instructions(&caller, &notice.instructions).await?;
+        let CommandOutcome { accepted, duplicates, erased, .. } = self
+            .store_foreign_instructions(&caller, &notice.instructions, ChangeOrigin::Request)
+            .await?;
         Ok(InstructionAnswer { accepted, duplicates, past: erased })
     }
+}
+
+/// Returns whether home would refuse the same instructions again.
+fn is_final(failure: &Failure) -> bool {
+    matches!(failure.kind, ErrorKind::Invalid | ErrorKind::Refused | ErrorKind::Unauthenticated)
 }
 
 fn event_to_instruction(event: &UserEvent) -> Instruction {

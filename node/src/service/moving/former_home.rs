@@ -61,6 +61,7 @@ impl UserService {
     ) -> Result<Handover, Failure> {
         let user = self.users.locate_for_home(from, &request.token).await?;
         if request.has_moved && self.read_former_user(&user).await?.is_some() {
+            self.users.begin_forwarding(&user, from.domain(), request.address).await?;
             let now = self.context.now();
             self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
             let forgotten_at = request.forgotten_ms.map(UnixMillis);
@@ -127,6 +128,7 @@ impl UserService {
         let user = self.users.locate_for_home(from, &erasure.token).await?;
         let had_user = self.read_newest_record(&user).await?.is_some();
         if had_user {
+            self.users.begin_forwarding(&user, from.domain(), request.address).await?;
             self.users.announce_new_home(&user, from, &erasure.token).await?;
             if seen != self.build_migration(&user, from.domain()).await?.fingerprint {
                 return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
@@ -201,18 +203,26 @@ impl UserService {
         own: &UserRecord,
     ) -> Result<bool, Failure> {
         for guest in self.users.list_guests(account).await? {
-            let record = guest.shard.read_user(&guest.key)?;
-            let record = self.context.open_local(&record)?;
-            let is_missing =
-                |block: &BlockedItem| own.blocked_items.iter().all(|it| it.item != block.item);
-            if has_preferences(record)
-                || !record.slices.is_empty()
-                || record.blocked_items.iter().any(is_missing)
-            {
+            if self.has_own_history(&guest, own)? {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Returns whether an erasure of this guest would lose something that its account lacks.
+    pub(super) fn has_own_history(
+        &self,
+        guest: &LocalUser,
+        account: &UserRecord,
+    ) -> Result<bool, Failure> {
+        let record = guest.shard.read_user(&guest.key)?;
+        let record = self.context.open_local(&record)?;
+        let is_missing =
+            |block: &BlockedItem| account.blocked_items.iter().all(|it| it.item != block.item);
+        Ok(has_preferences(record)
+            || !record.slices.is_empty()
+            || record.blocked_items.iter().any(is_missing))
     }
 
     async fn has_open_complaint(&self, account: &LocalUser) -> Result<bool, Failure> {

@@ -9,7 +9,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, decide_with};
 use bailiwick_node_users::read::read_last_erasure;
-use bailiwick_node_users::{CommandTime, StoredRequestFacts, UserClaim};
+use bailiwick_node_users::{CommandTime, GUESTS_MAX, StoredRequestFacts, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Handover;
 use bailiwick_proto::store::MergedRow;
@@ -30,6 +30,8 @@ const SLICES_STAY: &str =
     "the guest's events in other domains can't come along; they stay with the guest";
 const MERGED_ELSEWHERE: &str =
     "it was merged with another user; give the device a new guest after each login";
+const ACCOUNT_FULL: &str =
+    "the account has 1,000 guests with a history of their own; merge those again, or start afresh";
 /// A merge that is sent twice at once may find its guest erased by the other.
 const ATTEMPTS_MAX: usize = 3;
 
@@ -229,6 +231,7 @@ impl UserService {
             let name = self.users.seal_name(party.caller.require_token()?)?;
             Ok(MergedRow { name: Some(name), ..MergedRow::default() })
         };
+        let mut guests = self.make_room(account, guest).await?;
         let link =
             MergedRow { account: Some(account.user.key.as_bytes().into()), ..begin_row(guest)? };
         self.store_merge(&guest.user, link.clone(), guest_time).await?;
@@ -242,10 +245,39 @@ impl UserService {
             return Err(refuse_guest(ErrorKind::Refused, MERGED_ELSEWHERE));
         }
         let asked_at = account.caller.asked_at;
-        self.erasures.make_room_for_guest(&account.user, guest.user.key, asked_at).await?;
-        let guests =
-            MergedRow { guests: vec![guest.user.key.as_bytes().into()], ..begin_row(account)? };
+        guests.guests.push(guest.user.key.as_bytes().into());
+        guests.name = begin_row(account)?.name;
         self.store_merge(&account.user, guests, asked_at).await.map(|()| link)
+    }
+
+    /// Erases the oldest guest of a full account that has nothing of its own. Returns the change of the account's row,
+    /// which moves the older guests to the end.
+    async fn make_room(
+        &self,
+        account: &MergeParty<'_>,
+        guest: &MergeParty<'_>,
+    ) -> Result<MergedRow, Failure> {
+        let mut change = MergedRow::default();
+        let guests = self.users.read_merged(&account.user).await?.guests;
+        if guests.len() < GUESTS_MAX || guests.contains(&guest.user.key) {
+            return Ok(change);
+        }
+        let own = self.read_newest_record(&account.user).await?.unwrap_or_default();
+        for key in guests {
+            let old = self.users.locate_key(key).await?;
+            let is_needed = self.users.read_merged(&old).await?.account == Some(account.user.key)
+                && (self.has_own_history(&old, &own)?
+                    || !self.list_complaints(&old).await?.is_empty());
+            if !is_needed {
+                self.erasures
+                    .erase_dropped_guest(&account.user, key, account.caller.asked_at)
+                    .await?;
+                change.dropped_guest = Some(key.as_bytes().into());
+                return Ok(change);
+            }
+            change.guests.push(key.as_bytes().into());
+        }
+        Err(Failure::new(ErrorKind::Refused, ACCOUNT_FULL))
     }
 
     async fn bring_history(

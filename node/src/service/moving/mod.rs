@@ -24,7 +24,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
     FormerErasureRequest, Handover, HandoverRequest, Instruction, SliceErasureRequest,
 };
-use bailiwick_proto::store::{ConsentRow, MergedRow};
+use bailiwick_proto::store::{ChangeOrigin, ConsentRow, MergedRow};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 
@@ -111,6 +111,7 @@ impl UserService {
         }
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
         attempt.word = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
+        self.users.end_forwarding(&attempt.user).await.map_err(mark_half_done)?;
         for (_, migration) in &migrations {
             attempt.adopt_facts(migration).await.map_err(mark_half_done)?;
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
@@ -200,6 +201,7 @@ impl UserMove<'_> {
             after,
             has_moved: false,
             forgotten_ms: None,
+            address: None,
         }
     }
 
@@ -246,7 +248,12 @@ impl UserMove<'_> {
             own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.word.erased_at
         };
         let blocks = Vec::from_iter(migration.blocks.iter().filter(is_left).cloned());
-        if self.service.events.store_foreign_instructions(self.caller, &blocks).await?.erased > 0 {
+        let stored = self.service.events.store_foreign_instructions(
+            self.caller,
+            &blocks,
+            ChangeOrigin::Request,
+        );
+        if stored.await?.erased > 0 {
             return Err(Failure::new(ErrorKind::Stale, "this person was erased during the move"));
         }
         for domain in &migration.slices {
@@ -263,6 +270,7 @@ impl UserMove<'_> {
         self.service.record_slice(&self.user, domain).await?;
         let request = HandoverRequest {
             has_moved: true,
+            address: Some(self.service.users.seal_address(&self.user)?),
             forgotten_ms: self.word.forgotten_at.map(|at| at.0),
             ..self.build_request(Vec::new())
         };
@@ -297,6 +305,7 @@ impl UserMove<'_> {
             let request = FormerErasureRequest {
                 erasure: Some(erasure),
                 fingerprint: Some(migration.fingerprint),
+                address: Some(self.service.users.seal_address(&self.user)?),
             };
             let erased = self.client.call_domain::<rpc::FormerErasure>(domain, &request);
             erased.await.map_err(|_| unfinished_move(domain))?;

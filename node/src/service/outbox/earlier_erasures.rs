@@ -2,7 +2,7 @@
 //! open domains, but have the id only of a merged user. For any other, a request must bring it.
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_node_users::read::read_user_outbox;
+use bailiwick_node_users::read::{read_erased_at, read_user_outbox};
 use bailiwick_node_users::schema::outbox_row_key;
 use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, build_erasure_row};
 use bailiwick_proto::failure::Failure;
@@ -12,6 +12,7 @@ use bailiwick_raft::types::LogVersion;
 use super::FIRST_CALL_TIMEOUT;
 use crate::join::join_all;
 use crate::service::ErasureService;
+use crate::service::caller::VerifiedCaller;
 use crate::service::erasure::{ErasureReceiptId, LocatedErasure};
 use crate::service::user::access::LocalUser;
 
@@ -62,13 +63,38 @@ impl ErasureService {
         let open = self.users.open_name(name)?;
         let user =
             self.users.locate_key(self.users.shards.user_key(&open.issuer, &open.subject)).await?;
-        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, progress.asked_at));
+        self.resume_open_parts(&user, name, progress.asked_at).await
+    }
+
+    /// Goes on with the open erasure of a user who is back, since the request has the id. After a failure, the next
+    /// request tries again.
+    pub(in crate::service) async fn resume_nameless_erasure(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) {
+        if user.shard.has_outbox()
+            && let Ok(Some(asked_at)) = read_erased_at(user.shard.group.reader(), &user.key)
+            && let Ok(name) = self.users.seal_caller(caller)
+            && let Err(failure) = Box::pin(self.resume_open_parts(user, &name, asked_at)).await
+        {
+            tracing::debug!(%failure, "an earlier erasure waits for the next request");
+        }
+    }
+
+    async fn resume_open_parts(
+        &self,
+        user: &LocalUser,
+        name: &Sealed,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked_at));
         let Some(erasure) = self.locate_erasure(user.shard.clone(), id.hash()).await? else {
             return Ok(());
         };
         for (domain, erased_at) in &erasure.progress.slices {
             if erased_at.is_none() {
-                self.resume_erasure(&user, name, &erasure, domain).await?;
+                self.resume_erasure(user, name, &erasure, domain).await?;
             }
         }
         Ok(())

@@ -7,6 +7,8 @@
 //! INVARIANT: every message may arrive twice, and at any later time. A restore brings back rows that were delivered.
 
 mod earlier_erasures;
+mod forwarding;
+mod guest_slices;
 mod names;
 mod notices;
 
@@ -140,8 +142,8 @@ impl ErasureService {
         Ok(answer)
     }
 
-    /// An erasure is done when the other domain's files and backups are clean. If a restore there loses it before, it is
-    /// sent again.
+    /// Sends an erasure. It is done when the other domain's files and backups are clean. If a restore there loses
+    /// it before, it is sent again.
     async fn deliver_erasure(
         &self,
         row: &OutboxRow,
@@ -177,7 +179,7 @@ impl ErasureService {
             return Ok(OutboxOutcome::Erased);
         }
         let to_request =
-            |token| FormerErasureRequest { erasure: Some(to_request(token)), fingerprint: None };
+            |token| FormerErasureRequest { erasure: Some(to_request(token)), ..Default::default() };
         let answer =
             self.users.call_for_user::<rpc::FormerErasure>(row, within, to_request).await?;
         Ok(if answer.had_user { OutboxOutcome::Erased } else { OutboxOutcome::NotYours })

@@ -20,7 +20,7 @@ const NAME_PURPOSE: &str = "name";
 pub(super) struct OpenName {
     pub(super) issuer: Issuer,
     pub(super) subject: Subject,
-    home: Jurisdiction,
+    pub(super) home: Jurisdiction,
     token: Option<String>,
 }
 
@@ -33,7 +33,7 @@ fn token_to_name(token: &VerifiedToken) -> UserName {
     }
 }
 
-/// The error itself could show a personal value.
+/// Replaces an error, whose text could show a personal value.
 pub(super) fn hide_unreadable<E>(_: E) -> Failure {
     Failure::broken("a message of the outbox can't be read")
 }
@@ -65,6 +65,21 @@ impl UserAccess {
         self.seal_for_domain(NAME_PURPOSE, &token_to_name(token))
     }
 
+    /// Seals the id of a user whom an import names.
+    pub(in crate::service) fn seal_subject(
+        &self,
+        token: &VerifiedToken,
+        subject: &Subject,
+        home: &Jurisdiction,
+    ) -> Result<Sealed, Failure> {
+        let name = UserName {
+            subject: subject.as_str().to_owned(),
+            home: home.to_string(),
+            ..token_to_name(token)
+        };
+        self.seal_for_domain(NAME_PURPOSE, &name)
+    }
+
     /// Seals the caller's id with the token, as proof of the request.
     pub(in crate::service) fn seal_caller(
         &self,
@@ -86,8 +101,8 @@ impl UserAccess {
         })
     }
 
-    /// Calls a row's domain with the token of the user's request. If that domain no longer believes it, this one
-    /// vouches for the id.
+    /// Calls a row's domain with the token of the user's request. If that domain refuses the token, this domain
+    /// mints one for the same id.
     pub(super) async fn call_for_user<C: PeerCall>(
         &self,
         row: &OutboxRow,

@@ -1,4 +1,4 @@
-//! The messages to other domains besides erasures: a refusal at a former home, a reset, and a user's new home.
+//! The messages to other domains besides erasures: refusals, resets, undos, blocks, and a user's new home.
 
 use std::time::Duration;
 
@@ -8,26 +8,31 @@ use bailiwick_net::{VerifiedPeer, rpc};
 use bailiwick_node_users::read::{has_traces, read_last_home, read_sealed_name};
 use bailiwick_node_users::{
     AnswerMeaning, AnswerTimes, ConsentPatch, ConsentState, KnownUser, StoredRequestFacts,
-    UserAnswer, UserClaim,
+    UserAnswer, UserClaim, UserEvent,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::home_notice::Content;
-use bailiwick_proto::peer::{FreshStart, HomeNotice, PassedRefusals};
+use bailiwick_proto::peer::{
+    DelayedBlocks, FreshStart, HomeNotice, Instruction, PassedRefusals, Retractions,
+};
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRow, Sealed};
+use prost::Message as _;
 
-use super::build_answer;
 use super::names::hide_unreadable;
+use super::{build_answer, parse_domain};
 use crate::join::join_all;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::service::{ErasureService, UserAccess};
+use crate::service::{ErasureService, UserAccess, UserService};
 
 const NOTICE_PURPOSE: &str = "notice";
 /// A request waits this long for the other domain. A router gives a change of consent one second.
 const FIRST_CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// A refusal follows at most this many moves. Two homes may each believe that the user has gone to the other.
-const HOPS_MAX: u32 = 8;
+pub(super) const HOPS_MAX: u32 = 8;
+/// This many events with the longest ids fit a row.
+const EVENTS_PER_NOTICE: usize = 64;
 
 /// The user whom a notice is about, and the time of the request.
 pub(in crate::service) struct NoticeSource<'a> {
@@ -46,7 +51,8 @@ fn parse_refusal<T: UserAnswer + std::str::FromStr>(text: Option<&str>) -> Resul
 }
 
 impl UserAccess {
-    /// Queues the refusals of a user who has moved away for the new home. A guest's go there under its account's id.
+    /// Queues the refusals of a user who has moved away for the new home. A move before log version 14 left no forwarding
+    /// address, so its refusals go under the id of the account.
     pub(in crate::service) async fn pass_on_refusals(
         &self,
         caller: &VerifiedCaller,
@@ -59,7 +65,10 @@ impl UserAccess {
             toggle: refusal_to_text(patch.toggle),
             ..PassedRefusals::default()
         };
-        if refusals == PassedRefusals::default() {
+        if refusals == PassedRefusals::default()
+            || self.forward_refusals(user, &refusals, caller.stated_at).await?
+            || !self.read_known(user).is_ok_and(|known| known.has_left())
+        {
             return Ok(());
         }
         let token = caller.require_token()?;
@@ -96,7 +105,7 @@ impl UserAccess {
     ) -> Result<(), Failure> {
         let LocalUser { key, shard } = source.user;
         let new_home = self.read_new_home(source.user)?;
-        // A guest ends with its account's move. Its id went nowhere, and may be somebody else's abroad.
+        // A guest ends with its account's move. Its id went nowhere, and may be another person's abroad.
         if new_home.is_none() && read_last_home(shard.group.reader(), key)?.is_some() {
             return Ok(());
         }
@@ -117,7 +126,7 @@ impl UserAccess {
         others.into_iter().filter(|domain| law.home.reach.contains(domain)).collect()
     }
 
-    fn list_slices(&self, user: &LocalUser) -> Result<Vec<DomainId>, Failure> {
+    pub(super) fn list_slices(&self, user: &LocalUser) -> Result<Vec<DomainId>, Failure> {
         let record = user.shard.read_user(&user.key)?;
         Ok(self.context.open_local(&record)?.slices.clone())
     }
@@ -140,6 +149,45 @@ impl UserAccess {
             .await
     }
 
+    /// Queues undos and unblocks for the domains that have rows of the user, as far as the user's pack reaches.
+    pub(in crate::service) async fn pass_on_retractions(
+        &self,
+        source: &NoticeSource<'_>,
+        events: &[UserEvent],
+    ) -> Result<(), Failure> {
+        let mut domains = self.list_holders(source.user)?;
+        if domains.is_empty() {
+            return Ok(());
+        }
+        let reached = self.list_reach_of_name(&source.name)?;
+        domains.retain(|domain| reached.contains(domain));
+        let notices = Vec::from_iter(events.chunks(EVENTS_PER_NOTICE).map(|part| {
+            let events = part.iter().map(|event| event.to_row().encode_to_vec()).collect();
+            self.queue_notice(source, &domains, Content::Retractions(Retractions { events }))
+        }));
+        join_all(notices).await.into_iter().collect()
+    }
+
+    fn list_reach_of_name(&self, name: &Sealed) -> Result<Vec<DomainId>, Failure> {
+        let reached = self.list_reached_domains(&self.open_name(name)?.home);
+        // Without a lease, every reach seems empty.
+        self.context.require_policy_lease().map(|()| reached)
+    }
+
+    /// Stores a visitor's instructions for a home that has not answered.
+    pub(in crate::service) async fn queue_blocks(
+        &self,
+        source: &NoticeSource<'_>,
+        home: &DomainId,
+        instructions: &[Instruction],
+    ) -> Result<(), Failure> {
+        for part in instructions.chunks(EVENTS_PER_NOTICE) {
+            let content = Content::Blocks(DelayedBlocks { instructions: part.into() });
+            self.store_notice(source, std::slice::from_ref(home), content).await?;
+        }
+        Ok(())
+    }
+
     /// Tells the domains with a slice that it belongs to the token's home now. Otherwise that home's keys could not erase it.
     pub(in crate::service) async fn announce_new_home(
         &self,
@@ -156,13 +204,14 @@ impl UserAccess {
     }
 
     /// Returns the row of a notice for each domain. A group with an outbox has stored them.
-    async fn store_notice(
+    pub(super) async fn store_notice(
         &self,
         source: &NoticeSource<'_>,
         domains: &[DomainId],
         content: Content,
     ) -> Result<Vec<OutboxRow>, Failure> {
         let LocalUser { key, shard } = source.user;
+        let has_items = matches!(content, Content::Retractions(_) | Content::Blocks(_));
         let notice = HomeNotice {
             token: String::new(),
             asked_ms: source.asked_at.0,
@@ -173,6 +222,7 @@ impl UserAccess {
             row_key: key.as_bytes().into(),
             domain: Some(domain.to_string()),
             name: Some(source.name.clone()),
+            has_items,
             message: Some(Message::Notice(notice.clone())),
             ..OutboxRow::default()
         }));
@@ -184,7 +234,7 @@ impl UserAccess {
     }
 
     /// Stores a notice, and makes the first attempt. A group without an outbox has only that one.
-    async fn queue_notice(
+    pub(super) async fn queue_notice(
         &self,
         source: &NoticeSource<'_>,
         domains: &[DomainId],
@@ -207,11 +257,25 @@ impl UserAccess {
             return Err(Failure::broken("this row is no notice"));
         };
         let notice: HomeNotice = self.open_for_domain(NOTICE_PURPOSE, notice)?;
+        let domain = parse_domain(row)?;
+        match (&notice.content, &row.name) {
+            (Some(Content::Refusals(PassedRefusals { address: Some(_), .. })), _) => {
+                let client = self.remote_domains.with_timeout(within);
+                return client.call_domain::<rpc::HomeNotice>(&domain, &notice).await.map(drop);
+            }
+            // The transfer has ended while the row waited.
+            (Some(Content::Retractions(_)), Some(name))
+                if !self.list_reach_of_name(name)?.contains(&domain) =>
+            {
+                return Ok(());
+            }
+            _ => {}
+        }
         let to_request = |token| HomeNotice { token, ..notice.clone() };
         self.call_for_user::<rpc::HomeNotice>(row, within, to_request).await.map(drop)
     }
 
-    /// A refusal neither deletes nor permits anything, and the answer tells nothing. So any home may bring one.
+    /// Stores refusals from any home. They neither delete nor permit anything, and the answer is the same for all ids.
     async fn receive_refusals(
         &self,
         token: &VerifiedToken,
@@ -225,6 +289,20 @@ impl UserAccess {
         if !is_from_here && !refusals.is_to_new_home {
             return Ok(());
         }
+        let known = self.store_refusals(&user, &refusals, asked_at).await?;
+        if known.has_left() && refusals.is_to_new_home && refusals.hops < HOPS_MAX {
+            let source = NoticeSource { user: &user, name: self.seal_name(token)?, asked_at };
+            self.queue_refusals(&source, &token.home, refusals).await?;
+        }
+        self.share_word(&user).await
+    }
+
+    pub(super) async fn store_refusals(
+        &self,
+        user: &LocalUser,
+        refusals: &PassedRefusals,
+        asked_at: UnixMillis,
+    ) -> Result<KnownUser, Failure> {
         let choices = ConsentState {
             consent: parse_refusal(refusals.consent.as_deref())?,
             sensitive: parse_refusal(refusals.sensitive.as_deref())?,
@@ -233,13 +311,7 @@ impl UserAccess {
             ..ConsentState::default()
         };
         let word = KnownUser { choices, ..KnownUser::default() };
-        let known =
-            self.merge_choices(&user, UserClaim::OtherHome(&word), self.context.now()).await?;
-        if known.has_left() && refusals.is_to_new_home && refusals.hops < HOPS_MAX {
-            let source = NoticeSource { user: &user, name: self.seal_name(token)?, asked_at };
-            self.queue_refusals(&source, &token.home, refusals).await?;
-        }
-        self.share_word(&user).await
+        self.merge_choices(user, UserClaim::OtherHome(&word), self.context.now()).await
     }
 
     /// Forgets what a user did up to a time, for another home, and passes that on.
@@ -264,7 +336,7 @@ impl UserAccess {
     }
 }
 
-impl ErasureService {
+impl UserService {
     pub(in crate::service) async fn receive_notice(
         &self,
         from: &VerifiedPeer,
@@ -272,22 +344,46 @@ impl ErasureService {
     ) -> Result<(), Failure> {
         let users = &self.users;
         let asked_at = UnixMillis(notice.asked_ms).min(self.context.now());
-        let caller = users.verify_home_peer(from, &notice.token, Some(asked_at))?;
-        let token = caller.require_token()?;
-        let locate = || users.locate_for_domain(from.domain(), token);
+        let verify = || users.verify_home_peer(from, &notice.token, Some(asked_at));
+        let locate = || async {
+            let caller = verify()?;
+            let user = users.locate_for_domain(from.domain(), caller.require_token()?).await?;
+            Ok::<_, Failure>((caller, user))
+        };
         match notice.content {
-            Some(Content::Refusals(refusals)) => {
-                users.receive_refusals(token, refusals, asked_at).await
+            Some(Content::Refusals(refusals)) if refusals.address.is_some() => {
+                users.receive_forwarded(&refusals, asked_at).await
             }
-            Some(Content::Reset(_)) => users.receive_reset(token, &locate().await?, asked_at).await,
+            Some(Content::Refusals(refusals)) => {
+                users.receive_refusals(verify()?.require_token()?, refusals, asked_at).await
+            }
+            Some(Content::Blocks(blocks)) => {
+                self.events.receive_delayed_blocks(&notice.token, blocks, asked_at).await
+            }
+            Some(Content::Reset(_)) => {
+                let (caller, user) = locate().await?;
+                users.receive_reset(caller.require_token()?, &user, asked_at).await
+            }
+            Some(Content::Retractions(retractions)) => {
+                let (caller, user) = locate().await?;
+                let caller = VerifiedCaller { asked_at, ..caller };
+                self.events.receive_retractions(&caller, &user, &retractions).await
+            }
+            Some(Content::Merged(_)) => {
+                let (_, user) = locate().await?;
+                users.mark_guest_slice(&user).await
+            }
             Some(Content::NewHome(home)) => {
                 let home = home.parse().map_err(hide_unreadable)?;
-                self.receive_new_home(&locate().await?, home, asked_at).await
+                let (_, user) = locate().await?;
+                self.erasures.receive_new_home(&user, home, asked_at).await
             }
             None => Err(Failure::invalid("this release does not know the notice")),
         }
     }
+}
 
+impl ErasureService {
     /// Gives a slice, or rows that were left behind, to the user's new home.
     async fn receive_new_home(
         &self,

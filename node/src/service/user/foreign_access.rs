@@ -1,8 +1,8 @@
 //! The rows that another domain may reach, by its nodes or by the tokens of its keys.
 //!
-//! A domain writes the claims of its own tokens, so it can name any id. If that id's rows are not its business, the call
-//! goes on with a **stand-in**: another row key, which only that domain reaches. So a barred question takes the very way
-//! of an unknown id, and changes nothing of the real user.
+//! A domain writes the claims of its own tokens, so it can name any id. If it may not open that id's rows, the call
+//! goes on with a **stand-in**: another row key, which only that domain reaches. So a barred id gets the same answers
+//! as an unknown one, and the real user's rows stay unchanged.
 
 use bailiwick_auth::{TokenRefusal, VerifiedToken, check_access};
 use bailiwick_core::error_kind::ErrorKind;

@@ -120,7 +120,8 @@ impl UserAccess {
 
     /// Does the same, and leaves the outbox as it is.
     pub(in crate::service) async fn deliver_word(&self, user: &LocalUser) -> Result<(), Failure> {
-        self.share_knowledge(user, &self.read_known(user)?).boxed().await
+        self.share_knowledge(user, &self.read_known(user)?).boxed().await?;
+        self.announce_merge(user).boxed().await
     }
 
     /// Deletes the history of all ids of a person, also abroad. Returns the log index and the number of the caller's events.

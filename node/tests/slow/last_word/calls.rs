@@ -104,6 +104,7 @@ impl Life<'_> {
         let batch = BufferedBatch {
             is_from_backend: false,
             sender_reach: Default::default(),
+            name: None,
             user_key: key,
             received_at,
             asked_at,

@@ -87,6 +87,9 @@ pub(crate) fn apply_command(
         Some(Change::Outbox(change)) if at.log_version >= LogVersion::OUTBOX => {
             outbox::apply(&mut batch, change, now)
         }
+        Some(Change::Forwarding(change)) if at.log_version >= LogVersion::WORD_RECORD => {
+            links::change_forwarding(&mut batch, change)
+        }
         Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
         Some(Change::LogHead(chain_head)) if has_audits => {
             log_heads::extend_head(&mut batch, chain_head)
@@ -108,6 +111,7 @@ pub(crate) fn apply_command(
             | Change::Reset(_)
             | Change::Orders(_)
             | Change::Outbox(_)
+            | Change::Forwarding(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)

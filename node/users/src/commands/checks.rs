@@ -56,6 +56,7 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
         Some(
             Change::Erased(_)
             | Change::Outbox(_)
+            | Change::Forwarding(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)

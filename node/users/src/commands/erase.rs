@@ -100,12 +100,14 @@ pub(crate) fn apply(
         }
     }
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
-    let mut refusals = earlier.refusals;
+    let mut refusals = earlier.refusals.clone();
     let mut new_home = earlier.home_domain.clone();
     if let Some(writer) = opened {
         let consent = skip_damaged(writer.read_consent(batch))?.flatten();
         left_ms = consent.as_ref().map_or(0, |it| it.left_ms);
-        refusals = consent.and_then(|it| choices_to_refusals(&ConsentState::from_row(&it).ok()?));
+        let kept = consent.and_then(|it| choices_to_refusals(&ConsentState::from_row(&it).ok()?));
+        refusals =
+            kept.map(|it| batch.cipher.seal_refusals(&user, it, erasure_epoch)).transpose()?;
         if !delivery.is_some_and(|it| it.is_binding) {
             CommandRefusal::check_request_time(time, |at| {
                 check_no_later_choice(batch, &writer, at)
@@ -135,6 +137,7 @@ pub(crate) fn apply(
         let known_home =
             if left_ms == 0 { Some(batch.cipher.home().to_string()) } else { new_home };
         tombstone.home_domain = delivery.home_domain.clone().or(known_home);
+        tombstone.forwarding = earlier.forwarding.filter(|_| change.is_move);
         outbox::queue_erasure(batch, change, delivery, &mut row)?;
     }
     if row.slices.is_empty() {

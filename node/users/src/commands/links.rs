@@ -1,20 +1,25 @@
 //! The rows that lead from a user to the same person elsewhere: slices, a new home, an account and its guests.
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_proto::store::{MergedRow, SliceNote, SlicesRow, TombstoneRow, UserRole};
+use bailiwick_proto::store::{
+    ForwardingAddress, ForwardingChange, MergedRow, SliceNote, SlicesRow, TombstoneRow, UserRole,
+};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
 use super::user_writer::UserWriter;
+use crate::crypto::UserKey;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandRefusal};
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::schema::{FORMAT, UsersRowKind};
 use crate::rows::tombstone::tombstone_key;
 
 /// The most domains that may hold a slice of one user.
 const SLICES_MAX: usize = 256;
-/// The newest guests that an account remembers.
+/// An account with this many guests must drop one for each new one.
 pub const GUESTS_MAX: usize = 1000;
+/// Merges at the same moment drop the same guest, so the row has room for more.
+const STORED_GUESTS_MAX: usize = 1500;
 
 /// Records that a domain holds a slice of the user, or is the user's new home. A repeated note changes nothing.
 pub(super) fn record_slice(
@@ -58,6 +63,29 @@ pub(super) fn record_return(
     batch.put_plain(at, &TombstoneRow { left_ms: Some(0), ..row })
 }
 
+pub(super) fn change_forwarding(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &ForwardingChange,
+) -> Result<CommandOutcome, ApplyError> {
+    for key in &change.row_keys {
+        put_forwarding(batch, &parse_user_key(key)?, change.address.clone())?;
+    }
+    Ok(CommandOutcome::default())
+}
+
+fn put_forwarding(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    forwarding: Option<ForwardingAddress>,
+) -> Result<(), ApplyError> {
+    let at = tombstone_key(user);
+    let row: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
+    if row.forwarding == forwarding {
+        return Ok(());
+    }
+    batch.put_plain(at, &TombstoneRow { format: FORMAT, forwarding, ..row })
+}
+
 /// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account. A change that names
 /// neither only marks an account.
 pub(super) fn record_merge(
@@ -81,7 +109,18 @@ pub(super) fn record_merge(
     }
     row.guests.retain(|guest| !others.guests.contains(guest));
     row.guests.extend(others.guests);
-    row.guests.drain(..row.guests.len().saturating_sub(GUESTS_MAX));
+    if batch.log_version() < LogVersion::WORD_RECORD {
+        row.guests.drain(..row.guests.len().saturating_sub(GUESTS_MAX));
+    } else {
+        row.guests.retain(|guest| Some(guest) != others.dropped_guest.as_ref());
+        if row.guests.len() > STORED_GUESTS_MAX {
+            return Err(CommandRefusal::limit_exceeded("the account has too many guests").into());
+        }
+        // The address is that of the guest's former account.
+        if row.account.is_none() && others.account.is_some() {
+            put_forwarding(batch, &writer.user, None)?;
+        }
+    }
     row.format = FORMAT;
     row.account = row.account.or(others.account);
     batch.put_sealed(&writer.key, at, &row)

@@ -15,6 +15,7 @@ use crate::crypto::UserKey;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
 use crate::rows::record::StoredUserRecord;
+use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key, outbox_row_key};
 
 /// Returns the row that brings a user's word to the person's other ids.
@@ -104,6 +105,13 @@ pub(super) fn queue_erasure(
     let user = parse_user_key(&change.row_key)?;
     let now = UnixMillis(report.erased_ms);
     batch.delete(outbox_row_key(&build_word_row(&user)));
+    if !change.is_move {
+        for row in batch.stored_rows(&UsersRowKind::Outbox.user_row_key(&user)) {
+            if decode_row(&row.value).is_ok_and(|it: OutboxRow| it.has_items) {
+                batch.delete(row.key.to_vec());
+            }
+        }
+    }
     if !delivery.guests.is_empty() {
         let message = Some(Message::Guests(GuestsErasure {
             receipt: change.receipt.clone(),

@@ -1,7 +1,9 @@
 //! Events that are linked to their user.
 
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::LinkedEvents;
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_proto::store::{ChangeOrigin, LinkedEvents};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
@@ -50,6 +52,19 @@ pub(super) fn without_erased(
     Ok(remaining)
 }
 
+/// Returns the time of each item's last block or unblock, for a command that may be older.
+fn date_last_blocks(
+    batch: &CommandBatch<'_, '_>,
+    writer: &mut UserWriter,
+) -> Result<BTreeMap<ItemId, UnixMillis>, ApplyError> {
+    if writer.origin != ChangeOrigin::Outbox || batch.log_version() < LogVersion::OUTBOX {
+        return Ok(BTreeMap::new());
+    }
+    let mut words = writer.select_events(batch, |event| event.meant_kind().is_instruction())?;
+    words.sort_by_key(|event| event.at);
+    Ok(words.into_iter().map(|event| (event.item, event.at)).collect())
+}
+
 /// Records events. An event whose id or order's line is already stored counts as a duplicate and changes nothing.
 pub(super) fn apply(
     batch: &mut CommandBatch<'_, '_>,
@@ -76,13 +91,15 @@ pub(super) fn apply(
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     let undos = StoredUndos::read_for_events(batch, writer, events)?;
+    let last_words = date_last_blocks(batch, writer)?;
     let mut orders = UserOrders::from_rows(batch, writer, events)?;
     for event in events {
         let is_stored = writer.has_event(batch, &event.id)?;
         let is_moved_undo = is_moved_undo(batch, writer.origin, event);
         let is_repeat = is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice)
-            || undos.covers_event(event);
-        if !orders.admit_event(event, !is_repeat, &mut outcome) {
+            || undos.covers_event(event)
+            || event.undo.is_none() && last_words.get(&event.item) > Some(&event.at);
+        if !orders.admit_event(batch, writer, event, !is_repeat, &mut outcome)? {
             outcome.duplicates += 1;
             continue;
         }

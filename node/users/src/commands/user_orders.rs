@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use bailiwick_core::ids::{EventId, ItemId};
-use bailiwick_proto::store::LineOutcome;
+use bailiwick_core::ids::ItemId;
+use bailiwick_proto::store::{BucketRow, ChangeOrigin, LineOutcome};
 
 use super::user_writer::UserWriter;
+use crate::rows::bucket::unpack;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::event::UserEvent;
 use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
@@ -14,25 +15,30 @@ use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
 #[derive(Default)]
 pub(super) struct UserOrders {
     lines: BTreeSet<u64>,
-    ids: BTreeSet<EventId>,
+    /// The items of those lines. Only a request needs them, for its claims.
     items: BTreeSet<ItemId>,
 }
 
 impl UserOrders {
-    /// Reads all events of the user, if one of the new `events` has an order.
+    /// Reads the column of lines in each bucket, if one of the new `events` has an order.
     pub(super) fn from_rows(
         batch: &CommandBatch<'_, '_>,
-        writer: &mut UserWriter,
+        writer: &UserWriter,
         events: &[UserEvent],
     ) -> Result<Self, ApplyError> {
         let mut orders = Self::default();
         let has_order = |event: &UserEvent| event.order_line.is_some();
-        if events.iter().any(has_order) {
+        if !events.iter().any(has_order) {
+            return Ok(orders);
+        }
+        for row in writer.list_buckets(batch, 0, usize::MAX) {
             // A damaged bucket must not keep all later orders out.
-            for event in skip_damaged(writer.select_events(batch, has_order))?.unwrap_or_default() {
-                orders.lines.extend(event.order_line);
-                orders.ids.insert(event.id);
-                orders.items.insert(event.item);
+            let opened = batch.cipher.open_row::<BucketRow>(&writer.key, &row.key, &row.value);
+            let Some(bucket) = skip_damaged(opened.map_err(ApplyError::from))? else { continue };
+            orders.lines.extend(&bucket.order_lines);
+            if writer.origin == ChangeOrigin::Request && !bucket.order_lines.is_empty() {
+                let purchases = unpack(&bucket).into_iter().flatten().filter(has_order);
+                orders.items.extend(purchases.map(|event| event.item));
             }
         }
         Ok(orders)
@@ -41,25 +47,26 @@ impl UserOrders {
     /// Returns whether an event is new, and tells `outcome` of its line.
     pub(super) fn admit_event(
         &mut self,
+        batch: &CommandBatch<'_, '_>,
+        writer: &mut UserWriter,
         event: &UserEvent,
         may_be_new: bool,
         outcome: &mut CommandOutcome,
-    ) -> bool {
+    ) -> Result<bool, ApplyError> {
         let Some(line) = event.order_line.filter(|_| event.undo.is_none()) else {
-            return may_be_new;
+            return Ok(may_be_new);
         };
         if may_be_new && self.lines.insert(line) {
-            self.ids.insert(event.id.clone());
             let is_first = self.items.insert(event.item.clone());
             outcome
                 .lines
                 .insert(line, if is_first { LineOutcome::First } else { LineOutcome::New });
-            return true;
+            return Ok(true);
         }
         // If another order has taken the id, this line is stored nowhere.
-        if self.lines.contains(&line) || !self.ids.contains(&event.id) {
+        if self.lines.contains(&line) || !writer.has_order_line(batch, &event.id)? {
             outcome.lines.entry(line).or_insert(LineOutcome::Repeated);
         }
-        false
+        Ok(false)
     }
 }

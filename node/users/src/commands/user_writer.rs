@@ -143,7 +143,7 @@ impl UserWriter {
             // New rows end neither a departure nor a refusal. From now on, only the record has the refusals.
             let at = tombstone_key(user);
             let mut tombstone: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
-            let choices = tombstone_to_choices(&tombstone);
+            let choices = tombstone_to_choices(batch.cipher, user, &tombstone)?;
             record.consent = (choices != ConsentState::default()).then(|| choices.to_row());
             if tombstone.refusals.take().is_some() {
                 batch.put_plain(at, &tombstone)?;
@@ -359,6 +359,16 @@ impl UserWriter {
             self.buckets.values().flat_map(|open| &open.events).filter(|it| is_wanted(it)).cloned(),
         );
         Ok(found)
+    }
+
+    /// Returns whether the stored event with this id is the line of an order.
+    pub(super) fn has_order_line(
+        &mut self,
+        batch: &CommandBatch<'_, '_>,
+        id: &EventId,
+    ) -> Result<bool, ApplyError> {
+        let events = &self.find_bucket(batch, id)?.events;
+        Ok(events.iter().any(|event| event.id == *id && event.order_line.is_some()))
     }
 
     pub(super) fn has_event(

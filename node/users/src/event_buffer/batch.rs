@@ -1,7 +1,7 @@
 //! A batch of buffered events, and its file.
 
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
-use bailiwick_proto::store::{BufferedBody, BufferedEvents};
+use bailiwick_proto::store::{BufferedBody, BufferedEvents, Sealed};
 use prost::Message as _;
 use ring::rand::SystemRandom;
 
@@ -39,6 +39,8 @@ pub struct BufferedBatch {
     pub is_from_backend: bool,
     /// The users for whom their sender may speak.
     pub sender_reach: SenderReach,
+    /// The user's sealed id, if an event may have to reach another domain.
+    pub name: Option<Sealed>,
     /// The facts that the decision was based on.
     pub request_facts: StoredRequestFacts,
     pub events: Vec<UserEvent>,
@@ -60,6 +62,7 @@ pub(super) fn encode_batch(
         is_from_backend: batch.is_from_backend,
         is_for_resident: batch.sender_reach.is_for_resident,
         signer_homes: batch.sender_reach.homes.iter().map(ToString::to_string).collect(),
+        name: batch.name.clone(),
         issued_ms: batch.issued_by.map(|at| at.0),
         orders: (0..)
             .zip(&batch.events)
@@ -122,6 +125,7 @@ pub(super) fn unseal_batch(
             is_for_resident: body.is_for_resident,
             homes: body.signer_homes.iter().map(|home| home.parse()).collect::<Result<_, _>>()?,
         },
+        name: body.name,
         issued_by: body.issued_ms.map(UnixMillis),
         request_facts: StoredRequestFacts::from_proto::<BufferError>(
             &body.facts.unwrap_or_default(),

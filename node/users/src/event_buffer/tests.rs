@@ -17,6 +17,7 @@ fn batch(id: &str, received: UnixMillis) -> BufferedBatch {
     BufferedBatch {
         is_from_backend: true,
         sender_reach: SenderReach { is_for_resident: true, homes: vec!["EU".parse().unwrap()] },
+        name: Some(Default::default()),
         issued_by: Some(received),
         user_key: test_user_key("alice"),
         received_at: received,

@@ -1,10 +1,12 @@
 //! Reads the outbox, and what its messages need of a user.
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_proto::store::{MergedRow, OutboxRow, Sealed};
+use bailiwick_proto::store::{ForwardingAddress, MergedRow, OutboxRow, Sealed};
 use bytes::Bytes;
 
-use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows, read_tombstone, scan_all};
+use super::{
+    ROWS_PER_PAGE, RowReader, UserReadError, UserRows, read_any_tombstone, read_tombstone, scan_all,
+};
 use crate::RowCipher;
 use crate::crypto::UserKey;
 use crate::rows::row_cipher::decode_row;
@@ -55,4 +57,12 @@ pub fn read_last_home(
 ) -> Result<Option<DomainId>, UserReadError> {
     let domain = read_tombstone(reader, user)?.and_then(|row| row.home_domain);
     Ok(domain.map(DomainId::new).transpose()?)
+}
+
+/// Reads the address to which a user's refusals go since a move.
+pub fn read_forwarding(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<ForwardingAddress>, UserReadError> {
+    Ok(read_any_tombstone(reader, user)?.and_then(|row| row.forwarding))
 }

@@ -100,7 +100,7 @@ fn pack(events: &[UserEvent]) -> BucketRow {
     row
 }
 
-fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
+pub(crate) fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
     let texts = &mut &row.texts[..];
     let mut values = row.values.iter();
     let mut positions = row.positions.iter();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, ItemId};
-use bailiwick_proto::store::{HeadRow, KeyRow, Sealed, SealedRow, WrappedKey};
+use bailiwick_proto::store::{HeadRow, KeptRefusals, KeyRow, Sealed, SealedRow, WrappedKey};
 use prost::Message as _;
 
 use super::record::StoredUserRecord;
@@ -196,6 +196,31 @@ impl RowCipher {
 
     fn counter_context(&self) -> SealContext {
         SealContext::new(&self.group, "counter", &[])
+    }
+
+    /// Seals the refusals of an erased user. They outlive each epoch, and open in any group of the domain.
+    pub(crate) fn seal_refusals(
+        &self,
+        user: &UserKey,
+        refusals: KeptRefusals,
+        log_index: u64,
+    ) -> Result<Sealed, SealError> {
+        let nonce = RowNonce { log_index, write_number: 0 };
+        self.counter_key.seal_row(nonce, &Self::refusals_context(user), &refusals.encode_to_vec())
+    }
+
+    pub(crate) fn open_refusals(
+        &self,
+        user: &UserKey,
+        sealed: &Sealed,
+    ) -> Result<KeptRefusals, SealError> {
+        let plain = self.counter_key.open_row(&Self::refusals_context(user), sealed)?;
+        KeptRefusals::decode(plain.as_slice())
+            .map_err(|_| SealError::Malformed { what: "a tombstone" })
+    }
+
+    fn refusals_context(user: &UserKey) -> SealContext {
+        SealContext::new(&GroupId::Control, "refusals", user.as_bytes())
     }
 
     /// Wraps a key of this group for `child_shard`. `context_of` returns the key's context in either group.

@@ -72,7 +72,7 @@ pub enum UsersRowKind {
     /// deduplication hash of an order has an `OrderRow`, and that of a buyer a `BuyerRow`, both sealed under the salt.
     /// A hash that only a browser has brought has the value 1.
     DedupHash = b'm',
-    /// user -> `TombstoneRow`, in plain text: the user's erasure, reset, departure and refusals.
+    /// user -> `TombstoneRow`, in plain text: the user's erasure, reset and departure. Its refusals are sealed.
     Tombstone = b't',
     /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
     Erasure = b'r',
@@ -355,6 +355,7 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
             find_written_at(&row).0 < limits.traces_before_ms
                 && (row.life == 0 || row.left_ms != Some(row.asked_ms))
                 && row.refusals.is_none()
+                && row.forwarding.is_none()
         }),
         // The receiver's data have expired by then.
         Some(UsersRowKind::Outbox) => {

@@ -41,9 +41,14 @@ pub(crate) fn find_forgotten_at(row: &TombstoneRow) -> Option<UnixMillis> {
 }
 
 /// Returns the choices of a user without rows. New rows begin with them.
-pub(crate) fn tombstone_to_choices(row: &TombstoneRow) -> ConsentState {
+pub(crate) fn tombstone_to_choices(
+    cipher: &RowCipher,
+    user: &UserKey,
+    row: &TombstoneRow,
+) -> Result<ConsentState, SealError> {
     let mut choices = ConsentState { left_at: find_departure(row), ..ConsentState::default() };
-    let refusals = row.refusals.unwrap_or_default();
+    let refusals = row.refusals.as_ref().map(|sealed| cipher.open_refusals(user, sealed));
+    let refusals = refusals.transpose()?.unwrap_or_default();
     if let Some(at_ms) = refusals.consent_ms {
         choices.consent = if refusals.is_withdrawn { Consent::Withdrawn } else { Consent::Refused };
         choices.answered_at.consent = UnixMillis(at_ms);
@@ -56,7 +61,7 @@ pub(crate) fn tombstone_to_choices(row: &TombstoneRow) -> ConsentState {
         choices.toggle = PersonalizationToggle::Off;
         choices.answered_at.toggle = UnixMillis(at_ms);
     }
-    ConsentState { asked_at: choices.answered_at.latest(), ..choices }
+    Ok(ConsentState { asked_at: choices.answered_at.latest(), ..choices })
 }
 
 /// Returns the part of the choices that outlives an erasure.

@@ -1,12 +1,16 @@
 //! A restore divides a group into three. Each user, and each trace of one, is then in exactly one of them.
 
-use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, JointBuyers, LineageRow, OrdersChange};
+use bailiwick_proto::store::{
+    ChangeOrigin, DecisionFacts, ForwardingAddress, ForwardingChange, JointBuyers, LineageRow,
+    OrdersChange,
+};
 
 use super::anonymous_events::aggregate;
 use super::outbox::{erase_traveler, list_outbox};
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
 use crate::read::{count_departures, read_counts, read_erasure, read_lineage};
+use crate::rows::tombstone::{choices_to_refusals, tombstone_key};
 use crate::shard_split::{ShardSplit, SplitPage};
 use crate::testing::{test_cipher, test_secret};
 
@@ -288,4 +292,53 @@ fn the_outbox_follows_an_erased_user() {
     let groups = divide(parent);
     assert_eq!(list_outbox(&groups[group_of(&anna)]), rows);
     assert_eq!(groups.iter().flat_map(list_outbox).count(), 3);
+}
+
+#[test]
+fn a_child_shard_has_no_plain_item_id() {
+    let mut parent = UsersReplica::new();
+    parent.record_events(&find_leaver(), &[test_event("e", "rare-pills", "purchase")]);
+    let groups = divide(parent);
+    assert_eq!(list_popular(&groups, 1), [("rare-pills".into(), 1.0)]);
+    assert!(
+        groups.iter().flat_map(UsersReplica::all_rows).all(|row| !row.key.ends_with(b"rare-pills"))
+    );
+}
+
+#[test]
+fn the_refusal_of_an_erased_user_is_sealed_and_opens_in_the_new_group() {
+    let mut parent = UsersReplica::new();
+    let anna = find_leaver();
+    parent.choose(&anna, ConsentPatch { asked_at: days_ago(9), ..consent(Consent::Withdrawn) });
+    erase(&mut parent, &anna, 1, NOW);
+    let home = &divide(parent)[group_of(&anna)];
+    let choices = home.read_known(&anna).choices;
+    assert_eq!(choices.consent, Consent::Withdrawn);
+    let plain = choices_to_refusals(&choices).unwrap().encode_to_vec();
+    let row = home.reader().get(&tombstone_key(&test_user_key(&anna))).unwrap().unwrap();
+    assert!(row.windows(plain.len()).all(|part| part != plain));
+}
+
+#[test]
+fn a_forwarding_address_outlasts_all_but_an_erasure_and_another_account() {
+    let anna = find_leaver();
+    let key = test_user_key(&anna);
+    for is_erased in [true, false] {
+        let mut parent = UsersReplica::new();
+        let address = Some(ForwardingAddress { domain: "us".into(), sealed_key: vec![7] });
+        let change =
+            ForwardingChange { row_keys: vec![key.as_bytes().into()], address: address.clone() };
+        parent.apply(parent.builder.encode_command(Change::Forwarding(change), NOW)).unwrap();
+        parent.expire_tombstones();
+        parent.erase(&anna, UserErasure { is_move: true, ..Default::default() }, days_ago(2));
+        parent.reset(&anna, None, days_ago(1));
+        let home = &mut divide(parent)[group_of(&anna)];
+        assert_eq!(read::read_forwarding(&home.reader(), &key).unwrap(), address);
+        if is_erased {
+            erase(home, &anna, 1, NOW);
+        } else {
+            home.link(&anna, "bob");
+        }
+        assert_eq!(read::read_forwarding(&home.reader(), &key).unwrap(), None);
+    }
 }

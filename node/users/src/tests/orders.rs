@@ -3,7 +3,7 @@
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    Expire, LineOutcome, LineState, MarkedLine, OrdersChange, StoredSale,
+    ChangeOrigin, Expire, LineOutcome, LineState, MarkedLine, OrdersChange, StoredSale,
 };
 use bailiwick_proto::validate::UndoTarget;
 
@@ -145,4 +145,27 @@ fn a_browser_without_consent_claims_an_item_in_one_order_a_day() {
         replica.apply(command.unwrap()).unwrap().lines.into_values().next().unwrap()
     });
     assert_eq!(outcomes, [LineOutcome::First, LineOutcome::Repeated, LineOutcome::New]);
+}
+
+#[test]
+fn a_file_that_log_version_13_has_imported_adds_nothing_after_the_upgrade() {
+    let mut replica = UsersReplica::new();
+    replica.builder = replica.builder.with_origin(ChangeOrigin::Import);
+    replica.group.log_version = LogVersion::SALES;
+    let file = [buy_line("import-1", 1)];
+    replica.record_events("ann", &file);
+    let marks = Change::Orders(OrdersChange { lines: vec![line(2, 0)], buyers: Vec::new() });
+    replica.apply(replica.builder.encode_command(marks, NOW)).unwrap();
+    let before = replica.read_user("ann");
+
+    super::baskets::upgrade_counters(&mut replica, NOW);
+    assert_eq!(replica.record_events("ann", &file).lines[&1], LineOutcome::Repeated);
+    assert_eq!(replica.read_user("ann"), before);
+    assert_eq!(
+        read::read_line_states(&replica.reader(), &[&line(2, 0)]).unwrap(),
+        [LineState::Counted]
+    );
+    let accepted =
+        ["next", "renamed"].map(|id| replica.record_events("ann", &[buy_line(id, 3)]).accepted);
+    assert_eq!(accepted, [1, 0]);
 }

@@ -1,7 +1,7 @@
 //! Tests of the outbox: which command queues a row, and which answer ends it.
 
 use bailiwick_proto::store::{
-    ErasureDelivery, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRow, Sealed,
+    ChangeOrigin, ErasureDelivery, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRow, Sealed,
 };
 
 use super::*;
@@ -94,4 +94,48 @@ fn the_log_of_an_earlier_release_has_no_outbox() {
     erase_traveler(&mut replica, "anna");
     assert_eq!(list_outbox(&replica), []);
     assert_eq!(read_report(&replica).slices, [("us".parse().unwrap(), None)]);
+}
+
+#[test]
+fn an_erasure_deletes_the_waiting_notices_that_name_items() {
+    let mut replica = UsersReplica::new();
+    let queued = ["in", "us"].map(|domain| OutboxRow {
+        row_key: test_user_key("anna").as_bytes().into(),
+        domain: Some(domain.into()),
+        has_items: domain == "us",
+        ..OutboxRow::default()
+    });
+    let change = Change::Outbox(OutboxChange { queued: queued.into(), answers: Vec::new() });
+    replica.apply(replica.builder.encode_command(change, NOW)).unwrap();
+    replica.erase("anna", UserErasure { is_move: true, ..Default::default() }, NOW);
+    assert_eq!(list_outbox(&replica).len(), 2, "a move forgets nothing");
+    replica.erase("anna", UserErasure::default(), NOW.plus_ms(1));
+    assert_eq!(Vec::from_iter(list_outbox(&replica).iter().map(OutboxRow::domain)), ["in"]);
+}
+
+#[test]
+fn the_last_of_some_delayed_blocks_and_unblocks_holds_in_any_order() {
+    for ages in [&[3, 2][..], &[2, 3], &[3, 1, 2], &[2, 1, 3], &[1, 2, 3]] {
+        let mut replica = UsersReplica::new();
+        let builder = replica.builder.with_origin(ChangeOrigin::Outbox);
+        for age_ms in ages.iter().copied() {
+            let kind = if age_ms == 2_i64 { "unblock" } else { "block" };
+            let event = UserEvent {
+                at: NOW.plus_ms(-age_ms),
+                ..test_event(&age_ms.to_string(), "tent", kind)
+            };
+            let command = builder.record_instructions(
+                &replica.reader(),
+                &test_user_key("anna"),
+                &[event],
+                NOW.into(),
+            );
+            replica.apply(command.unwrap()).unwrap();
+        }
+        assert_eq!(
+            replica.read_user("anna").unwrap().blocked_items.len(),
+            usize::from(ages.contains(&1)),
+            "{ages:?}"
+        );
+    }
 }

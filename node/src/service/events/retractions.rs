@@ -1,0 +1,118 @@
+//! A retraction is an undo or an unblock. It also reaches the user's guests, slices, and rows that a move left behind.
+
+use bailiwick_node_users::{CommandOutcome, CommandTime, EventKind, UserEvent};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::Retractions;
+use bailiwick_proto::store::{ChangeOrigin, EventRow};
+use prost::Message as _;
+
+use super::from_abroad::error_to_failure;
+use super::orders::hash_lines;
+use super::{EventService, PendingEvents, RecordError};
+use crate::join::join_all;
+use crate::service::caller::VerifiedCaller;
+use crate::service::outbox::NoticeSource;
+use crate::service::user::access::LocalUser;
+use crate::service::user::person::CONCURRENT_GUESTS;
+
+pub(super) fn is_retraction(kind: EventKind) -> bool {
+    matches!(kind, EventKind::Undo | EventKind::Unblock)
+}
+
+/// Returns the retractions among events, with only the fields that find their targets.
+fn list_retractions(events: &[UserEvent]) -> Vec<UserEvent> {
+    let lines = hash_lines(events);
+    let trim = |event: &UserEvent| UserEvent {
+        order_line: lines.get(&event.id).copied().or(event.order_line),
+        log_id: None,
+        sale: None,
+        ..event.clone()
+    };
+    events.iter().filter(|event| is_retraction(event.kind)).map(trim).collect()
+}
+
+impl EventService {
+    /// Brings the retractions among a user's events to the person's other rows, and corrects `outcome`.
+    pub(super) async fn share_retractions(
+        &self,
+        pending: &PendingEvents,
+        outcome: &mut CommandOutcome,
+    ) -> Result<(), RecordError> {
+        let events = list_retractions(&pending.events);
+        let user = pending.user();
+        let asked_at = pending.asked_at;
+        let guests = self.users.list_guests(&user).await.map_err(|_| RecordError::NoQuorum)?;
+        let own = pending.name.clone().map(|name| NoticeSource { user: &user, name, asked_at });
+        let mut sources = Vec::from_iter(own);
+        for guest in &guests {
+            let applied = self
+                .apply_retractions(pending, &guest.with_origin(ChangeOrigin::Link), &events)
+                .await?;
+            let matched = applied.undone.min(outcome.unmatched);
+            outcome.unmatched -= matched;
+            outcome.undone += matched;
+            outcome.refunds.extend(applied.refunds);
+            sources.extend(self.users.find_merged_source(guest, asked_at).await?);
+        }
+        for sources in sources.chunks(CONCURRENT_GUESTS) {
+            let calls = Vec::from_iter(
+                sources.iter().map(|it| self.users.pass_on_retractions(it, &events)),
+            );
+            join_all(calls).await.into_iter().collect::<Result<(), _>>()?;
+        }
+        Ok(())
+    }
+
+    /// Applies the retractions whose items these rows have. The others leave no trace.
+    async fn apply_retractions(
+        &self,
+        pending: &PendingEvents,
+        user: &LocalUser,
+        events: &[UserEvent],
+    ) -> Result<CommandOutcome, RecordError> {
+        let LocalUser { key, shard } = user;
+        let record = shard.read_user(key)?;
+        let record = self.context.open_local(&record)?;
+        let profile = &record.profile;
+        let is_known = |event: &&UserEvent| {
+            let entries = profile.explicit.iter().chain(&profile.behavior).map(|entry| &entry.item);
+            let mut items = entries.chain(&profile.older_items).chain(&profile.follows);
+            event.undo.is_some() && items.any(|item| *item == event.item)
+                || record.blocked_items.iter().any(|block| block.item == event.item)
+        };
+        let own = Vec::from_iter(events.iter().filter(is_known).cloned());
+        if own.is_empty() {
+            return Ok(CommandOutcome::default());
+        }
+        let when = CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() };
+        let build = |_| shard.builder.record_instructions(shard.group.reader(), key, &own, when);
+        let (applied, _) = self
+            .propose_events_with_retry(shard, pending.timeout, build, CommandOutcome::decode)
+            .await?;
+        Ok(applied)
+    }
+
+    /// Applies the retractions that the user has told another home.
+    pub(in crate::service) async fn receive_retractions(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+        retractions: &Retractions,
+    ) -> Result<(), Failure> {
+        let mut pending = self.begin_batch(caller, user.with_origin(ChangeOrigin::Outbox));
+        for bytes in &retractions.events {
+            let event = EventRow::decode(bytes.as_slice())
+                .ok()
+                .and_then(|row| UserEvent::from_row(&row).ok());
+            let event = event.filter(|event| is_retraction(event.kind));
+            pending.events.push(
+                event.ok_or_else(|| Failure::invalid("an event is neither undo nor unblock"))?,
+            );
+        }
+        pending.check_kinds()?;
+        let applied = self.apply_retractions(&pending, &pending.user(), &pending.events).await;
+        let mut outcome = applied.map_err(error_to_failure)?;
+        Box::pin(self.share_retractions(&pending, &mut outcome)).await.map_err(error_to_failure)?;
+        self.book_revenue(&pending, &[], &outcome.refunds).await
+    }
+}

@@ -1,0 +1,111 @@
+//! Forwarding addresses. A new home leaves one with the former home, for the account and each guest. It brings their
+//! later refusals to the account, although the former home keeps no id and a guest's id never leaves.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_node_users::read::{has_rows, read_forwarding};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::PassedRefusals;
+use bailiwick_proto::peer::home_notice::Content;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{ForwardingAddress, ForwardingChange, Sealed};
+use prost::Message as _;
+
+use super::notices::HOPS_MAX;
+use super::{NoticeSource, parse_user_key};
+use crate::service::UserAccess;
+use crate::service::user::access::LocalUser;
+
+const ADDRESS_PURPOSE: &str = "address";
+
+impl UserAccess {
+    /// Returns the address of a user who moves here. Only this domain can open it.
+    pub(in crate::service) fn seal_address(&self, user: &LocalUser) -> Result<Vec<u8>, Failure> {
+        Ok(self.seal_for_domain(ADDRESS_PURPOSE, &user.key.as_bytes().to_vec())?.encode_to_vec())
+    }
+
+    /// Stores the address of a user who moves away. A new home of release 0.4 sends none.
+    pub(in crate::service) async fn begin_forwarding(
+        &self,
+        user: &LocalUser,
+        new_home: &DomainId,
+        sealed_key: Option<Vec<u8>>,
+    ) -> Result<(), Failure> {
+        let Some(sealed_key) = sealed_key else { return self.end_forwarding(user).await };
+        let address = ForwardingAddress { domain: new_home.to_string(), sealed_key };
+        Box::pin(self.store_forwarding(user, Some(address))).await
+    }
+
+    /// Deletes the address of a user who has moved back.
+    pub(in crate::service) async fn end_forwarding(&self, user: &LocalUser) -> Result<(), Failure> {
+        if read_forwarding(user.shard.group.reader(), &user.key)?.is_some() {
+            Box::pin(self.store_forwarding(user, None)).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_forwarding(
+        &self,
+        account: &LocalUser,
+        address: Option<ForwardingAddress>,
+    ) -> Result<(), Failure> {
+        let mut by_group = BTreeMap::new();
+        for LocalUser { key, shard } in self.list_guests(account).await? {
+            let (_, keys) = by_group.entry(shard.group.id().clone()).or_insert((shard, Vec::new()));
+            keys.push(key.as_bytes().to_vec());
+        }
+        // The account comes last, so a second try still sees that work is left.
+        let own = (account.shard.clone(), vec![account.key.as_bytes().to_vec()]);
+        for (shard, row_keys) in by_group.into_values().chain([own]) {
+            if shard.has_outbox() {
+                let change = ForwardingChange { row_keys, address: address.clone() };
+                self.commit_plain(&shard, Change::Forwarding(change)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues refusals for the user's address. Returns whether there is one.
+    pub(super) async fn forward_refusals(
+        &self,
+        user: &LocalUser,
+        refusals: &PassedRefusals,
+        asked_at: UnixMillis,
+    ) -> Result<bool, Failure> {
+        let Some(address) = read_forwarding(user.shard.group.reader(), &user.key)? else {
+            return Ok(false);
+        };
+        if refusals.hops < HOPS_MAX {
+            let domain = address.domain.parse().map_err(Failure::broken)?;
+            let refusals = PassedRefusals {
+                hops: refusals.hops + 1,
+                address: Some(address.sealed_key),
+                ..refusals.clone()
+            };
+            let nameless = NoticeSource { user, name: Sealed::default(), asked_at };
+            self.queue_notice(&nameless, &[domain], Content::Refusals(refusals)).await?;
+        }
+        Ok(true)
+    }
+
+    /// Stores refusals that have come to an address. One that this domain has not sealed names no user.
+    pub(super) async fn receive_forwarded(
+        &self,
+        refusals: &PassedRefusals,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let sealed = Sealed::decode(refusals.address()).unwrap_or_default();
+        let Ok(key) = self.open_for_domain::<Vec<u8>>(ADDRESS_PURPOSE, &sealed) else {
+            return Ok(());
+        };
+        let user = self.locate_key(parse_user_key(&key)?).await?;
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let has_moved_on = self.forward_refusals(&user, refusals, asked_at).await?;
+        if has_moved_on && !has_rows(user.shard.group.reader(), &user.key)? {
+            return Ok(());
+        }
+        self.store_refusals(&user, refusals, asked_at).await?;
+        self.share_word(&user).await
+    }
+}
