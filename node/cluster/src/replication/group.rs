@@ -358,7 +358,7 @@ pub(super) async fn call_leader<A: prost::Message + Default>(
 ) -> Result<A, GroupError> {
     let began = Instant::now();
     // The dial of a dead leader takes seconds. It goes on by itself.
-    let dialed = timeout(within, mesh.get_or_dial(leader)).await;
+    let dialed = tokio::time::timeout(within, mesh.get_or_dial(leader)).await;
     let dialed = dialed.map_err(|_| GroupError::NoLeader { group: group.clone() })?;
     dialed.map_err(|error| map_call_error(group.clone(), error.into()))?;
     let left = within.saturating_sub(began.elapsed());
