@@ -339,7 +339,13 @@ impl ClusterViewCell {
         }
         // Seed nodes stay in the list, even if the topology omits them or names another address. After a restart
         // of all nodes, a node may still report the old addresses of the others.
-        let others: Vec<_> = self.seeds.iter().filter(|s| !wanted.contains(s)).cloned().collect();
+        let mut others: Vec<_> =
+            self.seeds.iter().filter(|s| !wanted.contains(s)).cloned().collect();
+        // A closed domain must not seem to be only down.
+        others.retain(|seed| {
+            seed.site.domain == self.local_domain
+                || wanted.iter().any(|node| node.site.domain == seed.site.domain)
+        });
         wanted.extend(others);
         connect_nodes(&*self.connector, &wanted, old)
     }
@@ -487,6 +493,13 @@ mod tests {
         let cluster_view = open_view(&foreign);
         let (_, edges) = apply(&cluster_view, "us", &[foreign], "http://eu.example");
         assert_eq!(edges, ["http://eu.example"]);
+    }
+
+    #[tokio::test]
+    async fn the_seed_of_a_closed_domain_is_forgotten() {
+        let cluster_view = open_view(&topology_node("us-1", "127.0.0.1:2"));
+        apply(&cluster_view, "eu", &[topology_node("eu-1", "127.0.0.1:1")], "http://eu.example");
+        assert!(!cluster_view.current().has_domain(&"us".parse().unwrap()));
     }
 
     /// A regression test. After a power cut all nodes had restarted at new addresses. The first node to answer still
