@@ -13,7 +13,7 @@ DEPLOY = Path(__file__).resolve().parent.parent
 MONITORING = DEPLOY / "monitoring"
 
 
-def load_alerts() -> list[dict[str, Any]]:
+def load_rules() -> list[dict[str, Any]]:
     groups = yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"]
     return [rule for group in groups for rule in group["rules"]]
 
@@ -25,13 +25,13 @@ def load_dashboard_queries() -> list[str]:
 
 def collect_used_metrics() -> set[str]:
     """Returns the metrics that alerts, dashboard and runbook name."""
-    texts = [alert["expr"] for alert in load_alerts()] + load_dashboard_queries()
+    texts = [rule["expr"] for rule in load_rules()] + load_dashboard_queries()
     texts.append((DEPLOY.parent / "docs/runbook.md").read_text())
     return set(re.findall(r"\bbailiwick_\w+", " ".join(texts)))
 
 
 def main() -> None:
-    alerts = load_alerts()
+    alerts = [rule for rule in load_rules() if "alert" in rule]
     names = {alert["alert"] for alert in alerts}
     runbook = (DEPLOY.parent / "docs/runbook.md").read_text()
     entries = set(re.findall(r"^### (\w+)$", runbook, re.MULTILINE))

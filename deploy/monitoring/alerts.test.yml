@@ -93,22 +93,26 @@ tests:
       - {series: 'bailiwick_raft_has_leader{instance="bad", group="catalog-0"}', values: 0x90}
       - {series: 'bailiwick_raft_has_leader{instance="good", group="catalog-0"}', values: 1x90}
     promql_expr_test:
-      - expr: count by (group) (ALERTS{alertname="BailiwickGroupWithoutLeader", alertstate="firing"})
+      - expr: count by (domain) (ALERTS{alertname="BailiwickGroupWithoutLeader", alertstate="firing"})
         eval_time: 5m
         exp_samples:
-          - {labels: '{group="control"}', value: 1}
+          - {labels: '{}', value: 1}
+      - expr: sum(bailiwick:leaderless_groups)
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickGroupWithoutLeader, eval_time: 0m, exp_alerts: []}
   - name: BailiwickFrequentElections
     interval: 1m
     input_series:
-      - {series: 'bailiwick_raft_term{instance="bad", group="control"}', values: 0+3x90}
+      - {series: 'bailiwick_raft_term{instance="bad", group="users-eu-3"}', values: 0+3x90}
       - {series: 'bailiwick_raft_term{instance="good", group="catalog-0"}', values: 1 2 3 4 4x90}
     promql_expr_test:
-      - expr: count by (group) (ALERTS{alertname="BailiwickFrequentElections", alertstate="firing"})
+      - expr: count by (domain) (ALERTS{alertname="BailiwickFrequentElections", alertstate="firing"})
         eval_time: 15m
         exp_samples:
-          - {labels: '{group="control"}', value: 1}
+          - {labels: '{domain="eu"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickFrequentElections, eval_time: 4m, exp_alerts: []}
   - name: BailiwickReplicaLagging
@@ -307,9 +311,9 @@ tests:
   - name: BailiwickCertificateNotRenewed
     interval: 1m
     input_series:
-      - {series: 'bailiwick_certificate_expiry_seconds{instance="bad", certificate="own"}', values: 259200x90}
-      - {series: 'bailiwick_certificate_expiry_seconds{instance="good", certificate="own"}', values: 397439x90}
-      - {series: 'bailiwick_router_certificate_expiry_seconds{instance="router", certificate="own"}', values: 259200x90}
+      - {series: 'bailiwick_certificate_expiry_seconds{instance="bad", certificate="own"}', values: 2505600x90}
+      - {series: 'bailiwick_certificate_expiry_seconds{instance="good", certificate="own"}', values: 10368000x90}
+      - {series: 'bailiwick_router_certificate_expiry_seconds{instance="router", certificate="own"}', values: 2505600x90}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="BailiwickCertificateNotRenewed", alertstate="firing"})
         eval_time: 34m
@@ -321,9 +325,9 @@ tests:
   - name: BailiwickIssuerExpiring
     interval: 1m
     input_series:
-      - {series: 'bailiwick_certificate_expiry_seconds{instance="bad", certificate="issuer"}', values: 1123200x90}
-      - {series: 'bailiwick_certificate_expiry_seconds{instance="good", certificate="issuer"}', values: 1296000x90}
-      - {series: 'bailiwick_router_certificate_expiry_seconds{instance="router", certificate="issuer"}', values: 1123200x90}
+      - {series: 'bailiwick_certificate_expiry_seconds{instance="bad", certificate="issuer"}', values: 10281600x90}
+      - {series: 'bailiwick_certificate_expiry_seconds{instance="good", certificate="issuer"}', values: 10454400x90}
+      - {series: 'bailiwick_router_certificate_expiry_seconds{instance="router", certificate="issuer"}', values: 10281600x90}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="BailiwickIssuerExpiring", alertstate="firing"})
         eval_time: 34m
@@ -466,3 +470,80 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickSlowRecommendations, eval_time: 9m, exp_alerts: []}
+  - name: BailiwickNodeCannotStart
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_problems{instance="bad", topic="start"}', values: 1 1 stale 1 stale 1}
+      - {series: 'bailiwick_problems{instance="good", topic="start"}', values: 1 0x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickNodeCannotStart", alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickNodeCannotStart, eval_time: 0m, exp_alerts: []}
+  - name: BailiwickBackupMissing
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_build_info{instance="bad", domain="eu"}', values: 1x90}
+      - {series: 'bailiwick_build_info{instance="good", domain="us"}', values: 1x90}
+      - {series: 'bailiwick_backup_interval_seconds{instance="bad"}', values: 0x90}
+      - {series: 'bailiwick_backup_interval_seconds{instance="good"}', values: 30x90}
+    promql_expr_test:
+      - expr: count by (domain) (ALERTS{alertname="BailiwickBackupMissing", alertstate="firing"})
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{domain="eu"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickBackupMissing, eval_time: 59m, exp_alerts: []}
+  - name: BailiwickBackupFailing
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_build_info{instance="bad", domain="eu"}', values: 1x90}
+      - {series: 'bailiwick_build_info{instance="good", domain="us"}', values: 1x90}
+      - {series: 'bailiwick_problems{instance="bad", topic="backup"}', values: 1x90}
+      - {series: 'bailiwick_problems{instance="good", topic="backup"}', values: 1 0x90}
+    promql_expr_test:
+      - expr: count by (domain) (ALERTS{alertname="BailiwickBackupFailing", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{domain="eu"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickBackupFailing, eval_time: 1m, exp_alerts: []}
+  - name: BailiwickExpiryHeld
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_build_info{instance="bad", domain="eu"}', values: 1x90}
+      - {series: 'bailiwick_build_info{instance="good", domain="us"}', values: 1x90}
+      - {series: 'bailiwick_problems{instance="bad", topic="expiry"}', values: 1x90}
+      - {series: 'bailiwick_problems{instance="good", topic="expiry"}', values: 1 0x90}
+    promql_expr_test:
+      - expr: count by (domain) (ALERTS{alertname="BailiwickExpiryHeld", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{domain="eu"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickExpiryHeld, eval_time: 14m, exp_alerts: []}
+  - name: A lost quorum hides its symptoms, but no other cause and no other domain
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_build_info{instance="bad", domain="eu"}', values: 1x90}
+      - {series: 'bailiwick_build_info{instance="good", domain="us"}', values: 1x90}
+      - {series: 'bailiwick_router_build_info{instance="router", domain="eu"}', values: 1x90}
+      - {series: 'bailiwick_raft_has_leader{instance="bad", group="control"}', values: 0x90}
+      - {series: 'bailiwick_raft_has_leader{instance="bad", group="users-eu-0"}', values: 0x90}
+      - {series: 'bailiwick_raft_has_leader{instance="bad", group="users-eu-1"}', values: 0x90}
+      - {series: 'bailiwick_ready{instance="bad"}', values: 0x90}
+      - {series: 'bailiwick_policy_lease_seconds{instance="bad"}', values: 0x90}
+      - {series: 'bailiwick_router_lease_seconds{instance="router"}', values: 0x90}
+      - {series: 'bailiwick_buffered_batches{instance="bad"}', values: 7x90}
+      - {series: 'bailiwick_raft_staleness_seconds{instance="good", group="control"}', values: 60x90}
+      - {series: 'bailiwick_clock_skew_seconds{instance="bad"}', values: 5x90}
+      - {series: 'bailiwick_ready{instance="good"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (alertname, instance, domain) (ALERTS{alertname!="BailiwickJobMissing", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="BailiwickGroupWithoutLeader", domain="eu"}', value: 1}
+          - {labels: '{alertname="BailiwickClockSkewed", instance="bad"}', value: 1}
+          - {labels: '{alertname="BailiwickNodeNotReady", instance="good"}', value: 1}

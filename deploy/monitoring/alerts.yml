@@ -1,5 +1,38 @@
 # Alerts for one Bailiwick cluster. docs/runbook.md has an entry for each.
 groups:
+  - name: bailiwick-causes
+    rules:
+      # The groups that span domains get no label.
+      - record: bailiwick:leaderless_groups
+        expr: |
+          count by (domain) (label_replace(
+            max by (group) (bailiwick_raft_has_leader) == 0, "domain", "$1", "group", "users-(.*)-[0-9]+"
+          ))
+      - alert: BailiwickGroupWithoutLeader
+        expr: |
+          bailiwick:leaderless_groups{domain!=""}
+          or (bailiwick:leaderless_groups unless on () bailiwick:leaderless_groups{domain!=""})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} groups of {{ or $labels.domain `all domains` }} have no leader"
+          runbook: docs/runbook.md#bailiwickgroupwithoutleader
+      # The window bridges the restarts of such a node.
+      - alert: BailiwickNodeCannotStart
+        expr: max_over_time(bailiwick_problems{topic="start"}[2m]) > 0 unless bailiwick_problems == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} can't start"
+          runbook: docs/runbook.md#bailiwicknodecannotstart
+      # The processes whose symptoms raise no alert while one of these two fires.
+      - record: bailiwick:has_known_cause
+        expr: |
+          group by (instance) (
+            (bailiwick_build_info or bailiwick_router_build_info)
+            and on (domain) ALERTS{alertname="BailiwickGroupWithoutLeader", alertstate="firing"}
+            or ALERTS{alertname="BailiwickNodeCannotStart", alertstate="firing"}
+          )
   - name: bailiwick-processes
     rules:
       - alert: BailiwickProcessDown
@@ -27,7 +60,9 @@ groups:
           summary: "Prometheus has no target in the job {{ $labels.job }}"
           runbook: docs/runbook.md#bailiwickjobmissing
       - alert: BailiwickNodeNotReady
-        expr: bailiwick_ready == 0
+        expr: |
+          bailiwick_ready == 0
+          unless on (instance) bailiwick:has_known_cause
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -42,8 +77,11 @@ groups:
           runbook: docs/runbook.md#bailiwickclockskewed
       - alert: BailiwickPolicyLeaseEnding
         expr: |
-          bailiwick_policy_lease_seconds < 10
-          or bailiwick_router_lease_seconds < 10
+          (
+            bailiwick_policy_lease_seconds < 10
+            or bailiwick_router_lease_seconds < 10
+          )
+          unless on (instance) bailiwick:has_known_cause
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -51,36 +89,42 @@ groups:
           runbook: docs/runbook.md#bailiwickpolicyleaseending
   - name: bailiwick-replication
     rules:
-      - alert: BailiwickGroupWithoutLeader
-        expr: max by (group) (bailiwick_raft_has_leader) == 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "The group {{ $labels.group }} has no leader"
-          runbook: docs/runbook.md#bailiwickgroupwithoutleader
       - alert: BailiwickFrequentElections
-        expr: max by (group) (delta(bailiwick_raft_term[15m])) > 10
+        expr: |
+          count by (domain) (label_replace(
+            max by (group) (delta(bailiwick_raft_term[15m]) unless on (instance) bailiwick:has_known_cause) > 10,
+            "domain", "$1", "group", "users-(.*)-[0-9]+"
+          ))
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The group {{ $labels.group }} keeps electing leaders"
+          summary: "{{ $value }} groups of {{ or $labels.domain `all domains` }} keep electing leaders"
           runbook: docs/runbook.md#bailiwickfrequentelections
       - alert: BailiwickReplicaLagging
-        expr: bailiwick_raft_lag_entries > 1000
+        expr: |
+          count by (job, instance) (bailiwick_raft_lag_entries > 1000)
+          unless on (instance) bailiwick:has_known_cause
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A replica of {{ $labels.group }} is over 1000 entries behind, says {{ $labels.instance }}"
+          summary: "Replicas of {{ $value }} groups are over 1000 entries behind, says {{ $labels.instance }}"
           runbook: docs/runbook.md#bailiwickreplicalagging
       - alert: BailiwickReplicaStale
-        expr: bailiwick_raft_staleness_seconds > 30
+        expr: |
+          count by (job, instance) (
+            bailiwick_raft_staleness_seconds > 30
+            unless on (group) max by (group) (bailiwick_raft_has_leader) == 0
+          )
+          unless on (instance) bailiwick:has_known_cause
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not heard from the leader of {{ $labels.group }}"
+          summary: "{{ $labels.instance }} has not heard from the leaders of {{ $value }} groups"
           runbook: docs/runbook.md#bailiwickreplicastale
       - alert: BailiwickEventsBuffered
-        expr: bailiwick_buffered_batches > 0
+        expr: |
+          bailiwick_buffered_batches > 0
+          unless on (instance) bailiwick:has_known_cause
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -108,18 +152,54 @@ groups:
           summary: "The disk of {{ $labels.instance }} is full, or will be within 4 hours"
           runbook: docs/runbook.md#bailiwickdiskfilling
       - alert: BailiwickSnapshotDeclined
-        expr: increase(bailiwick_raft_snapshots_declined_total[1h]) > 0
+        expr: count by (job, instance) (increase(bailiwick_raft_snapshots_declined_total[1h]) > 0)
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could not write a snapshot of {{ $labels.group }}"
+          summary: "{{ $labels.instance }} could not write the snapshots of {{ $value }} groups"
           runbook: docs/runbook.md#bailiwicksnapshotdeclined
+      - alert: BailiwickBackupMissing
+        expr: |
+          count by (domain) (
+            bailiwick_build_info and on (instance) bailiwick_backup_interval_seconds == 0
+            unless on (instance) bailiwick:has_known_cause
+          )
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Domain {{ $labels.domain }} has nodes without a backup"
+          runbook: docs/runbook.md#bailiwickbackupmissing
+      - alert: BailiwickBackupFailing
+        expr: |
+          count by (domain) (
+            bailiwick_build_info and on (instance) bailiwick_problems{topic="backup"} > 0
+            unless on (instance) bailiwick:has_known_cause
+          )
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup of domain {{ $labels.domain }} fails"
+          runbook: docs/runbook.md#bailiwickbackupfailing
       - alert: BailiwickBackupLate
-        expr: bailiwick_backup_age_seconds > 600 unless bailiwick_backup_age_seconds <= 2 * bailiwick_backup_interval_seconds
+        expr: |
+          bailiwick_backup_age_seconds > 600 unless bailiwick_backup_age_seconds <= 2 * bailiwick_backup_interval_seconds
+          unless on (instance) bailiwick_problems{topic="backup"} > 0
+          unless on (instance) bailiwick:has_known_cause
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "The backup that {{ $labels.instance }} sees is over 10 minutes old"
           runbook: docs/runbook.md#bailiwickbackuplate
+      - alert: BailiwickExpiryHeld
+        expr: |
+          count by (domain) (
+            bailiwick_build_info and on (instance) bailiwick_problems{topic="expiry"} > 0
+            unless on (instance) bailiwick:has_known_cause
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Old data of domain {{ $labels.domain }} don't expire"
+          runbook: docs/runbook.md#bailiwickexpiryheld
       - alert: BailiwickReviewOverdue
         expr: bailiwick_overdue_reviews > 0
         for: 15m
@@ -128,7 +208,9 @@ groups:
           summary: "{{ $labels.instance }} knows a change of the law that no second person has reviewed in 72 hours"
           runbook: docs/runbook.md#bailiwickreviewoverdue
       - alert: BailiwickRewriteLate
-        expr: bailiwick_rewrite_age_seconds > 2 * 86400
+        expr: |
+          bailiwick_rewrite_age_seconds > 2 * 86400
+          unless on (instance) bailiwick:has_known_cause
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -142,7 +224,9 @@ groups:
           summary: "{{ $value }} erasures near or pass their legal deadline"
           runbook: docs/runbook.md#bailiwickerasurelate
       - alert: BailiwickOutboxLate
-        expr: bailiwick_outbox_age_seconds > 3600
+        expr: |
+          bailiwick_outbox_age_seconds > 3600
+          unless on (instance) bailiwick:has_known_cause
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -180,8 +264,8 @@ groups:
     rules:
       - alert: BailiwickCertificateNotRenewed
         expr: |
-          bailiwick_certificate_expiry_seconds{certificate="own"} < 4 * 86400
-          or bailiwick_router_certificate_expiry_seconds{certificate="own"} < 4 * 86400
+          bailiwick_certificate_expiry_seconds{certificate="own"} < 30 * 86400
+          or bailiwick_router_certificate_expiry_seconds{certificate="own"} < 30 * 86400
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -189,12 +273,12 @@ groups:
           runbook: docs/runbook.md#bailiwickcertificatenotrenewed
       - alert: BailiwickIssuerExpiring
         expr: |
-          bailiwick_certificate_expiry_seconds{certificate="issuer"} < 14 * 86400
-          or bailiwick_router_certificate_expiry_seconds{certificate="issuer"} < 14 * 86400
+          bailiwick_certificate_expiry_seconds{certificate="issuer"} < 120 * 86400
+          or bailiwick_router_certificate_expiry_seconds{certificate="issuer"} < 120 * 86400
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The issuing key of {{ $labels.instance }} ends within 14 days"
+          summary: "The issuing key of {{ $labels.instance }} ends within 120 days"
           runbook: docs/runbook.md#bailiwickissuerexpiring
       - alert: BailiwickRootExpiring
         expr: |
@@ -258,6 +342,7 @@ groups:
         expr: |
           sum by (instance) (rate(bailiwick_router_requests_total{outcome=~"unavailable|uncertain|broken"}[5m]))
           / sum by (instance) (rate(bailiwick_router_requests_total[5m])) > 0.01
+          unless on (instance) bailiwick:has_known_cause
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -265,8 +350,11 @@ groups:
           runbook: docs/runbook.md#bailiwickrequestsfailing
       - alert: BailiwickRouterShedding
         expr: |
-          rate(bailiwick_router_shed_total[5m]) > 1
-          or rate(bailiwick_router_refused_connections_total[5m]) > 1
+          (
+            rate(bailiwick_router_shed_total[5m]) > 1
+            or rate(bailiwick_router_refused_connections_total[5m]) > 1
+          )
+          unless on (instance) bailiwick:has_known_cause
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -277,6 +365,7 @@ groups:
           histogram_quantile(
             0.99, sum by (instance, le) (rate(bailiwick_router_request_seconds_bucket{operation="recommend"}[5m]))
           ) > 0.5
+          unless on (instance) bailiwick:has_known_cause
         for: 10m
         labels: {severity: warning}
         annotations:
