@@ -19,6 +19,8 @@ from harness import PROGRAM, Load, Process, call, eventually, put_items, require
 RELEASED = os.environ.get("RELEASED")
 # The last log version of that release.
 RELEASE_0_3 = 11
+# The first log version with `new-keys`.
+NEW_KEYS = 13
 # The seconds from the start of a step to its kill, for each node of `eu`.
 KILL_DELAYS = (0.05, 0.3, 0.8)
 
@@ -44,7 +46,8 @@ class Upgrade(unittest.TestCase):
         self.wait_until_ready()
         # Release 0.1 has no operators, so its nodes tell no status.
         is_0_1 = subprocess.run([RELEASED, "help", "cluster"], capture_output=True).returncode != 0
-        self.is_before_0_3 = is_0_1 or max(self.log_versions()) < RELEASE_0_3
+        self.released_version = 1 if is_0_1 else max(self.log_versions())
+        self.is_before_0_3 = self.released_version < RELEASE_0_3
 
     def config(self, name):
         return tomllib.loads(self.files[name].read_text())
@@ -132,7 +135,7 @@ class Upgrade(unittest.TestCase):
         self.upgrade(self.nodes)
         load.finish()
         self.swap(routers, PROGRAM)
-        self.assertLess(max(self.log_versions()), 12)
+        self.assertEqual(max(self.log_versions()), self.released_version)
         self.assertIn(
             "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
         )
@@ -164,7 +167,10 @@ class Upgrade(unittest.TestCase):
         for name in abroad:
             self.processes[name].child.send_signal(signal.SIGSTOP)
         self.kill_and_start(european[2])
-        eventually(lambda: "finalize-upgrade" in self.operate("eu", "new-keys").stderr)
+        if self.released_version < NEW_KEYS:
+            eventually(lambda: "finalize-upgrade" in self.operate("eu", "new-keys").stderr)
+        else:
+            eventually(lambda: "no node of us answers" in self.operate("eu", "status").stdout)
         for name in abroad:
             self.processes[name].child.send_signal(signal.SIGCONT)
         self.wait_until_ready()
