@@ -121,7 +121,7 @@ class Network:
 
 
 class MockServices(ThreadingHTTPServer):
-    """The two calls of Vault's transit engine, and a collector of traces."""
+    """The two calls of Vault's transit engine, a collector of traces, and a bucket that refuses."""
 
     TOKEN = "hvs.test"
 
@@ -152,6 +152,13 @@ class MockHandler(BaseHTTPRequestHandler):
         self.end_headers()
         if data:
             self.wfile.write(json.dumps({"data": data}).encode())
+
+    def do_GET(self):
+        self.send_error(403)
+
+    def do_PUT(self):
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_error(403)
 
     def log_message(self, *_):
         pass

@@ -79,7 +79,7 @@ class Region(unittest.TestCase):
         eventually(lambda: words in call(f"http://{host}:7200/readyz")[1])
         eventually(lambda: words in self.net.processes[host].log.read_text())
         if name:
-            self.assertRegex(self.operate("status", fails=True), f"{name}: .*{words}")
+            self.assertRegex(self.operate("status", fails=True), rf"{name}(, \S+)*: .*{words}")
 
     def test_01_three_empty_machines_become_a_region(self):
         began = time.monotonic()
@@ -257,7 +257,7 @@ class Region(unittest.TestCase):
         )
         self.net.burn("b")
         self.net.burn("twin")
-        eventually(lambda: "users-eu-0 has no quorum" in self.operate("status", fails=True))
+        eventually(lambda: "--lost eu-west-2,eu-west-3" in self.operate("status", fails=True))
         drill = ["recover", "--lost", "eu-west-2,eu-west-3"]
         plan = self.operate(*drill, fails=True)
         self.assertRegex(plan, "users-eu-0 goes on with eu/eu-west-1.*withdrawals of consent")
@@ -283,6 +283,7 @@ class Region(unittest.TestCase):
             self.net.join("f", self.lines["f"], BAILIWICK_EXPLAIN_FAILURE_SECONDS="60", **env)
             self.assert_told("f", "fresh", words)
             self.assertEqual(call("http://f:7200/readyz")[0], 503)
+            self.assertIn('problems{topic="start"} 1', call("http://f:7200/metrics")[1])
             self.net.processes["f"].kill()
 
         self.net.processes["f"].stop()
