@@ -131,6 +131,9 @@ class Upgrade(unittest.TestCase):
         put_items(edge, self.token("shop", "items:write"))
         european = [name for name in self.nodes if name.startswith("eu")]
 
+        if not self.is_before_0_3:
+            self.assertEqual(self.import_orders(RELEASED), (30, 0))
+
         load = Load(edge, self.token("alice"), "upgrade")
         self.upgrade(self.nodes)
         load.finish()
@@ -154,6 +157,8 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
         eventually(lambda: self.log_versions() == {14})
         again.finish()
+        if not self.is_before_0_3:
+            self.assertEqual(self.import_orders(PROGRAM), (0, 30))
         self.assertTrue(load.check_stored() and back.check_stored())
         eventually(self.check_replicas)
 
@@ -181,6 +186,21 @@ class Upgrade(unittest.TestCase):
         self.assertIn("receipt key 1", self.operate("eu", "new-keys").stdout)
         load.finish(failures_allowed=math.inf)
         eventually(self.check_replicas)
+
+    def import_orders(self, program):
+        """Imports 30 lines, and returns the numbers of linked and of repeated ones."""
+        file = self.folder / "orders.csv"
+        if not file.exists():
+            at = int(time.time()) - 86_400
+            lines = [
+                f"{1001 + n // 3},c{n // 3},i{n % 20},purchase,{at},granted" for n in range(30)
+            ]
+            file.write_text("\n".join(["order,user,item,kind,time,consent", *lines]))
+        flags = ["--router", "http://127.0.0.1:8080", "--token", self.token("shop", "import")]
+        words = ["import", "events", file, "--home", "DE", "--age", "18+", "--json"]
+        output = subprocess.check_output([program, *words, *flags], text=True)
+        summary = json.loads(output.splitlines()[-1])
+        return summary["linked"], summary["duplicates"]
 
     def kill_and_start(self, name):
         self.processes[name].kill()
