@@ -22,7 +22,7 @@ def shell(script):
     subprocess.run(["sh", "-ec", script], check=True)
 
 
-def lay_slow_cable(one_end, other_end, seconds):
+def lay_slow_cable(one_end, other_end, read_seconds):
     """Makes two devices. Each frame that enters one leaves the other after a delay."""
     set_interface, tap_without_header = 0x400454CA, 0x1002
 
@@ -34,7 +34,7 @@ def lay_slow_cable(one_end, other_end, seconds):
     def receive(tap, frames):
         with suppress(OSError):
             while frame := os.read(tap, 65536):
-                frames.put((time.monotonic() + seconds, frame))
+                frames.put((time.monotonic() + read_seconds(), frame))
 
     def send(tap, frames):
         for due, frame in iter(frames.get, None):
@@ -53,6 +53,8 @@ class Network:
     def __init__(self, folder):
         self.folder, self.names, self.count, self.processes = folder, {}, 1, {}
         self.hosts = folder / "hosts"
+        # The seconds of each slow cable. A story may change them.
+        self.round_trips = {}
         self.publish()
         (folder / "nsswitch").write_text("hosts: files\n")
         shell(f"""
@@ -75,7 +77,8 @@ class Network:
         self.names[name] = n = self.count
         shell(f"ip netns add m{n}")
         if round_trip:
-            lay_slow_cable(f"v{n}", "eth0", round_trip / 2)
+            self.round_trips[name] = round_trip
+            lay_slow_cable(f"v{n}", "eth0", lambda: self.round_trips[name] / 2)
             shell(f"ip link set eth0 netns m{n}")
         else:
             shell(f"ip link add v{n} type veth peer name eth0 netns m{n}")
