@@ -132,6 +132,8 @@ class FirstDay(ServeStory):
         self.assert_refused("no pack knows the place XX.*such as DE", "--location", "XX")
         self.assert_refused("no transfer.*leave it out", *self.flags, "--host-places", "UK,CN")
         self.assert_refused("copy of pki/", *self.flags, "--restore")
+        self.assert_refused("another disk", *self.flags, "--backup", "../shop/data/backup")
+        self.assertIn("https://", self.run_command("serve", "--edge", "shop.invalid", code=2))
         tls = ["--tls-certificate", "../products.csv", "--tls-key", "../products.csv"]
         self.assert_refused("products.csv.*PEM", *self.flags, *tls)
         for port in (self.port, self.port + 2100):

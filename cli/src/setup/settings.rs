@@ -181,13 +181,27 @@ pub(crate) fn set_users_groups(path: &Path, count: u32) -> Result<(), OperationE
         Some(found) => text.replace_range(found.span(), &count.to_string()),
         None => text.insert_str(0, &format!("users_groups = {count}\n")),
     }
-    let replace = || {
-        let before = path.metadata()?;
-        durable::replace_file(path, FileAccess::Private, text.as_bytes())?;
-        std::fs::set_permissions(path, before.permissions())?;
-        std::os::unix::fs::chown(path, Some(before.uid()), Some(before.gid()))
+    rewrite_settings(path, &text).map_err(|error| refuse(&error))
+}
+
+/// Replaces a file's text. Its owner and its mode stay, since root may edit the settings of a service.
+pub(crate) fn rewrite_settings(path: &Path, text: &str) -> std::io::Result<()> {
+    let before = path.metadata()?;
+    durable::replace_file(path, FileAccess::Private, text.as_bytes())?;
+    std::fs::set_permissions(path, before.permissions())?;
+    std::os::unix::fs::chown(path, Some(before.uid()), Some(before.gid()))
+}
+
+/// Reads the public URL of a domain's routers.
+pub(crate) fn parse_edge(text: &str) -> Result<String, &'static str> {
+    let is_web = |url: reqwest::Url| {
+        matches!(url.scheme(), "http" | "https") && url.path() == "/" && url.query().is_none()
     };
-    replace().map_err(|error| refuse(&error))
+    if reqwest::Url::parse(text).is_ok_and(is_web) {
+        Ok(text.trim_end_matches('/').to_owned())
+    } else {
+        Err("write a URL without a path, such as https://shop.example.org")
+    }
 }
 
 /// Returns the setting `users_groups`, with its place in the text.

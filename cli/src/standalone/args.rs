@@ -1,13 +1,14 @@
 //! The arguments of `bailiwick serve`.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::{ClusterName, Jurisdiction, RegionId};
 use bailiwick_node::backup::BackupPlace;
 
 use crate::cluster::RestoreOptions;
 use crate::serve::ProcessArgs;
+use crate::setup::settings::parse_edge;
 
 const FIRST_START: &str = "At the first start";
 
@@ -44,7 +45,7 @@ pub(crate) struct StandaloneArgs {
     #[arg(long)]
     pub(super) host: Option<String>,
     /// The router's public URL. Links to My data begin with it, and other domains send travelers there.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", value_parser = parse_edge)]
     pub(super) edge: Option<String>,
     /// The PEM file with the router's certificate chain. It is read again when it changes.
     #[arg(long, value_name = "FILE", requires = "tls_key", alias = "tls-cert", value_parser = parse_path)]
@@ -67,8 +68,13 @@ pub(crate) struct StandaloneArgs {
     pub(super) restore_options: RestoreOptions,
 }
 
+/// Returns an absolute path without `..`. Later links stay, since a renewal of a certificate may turn them.
 fn parse_path(text: &str) -> Result<PathBuf, String> {
-    std::path::absolute(text).map_err(|error| error.to_string())
+    let path = std::path::absolute(text).map_err(|error| error.to_string())?;
+    let upward = path.ancestors().find(|part| part.ends_with(".."));
+    let resolve =
+        |upward: &Path| Some(upward.canonicalize().ok()?.join(path.strip_prefix(upward).ok()?));
+    Ok(upward.and_then(resolve).unwrap_or(path))
 }
 
 fn parse_place(text: &str) -> Result<BackupPlace, String> {

@@ -9,6 +9,7 @@ use bailiwick_base::durable;
 use bailiwick_base::secret::FileError;
 use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_net::resolve::resolve_address;
+use bailiwick_node::backup::BackupPlace;
 use bailiwick_node::machine::{DiskSpace, Severity};
 use bailiwick_router::config::RawTls;
 
@@ -102,6 +103,14 @@ impl ServePlan {
             return refuse(format!(
                 "{error}; give --tls-certificate a chain and --tls-key its key, both as PEM"
             ));
+        }
+        let own = [self.folder.data_dir(), self.folder.keys_dir(), self.folder.pki_dir()];
+        if let Some(BackupPlace::Folder(place)) = &args.backup
+            && own.iter().any(|dir| place.starts_with(dir))
+        {
+            return refuse(
+                "--backup can't be inside data/, keys/ or pki/: name a folder on another disk",
+            );
         }
         let mut shared = SettingsFile::default();
         shared.set_value("tokens", toml::Table::new());

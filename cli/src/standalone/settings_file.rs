@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use bailiwick_base::secret;
+use bailiwick_base::secret::FileError;
 use toml::{Table, Value};
 
+use crate::setup::settings::rewrite_settings;
 use crate::setup::{OperationError, read_or_empty};
 
 #[derive(Default)]
@@ -74,7 +75,7 @@ impl SettingsFile {
     pub(super) fn save_changes(&self) -> Result<(), OperationError> {
         if self.table != self.stored && !self.stored.is_empty() {
             let text = format!("{}{}", self.header, self.table);
-            secret::replace_public_file(&self.path, text.as_bytes())?;
+            rewrite_settings(&self.path, &text).map_err(FileError::io("write", &self.path))?;
         }
         Ok(())
     }
