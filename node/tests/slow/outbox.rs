@@ -137,6 +137,8 @@ async fn erase_without_name(world: &TestCluster, name: &str) -> String {
         panic!("no erasure")
     };
     change.delivery = None;
+    // The id derives from this time. Without it, the erasure would get the leader's.
+    change.asked_ms = now.0;
     commit(world, &shard, shard.builder.encode_command(Change::Erase(change), now)).await;
     data_encoding::HEXLOWER.encode(&id)
 }
