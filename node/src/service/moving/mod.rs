@@ -294,7 +294,9 @@ impl UserMove<'_> {
         moved.left_behind.extend(migration.has_open_complaint.then_some(COMPLAINT_WAITS));
         let erased = self.erase_rest || moved.left_behind.is_empty();
         if erased {
-            let asked = self.caller.asked_at;
+            // Without a time, the erasure would seem older than each choice, and spare the guests.
+            let caller = self.caller;
+            let asked = if caller.asked_at.0 == 0 { caller.stated_at } else { caller.asked_at };
             let erasure = SliceErasureRequest {
                 format: FORMAT,
                 token: self.caller.token.clone().unwrap_or_default(),
