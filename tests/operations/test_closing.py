@@ -87,6 +87,7 @@ class Closing(OperatedCluster):
         self.assertFalse(require(f"{EU}/v1/me/export/local", token=token)["events"])
 
     def test_3_the_last_domain_restarts_and_grows_and_an_old_disk_opens_nothing(self):
+        self.run_program("cluster", "new-keys")
         self.run_program("cluster", "compact")
         self.net.processes["eu"].stop()
         for host in ("eu", "in"):
