@@ -10,7 +10,7 @@ use super::exceptions::{EXCEPTIONS, LEASE_WARNING};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
-use crate::sim::shop::calls::text_at;
+use crate::sim::shop::calls::{list_at, text_at};
 
 /// One answer that an observer has got.
 pub(super) struct ObservedAnswer {
@@ -67,6 +67,10 @@ struct DifferenceSearch {
     differences: BTreeMap<String, String>,
 }
 
+fn has_common_item(list: &Value) -> bool {
+    list_at(list, "/items").iter().any(|entry| text_at(entry, "/item") == COMMON_ITEM)
+}
+
 fn index_items(list: &[Value]) -> Value {
     let items = list.iter().map(|entry| (text_at(entry, "/item"), entry.clone()));
     items.filter(|(item, _)| *item != COMMON_ITEM).collect()
@@ -103,6 +107,9 @@ impl DifferenceSearch {
             _ if without == with => {}
             (Value::Object(one), Value::Object(other)) => {
                 for field in BTreeSet::from_iter(one.keys().chain(other.keys())) {
+                    if field == "notices" && has_common_item(without) != has_common_item(with) {
+                        continue;
+                    }
                     let [one, other] = [one, other].map(|it| it.get(field).unwrap_or(&Value::Null));
                     self.compare_values(&format!("{path}/{field}"), one, other);
                 }

@@ -11,7 +11,7 @@ pub(super) struct FieldException {
 }
 
 /// The exceptions, each under its reason. Beside them, a list is compared as a set, and without the common item: its
-/// count is released, and may move with one person.
+/// count is released, and may move with one person. If only one of two lists has it, the other says that it has no data.
 pub(super) const EXCEPTIONS: &[FieldException] = &[
     // Times. The person's requests take some, so the clocks of the worlds differ.
     FieldException { routes: &[], fields: &["at", "*_at", "*_ms", "until", "review_due"] },

@@ -23,7 +23,9 @@ mod world;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use bailiwick_proto::routes::Operation as Route;
 use cpu_time::ProcessTime;
+use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use self::comparison::{ObservedAnswer, compare_worlds};
@@ -32,12 +34,14 @@ pub use self::model::{ENDS_UNAIDED, LAST_WORD_HOLDS, NOTHING_IS_LOST, STAYS_FORG
 pub use self::observers::Observer;
 use self::observers::ObserverTeam;
 use self::person::SecretPerson;
-use self::script::{TwinScript, TwinStep};
+use self::script::{ActChannel, PersonAct, TwinScript, TwinStep};
 use self::world::TwinWorld;
 use super::SimError;
 use super::observe::PromiseViolation;
 use super::run::{SimOutcome, run_on_seeded_thread};
 use super::scenario::Scenario;
+use super::shop::calls::ShopCaller;
+use super::shop::{GERMANY, TEXAS};
 use super::trace::short_hex;
 
 /// The result of a script in one world.
@@ -121,6 +125,11 @@ async fn play_steps(
             TwinStep::Person(act) => {
                 if let Some(person) = &mut person {
                     person.perform_act(world, act).await?;
+                } else if world.is_cut
+                    && script.is_secret_abroad()
+                    && matches!(act, PersonAct::Take(ActChannel::Trip, _))
+                {
+                    send_other_traveler(world).await?;
                 }
             }
             TwinStep::LoseLink => observers.find_link(world).await?,
@@ -142,4 +151,11 @@ async fn play_steps(
         Some(person) => person.check_erasure_report(world).await,
         None => Ok(()),
     }
+}
+
+/// During a cut, the visited domain serves a traveler itself. It knows that it has, and must not learn whom.
+async fn send_other_traveler(world: &TwinWorld) -> Result<(), SimError> {
+    let traveler = ShopCaller { edge: TEXAS.domain, ..world.log_in("traveler", GERMANY)? };
+    world.offer(&traveler, Route::Recommend, json!({"limit": 1})).await;
+    Ok(())
 }
