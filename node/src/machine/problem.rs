@@ -36,6 +36,11 @@ impl NodeProblem {
         )
     }
 
+    /// Returns whether this problem tells of users. No other domain may learn of it.
+    pub(crate) fn is_about_users(&self) -> bool {
+        matches!(self.topic, "requests" | "erasures" | "outbox" | "rows" | "public value")
+    }
+
     pub(crate) fn blocking(topic: &'static str, text: impl Into<String>) -> Self {
         Self { topic, text: text.into(), severity: Severity::Blocking }
     }

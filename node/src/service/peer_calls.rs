@@ -137,7 +137,7 @@ impl PeerCallHandler {
             DecisionFiles(request) => users.decisions.read_own_files(request).await?,
             ResidencySearch(request) => audit.search_here(&request).await?,
 
-            NodeStatus(_) => cluster.local_status(),
+            NodeStatus(_) => cluster.local_status(from.domain()),
             GroupRows(request) => {
                 let cluster_id = cluster.control.view().cluster_id;
                 answer_rows(&cluster.groups, cluster_id, request).await?

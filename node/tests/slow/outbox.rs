@@ -145,7 +145,7 @@ async fn erase_without_name(world: &TestCluster, name: &str) -> String {
 
 async fn has_warning(world: &TestCluster) -> bool {
     world.services(US).operator.upkeep.flush_outbox().await;
-    format!("{:?}", world.services(US).cluster.local_status())
+    format!("{:?}", world.services(US).cluster.local_status(&"us".parse().unwrap()))
         .contains("for domain eu, and the oldest has waited 720 h")
 }
 

@@ -170,13 +170,14 @@ impl ClusterService {
         Some((self.context.now().0 - written_at.0).max(0) / 1000)
     }
 
-    fn own_status(&self) -> v1::NodeStatus {
+    fn own_status(&self, reader: &DomainId) -> v1::NodeStatus {
         let identity = &self.context.identity;
         let machine = &self.machine;
         let now = self.context.now();
         let chain =
             machine.certificates.as_ref().map(|own| own.credentials.details()).unwrap_or_default();
-        let problems = self.find_problems();
+        let mut problems = self.find_problems();
+        problems.retain(|problem| *reader == identity.domain || !problem.is_about_users());
         let select = |is_wanted: fn(&NodeProblem) -> bool| {
             Vec::from_iter(problems.iter().filter(|it| is_wanted(it)).map(|it| it.text.clone()))
         };
@@ -206,15 +207,15 @@ impl ClusterService {
         }
     }
 
-    /// The state of this node and of the groups that run on it.
-    pub fn local_status(&self) -> v1::ClusterStatus {
+    /// The state of this node and of the groups that run on it, as far as the domain `reader` may know it.
+    pub fn local_status(&self, reader: &DomainId) -> v1::ClusterStatus {
         let identity = &self.context.identity;
         v1::ClusterStatus {
             cluster: identity.cluster.to_string(),
             domains: vec![v1::DomainStatus {
                 domain: identity.domain.to_string(),
                 edge: None,
-                nodes: vec![self.own_status()],
+                nodes: vec![self.own_status(reader)],
             }],
             groups: self.groups.iter().map(|group| group_status(&group)).collect(),
             placement_violations: self.placement_violations(),
@@ -227,7 +228,7 @@ impl ClusterService {
         let others = view.nodes.keys().filter(|node| **node != self.context.identity.node_id());
         let fetched = join_all(others.map(|node| self.fetch_status(node, within))).await;
         let mut answers: BTreeMap<_, _> = fetched.into_iter().flatten().collect();
-        answers.insert(self.context.identity.node_id(), self.local_status());
+        answers.insert(self.context.identity.node_id(), self.local_status(self.context.domain()));
         let domains = view.domains.keys().map(|domain| self.domain_status(&view, domain, &answers));
         let domains = domains.collect();
         let mut warnings = view.ledger.list_warnings(self.context.now());
