@@ -31,6 +31,8 @@ const MORNING: Duration = Duration::from_secs(6 * 3600);
 const LISTS_DELAY: Duration = Duration::from_millis(1500);
 /// After this time a domain knows that it is alone.
 const ALONE_DELAY: Duration = Duration::from_secs(22);
+const LINK_LOOKS_MAX: usize = 150;
+const LINK_PAUSE: Duration = Duration::from_millis(100);
 
 /// A running cluster, with a server key in each domain.
 pub(super) struct TwinWorld {
@@ -111,7 +113,24 @@ impl TwinWorld {
             sleep(ALONE_DELAY).await;
             return Ok(());
         }
-        wait_until_healthy(&self.cluster).await
+        wait_until_healthy(&self.cluster).await?;
+        // A ready node may still wait to dial the other domain again, and chance sets that time.
+        for _ in 0..LINK_LOOKS_MAX {
+            if self.has_all_links() {
+                break;
+            }
+            sleep(LINK_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    fn has_all_links(&self) -> bool {
+        let cores = Vec::from_iter(self.cluster.nodes.values().filter_map(|node| node.core()));
+        let ids =
+            Vec::from_iter(cores.iter().map(|core| core.components().context.identity.node_id()));
+        cores.iter().zip(&ids).all(|(core, own)| {
+            ids.iter().all(|id| id == own || core.components().mesh.has_link(id))
+        })
     }
 
     pub(super) async fn wait_for_lists(&self) {
