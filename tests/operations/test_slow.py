@@ -36,7 +36,7 @@ class SlowNode(OperatedDomains):
 
         Load(edge, tokens[0], "beside-a-slow-node").finish()
         self.assertEqual({read_variant("eu", token) for token in tokens}, {"profile_std"})
-        self.assertIn("ms to reach its peers", self.operate("eu", "status"))
+        self.assertIn("ms to reach its peers", self.operate("eu", "status", code=1))
         self.assertEqual(list_led_groups(slow), [])
 
         self.net.round_trips[slow] = NEAR_SECONDS
