@@ -72,6 +72,8 @@ checked_requests! {
     GetRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     DeleteRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     ListRowsRequest: |_| Ok(());
+    GetShopRequest: |_| Ok(());
+    Shop: |r| validate::validate_shop(r.clone()).map(drop);
     ListEdgesRequest: |_| Ok(());
     ListPoliciesRequest: |_| Ok(());
     GetPolicyRequest: |r| validate::parse_pack_name(&r.pack).map(drop);

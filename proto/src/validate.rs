@@ -24,8 +24,10 @@ mod filter;
 mod item;
 mod json;
 mod patch;
+mod reason;
 mod rights;
 mod row;
+mod shop;
 mod text;
 mod time;
 
@@ -40,6 +42,7 @@ pub use filter::ItemFilter;
 pub use item::{ItemRecord, validate_item};
 pub use json::read_json;
 pub use patch::{PatchRecord, validate_patch};
+pub use reason::{CardReason, ReasonKey};
 pub use rights::{
     DeskQuery, check_complaint, check_free_text, check_probes, parse_period, parse_place,
     validate_desk_request,
@@ -47,6 +50,7 @@ pub use rights::{
 pub use row::{
     NamedRow, RowBoost, RowExperiment, RowKind, RowPin, RowSchedule, parse_row_name, validate_row,
 };
+pub use shop::validate_shop;
 pub use text::normalize_text;
 
 use text::{validate_label, validate_opaque};

@@ -225,7 +225,7 @@ impl ServiceContext {
     }
 
     /// Checks that a token's home is this domain's. It needs no lease, since staff must be able to mend the law.
-    fn require_own_staff(&self, token: &VerifiedToken) -> Result<(), Failure> {
+    pub(super) fn require_own_staff(&self, token: &VerifiedToken) -> Result<(), Failure> {
         let words = match self.policy.find_owner(&token.home) {
             Some(owner) if owner == *self.domain() => return Ok(()),
             Some(owner) => format!("the token's home is in domain {owner}"),

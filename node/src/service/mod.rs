@@ -22,6 +22,7 @@ pub(crate) mod recommend;
 mod remote_domain;
 mod report;
 mod server_keys;
+mod shop;
 mod stage_meter;
 mod user;
 mod user_controls;

@@ -12,6 +12,7 @@ mod access;
 mod forwarding;
 mod holder_calls;
 mod open_users;
+mod shop;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,6 +58,8 @@ pub struct UserShards {
     /// By the group's number.
     pub(crate) parts: Vec<ShardParts>,
     pub(crate) open_users: Arc<OpenUsers>,
+    /// The domain's shop as this node last read it.
+    pub(crate) last_shop: parking_lot::Mutex<Option<users::read::StoredShop>>,
 }
 
 impl UserShards {
@@ -75,7 +78,7 @@ impl UserShards {
         self.secret.case_id(user, parts)
     }
 
-    /// Returns the shard that keeps what belongs to the whole domain: the heads of logs, and the census.
+    /// Returns the shard that keeps what belongs to the whole domain: the heads of logs, the census and the shop.
     pub(crate) fn first(&self) -> UserShard {
         self.shard_at(0, None)
     }

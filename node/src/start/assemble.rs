@@ -397,6 +397,7 @@ impl StartContext<'_> {
             groups: groups.clone(),
             parts,
             open_users: Arc::clone(&derived.open_users),
+            last_shop: Default::default(),
         }
     }
 

@@ -30,6 +30,7 @@ use bailiwick_proto::v1::probe_server::ProbeServer;
 use bailiwick_proto::v1::recommendations_server::RecommendationsServer;
 use bailiwick_proto::v1::reports_server::ReportsServer;
 use bailiwick_proto::v1::rows_server::RowsServer;
+use bailiwick_proto::v1::shops_server::ShopsServer;
 use bailiwick_proto::v1::tokens_server::TokensServer;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
@@ -48,7 +49,8 @@ use crate::service::{
 /// Bytes before each message of a gRPC body: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 
-const PERSONAL_SERVICES: [&str; 2] = ["/bailiwick.v1.Person/", "/bailiwick.v1.Desk/"];
+const OWN_ROUTER_SERVICES: [&str; 3] =
+    ["/bailiwick.v1.Person/", "/bailiwick.v1.Desk/", "/bailiwick.v1.Shops/"];
 const WARM_UP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The services of a node.
@@ -99,6 +101,7 @@ impl NodeServices {
             .add_service(server!(AuditServer, self.audit))
             .add_service(server!(ItemsServer, self.items))
             .add_service(server!(RowsServer, self.items))
+            .add_service(server!(ShopsServer, self.users))
             .add_service(server!(ClusterServer, self.cluster))
             .add_service(server!(LawServer, self.law))
             .add_service(server!(LearningServer, self.training))
@@ -147,11 +150,11 @@ fn watch_markers(net: Arc<NetMetrics>, request: Request) -> Request {
     })
 }
 
-/// Refuses the desk and a user's own controls to a router of another domain. It sees the tokens of travelers.
+/// Refuses the desk, the shop and a user's own controls to a router of another domain. It sees the tokens of travelers.
 async fn check_router(own: DomainId, request: Request, next: Next) -> Response {
     let caller = request.extensions().get::<PeerInfo>();
     if caller.is_some_and(|caller| caller.identity.domain != own)
-        && PERSONAL_SERVICES.iter().any(|service| request.uri().path().starts_with(service))
+        && OWN_ROUTER_SERVICES.iter().any(|service| request.uri().path().starts_with(service))
     {
         let words = "only a router of this domain may pass this call on";
         return Status::from(Failure::new(ErrorKind::Refused, words)).into_http();

@@ -13,6 +13,7 @@ mod orders;
 mod outbox;
 mod row_reader;
 mod scan;
+mod shop;
 mod tallies;
 mod user_rows;
 
@@ -36,7 +37,7 @@ pub use self::erasures::{
     ErasureCounts, ErasureProgress, are_dedup_hashes_expired, count_departures, list_erasures,
     read_erasure, read_last_erasure, read_refused_index, weigh_departure,
 };
-pub use self::event_pages::{EventPage, EventReader, TimePosition};
+pub use self::event_pages::{ContestedCard, EventPage, EventReader, TimePosition};
 pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::moving_profile::read_moving_profile;
@@ -48,6 +49,7 @@ pub use self::outbox::{
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
+pub use self::shop::{StoredShop, read_shop};
 pub use self::tallies::{read_census, read_revenue, read_tallies};
 use self::user_rows::UserRows;
 use super::KnownUser;

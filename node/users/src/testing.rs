@@ -66,6 +66,7 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         is_sensitive: false,
         is_by_order: false,
         order_line: None,
+        reason: None,
     }
 }
 

@@ -45,7 +45,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let messages = public.file.iter().flat_map(|file| &file.message_type);
     for message in messages.filter(|message| !WRITTEN_BY_HAND.contains(&message.name())) {
         let path = format!(".bailiwick.v1.{}", message.name());
-        builder = builder.type_attribute(&path, DERIVES).type_attribute(&path, "#[serde(default)]");
+        builder = builder.type_attribute(&path, DERIVES);
+        if message.name() == "ShopTexts" {
+            builder = builder.type_attribute(&path, "#[serde(transparent)]");
+            continue;
+        }
+        builder = builder.type_attribute(&path, "#[serde(default)]");
         if message.name().contains("Request") {
             builder = builder.type_attribute(&path, "#[schemars(deny_unknown_fields)]");
         }

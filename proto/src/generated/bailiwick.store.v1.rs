@@ -1054,7 +1054,7 @@ pub struct UsersCommand {
     pub tenant: u32,
     #[prost(
         oneof = "users_command::Change",
-        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19"
+        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19, 25"
     )]
     pub change: ::core::option::Option<users_command::Change>,
 }
@@ -1097,7 +1097,21 @@ pub mod users_command {
         /// From log version 14 on.
         #[prost(message, tag = "19")]
         Forwarding(super::ForwardingChange),
+        /// From log version 14 on, in a domain's first group.
+        #[prost(message, tag = "25")]
+        Shop(crate::v1::Shop),
     }
+}
+/// A part of the domain's shop: the texts of one language, or all other fields.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ShopRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub part: ::core::option::Option<crate::v1::Shop>,
+    /// The hash of the whole shop. A reader that has this shop needs no other row.
+    #[prost(bytes = "vec", tag = "3")]
+    pub sha256: ::prost::alloc::vec::Vec<u8>,
 }
 /// A statement in the order of its domain. It is both the command and its row.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2116,6 +2130,9 @@ pub struct PackedProfile {
     /// Those times, each as the difference to the one before.
     #[prost(sint64, repeated, tag = "11")]
     pub earlier_bought_ms: ::prost::alloc::vec::Vec<i64>,
+    /// From log version 14 on, a bit for each of `items`: the reason of an impression has named it.
+    #[prost(bytes = "vec", tag = "12")]
+    pub reason_bits: ::prost::alloc::vec::Vec<u8>,
 }
 /// Some events of a user, in columns, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2143,6 +2160,10 @@ pub struct BucketRow {
     pub order_places: ::prost::alloc::vec::Vec<u32>,
     #[prost(fixed64, repeated, tag = "9")]
     pub order_lines: ::prost::alloc::vec::Vec<u64>,
+    /// From log version 14 on, a byte for each event up to the last with a reason: the reason's number from 1, or 0.
+    /// Bit 7: the reason's item follows the event's other texts.
+    #[prost(bytes = "vec", tag = "10")]
+    pub reasons: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealedRow {
@@ -2222,6 +2243,11 @@ pub struct EventRow {
     /// From log version 14 on: a hash of the order's number and the line. It is the same in all domains.
     #[prost(fixed64, optional, tag = "14")]
     pub order_line: ::core::option::Option<u64>,
+    /// From log version 14 on: the key of an impression's reason, and the item that it names.
+    #[prost(string, optional, tag = "15")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "16")]
+    pub reason_item: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The profile that recommendations read. When it grows past its limit, the oldest entries are dropped.
 #[derive(Clone, PartialEq, ::prost::Message)]

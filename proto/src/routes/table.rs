@@ -374,6 +374,16 @@ routes! {
         "Rows/Delete"(DeleteRowRequest, path: name) -> ChangeRowResponse,
         CATALOG;
 
+    /// Reading the shop of the edge's domain.
+    GetShop, "get_shop", GET "/v1/shop",
+        "Shops/Get"(GetShopRequest, query: [language]) -> Shop,
+        RouteRules { access: AccessRule::Public, is_local: true, ..DEFAULTS };
+
+    /// Replacing that shop.
+    PutShop, "put_shop", PUT "/v1/shop",
+        "Shops/Put"(Shop) -> Shop,
+        RouteRules { is_local: true, timeout_seconds_min: 5, ..CATALOG };
+
     /// Listing the packs.
     ListPolicies, "list_policies", GET "/v1/policies",
         "Policies/List"(ListPoliciesRequest) -> ListPoliciesResponse,

@@ -7,6 +7,7 @@ use bailiwick_core::ids::{EventId, ItemId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent};
 
+use super::reason::{CardReason, validate_reason};
 use super::text::validate_text;
 use super::time::parse_time;
 use super::{
@@ -59,6 +60,8 @@ pub struct CheckedEvent {
     pub undo: Option<UndoTarget>,
     /// The price of a purchase.
     pub sale: Option<StoredSale>,
+    /// The reason of an impression.
+    pub reason: Option<CardReason>,
 }
 
 /// The events about an item that an undo takes back.
@@ -196,6 +199,7 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
     let kind = parse_enum(&field("kind"), &found.kind)?;
     let sale = validate_sale(prefix, &found)?;
     Ok(CheckedEvent {
+        reason: validate_reason(prefix, kind, &found)?,
         sale: if kind == EventKind::Purchase { sale } else { None },
         id,
         item,

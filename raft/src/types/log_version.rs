@@ -109,6 +109,10 @@ impl LogVersion {
     pub const WORD_RECORD: Self = Self(14);
     /// The outbox of a users group.
     pub const OUTBOX: Self = Self(14);
+    /// A domain's shop.
+    pub const SHOP: Self = Self(14);
+    /// An impression keeps the reason of its card.
+    pub const CARD_REASONS: Self = Self(14);
     /// A domain can close.
     pub const CLOSED_DOMAINS: Self = Self(14);
     /// A purchase keeps the line of its order, a browser only claims a line, and revenue has no buyers.

@@ -81,6 +81,10 @@ impl StaffCaller {
         self.call(Request::get("/v1/cluster"), Body::empty()).await
     }
 
+    pub(super) async fn fetch_shop(&self) -> Result<v1::Shop, ConsoleError> {
+        self.call(Request::get("/v1/shop"), Body::empty()).await
+    }
+
     pub(super) async fn fetch_report(&self, query: &str) -> Result<v1::Report, ConsoleError> {
         self.call(Request::get(format!("/v1/report?{query}")), Body::empty()).await
     }

@@ -71,7 +71,9 @@ async fn who_may_ask_is_decided_before_anything_else() {
     assert_eq!(anonymous(list, &[("authorization", "Bearer x")]).await.0, 401);
     assert_eq!(anonymous(list, &[("authorization", "Basic x")]).await.0, 401);
     assert_eq!(anonymous(("GET", "/v1/edges"), &[]).await, (200, "ok".into()));
-    let is_public = |operation| matches!(operation, Operation::Recommend | Operation::ListEdges);
+    let is_public = |operation| {
+        matches!(operation, Operation::Recommend | Operation::ListEdges | Operation::GetShop)
+    };
     for operation in Operation::ALL.into_iter().filter(|operation| !is_public(*operation)) {
         let path = real(operation.path());
         let call = (operation.method().as_str().to_owned(), path);
@@ -211,6 +213,7 @@ pub(super) fn good_body(operation: Operation) -> &'static str {
         Operation::PutItems => r#"{"item": "318"}"#,
         Operation::PatchItem => r#"{"available": false}"#,
         Operation::PatchItems => r#"{"item": "318", "available": false}"#,
+        Operation::PutShop => r#"{"name": "Velo"}"#,
         Operation::PutRow => r#"{"kind": "new"}"#,
         Operation::ResizeVectors => r#"{"dimensions": 3}"#,
         Operation::ReleaseModel => {

@@ -123,8 +123,13 @@ impl<H: ShopHost> Shop<H> {
         let mut data = BTreeMap::new();
         for home in HOMES {
             let staff = self.staff(home);
-            for route in [Route::ListItems, Route::ListRows, Route::ListCases, Route::ListPolicies]
-            {
+            for route in [
+                Route::ListItems,
+                Route::ListRows,
+                Route::GetShop,
+                Route::ListCases,
+                Route::ListPolicies,
+            ] {
                 data.insert(
                     format!("{} at {}", route.name(), home.domain),
                     self.read(&staff, route, "").await?,

@@ -1,4 +1,4 @@
-//! Changes of the catalog, from all domains: items, SKUs, partial changes, rows and experiments.
+//! Changes of the catalog, from all domains: items, SKUs, partial changes, rows and experiments. Also each domain's shop.
 
 use bailiwick_proto::routes::Operation as Route;
 use rand::Rng as _;
@@ -43,6 +43,9 @@ impl<H: ShopHost> Shop<H> {
         self.demand(&self.staff(pick_home(dice)), Route::PatchItems, "", patches).await?;
         let row = json!({"kind": "for_you", "pins": [{"item": pick_name(dice)}], "experiment": {"kind": "new", "fill": false}});
         self.demand(&staff, Route::PutRow, pick_name(dice), row).await?;
+        let shop =
+            json!({"name": format!("Shop {round}"), "texts": {"de": {"round": round.to_string()}}});
+        self.demand(&staff, Route::PutShop, "", shop).await?;
         let dimensions = if dice.random_ratio(1, 4) { DIMENSIONS * 2 } else { DIMENSIONS };
         self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;
         self.offer(&staff, Route::DeleteItem, pick_name(dice), Value::Null).await;

@@ -153,6 +153,7 @@ impl ObserverClues {
             Route::ResizeVectors => json!({"dimensions": 4}),
             Route::PutItems | Route::PatchItems => json!([{"item": SCRATCH_NAME, "title": "New"}]),
             Route::PatchItem => json!({"available": false}),
+            Route::PutShop => json!({"name": SCRATCH_NAME}),
             Route::PutRow => json!({"kind": "popular"}),
             Route::StartLearning => json!({"rounds": 1, "dimensions": 8, "seed": 1}),
             Route::ReleaseModel => json!({"model": "0".repeat(64), "by": "staff"}),

@@ -163,7 +163,7 @@ impl UserService {
             log_id: request.log_id.filter(|id| !id.is_empty()),
             at: format_ms(case.row.received_ms),
             due_at: format_ms(case.row.due_ms),
-            answer: None,
+            ..Default::default()
         };
         self.store_complaint(&case, complaint.clone(), caller.asked_at).await?;
         if !caller.is_probe() {
@@ -291,10 +291,12 @@ impl UserService {
     }
 
     pub(super) async fn cases_to_proto(&self, cases: Vec<StoredCase>) -> Vec<v1::DeskCase> {
+        let users = Vec::from_iter(cases.iter().map(|case| case.user));
         let mut converted = Vec::new();
         for case in cases {
             converted.push(self.case_to_proto(case).await);
         }
+        self.explain_cases(&users, &mut converted).await;
         converted
     }
 

@@ -4,6 +4,7 @@
 //! other domains included.
 
 mod cases;
+mod complaint_reasons;
 mod visitors;
 
 use std::collections::BTreeSet;

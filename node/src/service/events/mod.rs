@@ -436,6 +436,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         is_sensitive: false,
         is_by_order: false,
         order_line: None,
+        reason: event.reason,
     }
 }
 

@@ -65,6 +65,15 @@ impl EventService {
             };
             event.is_by_order = event.undo.is_some() && before == LineState::Linked;
             self.describe_purchase(&mut event);
+            // An item that may not be linked, such as a sensitive one, must not even reach the log.
+            if let Some(reason) = &mut event.reason {
+                reason.item.take_if(|item| {
+                    !matches!(
+                        self.place_item(decision, item, EventKind::View),
+                        EventPlacement::Linked(_)
+                    )
+                });
+            }
             let (list, state) = match self.place_by_age(decision, &event, pending.linked_from) {
                 EventPlacement::Linked(domain) if domain == *self.context.domain() => {
                     let is_late =

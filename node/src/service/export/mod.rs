@@ -77,9 +77,9 @@ impl UserService {
         self.decisions.add_decisions(token, &user.key, &guests, before, &mut export).await?;
         let reader = shard.group.reader();
         export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
-        export.complaints = self.list_complaints(user).await?;
+        export.complaints = self.list_explained_complaints(user).await?;
         for (guest, part) in guests.iter().zip(&mut export.guests) {
-            part.complaints = self.list_complaints(guest).await?;
+            part.complaints = self.list_explained_complaints(guest).await?;
         }
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
@@ -208,6 +208,8 @@ fn event_to_proto(event: &UserEvent) -> v1::Event {
         log_id: event.log_id.clone(),
         position: event.position,
         order: None,
+        reason: event.reason.as_ref().map(|reason| reason.key.as_str().to_owned()),
+        reason_item: event.reason_item().map(ToString::to_string),
         price: event.sale.as_ref().map(|sale| sale.price),
         quantity: event.sale.as_ref().map(|sale| sale.quantity),
         currency: event.sale.as_ref().map(|sale| sale.currency.clone()),

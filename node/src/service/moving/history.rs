@@ -112,6 +112,7 @@ impl UserMove<'_> {
         };
         let mut next = (migration.has_history || migration.has_undos).then(Vec::new);
         let mut logged = None;
+        let mut has_early_profile = false;
         while let Some(after) = next {
             // Each page is decided anew, since the user may withdraw during a long move.
             let record = self.read_record().await?;
@@ -154,6 +155,11 @@ impl UserMove<'_> {
             let (events, found) = self.user.shard.group.scan(select).await?;
             moved.events += found.events;
             moved.left_behind.extend(found.left_behind);
+            // A reason keeps its item only if the profile has that item by then.
+            if !has_early_profile && events.iter().any(|event| event.reason_item().is_some()) {
+                self.add_profile(profile.clone(), terms, &mut MovedHistory::default()).await?;
+                has_early_profile = true;
+            }
             let outcome =
                 self.service.events.store_moved_events(self.caller, &events, &decision).await?;
             moved.events += (outcome.accepted + outcome.duplicates)

@@ -87,6 +87,7 @@ impl Life<'_> {
             is_sensitive: false,
             is_by_order: false,
             order_line: None,
+            reason: None,
         };
         let request_facts = StoredRequestFacts {
             home: call.home.1.parse().unwrap(),

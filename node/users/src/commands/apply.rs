@@ -16,7 +16,7 @@ use super::undo::is_moved_undo;
 use super::user_writer::{ProposedKey, UserWriter};
 use super::{
     anonymous_events, cases, domain_order, erase, event_rows, expire, key_renewal, links,
-    log_heads, orders, outbox, reset, tallies, transfer, user_events,
+    log_heads, orders, outbox, reset, shop, tallies, transfer, user_events,
 };
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::rows::command_batch::{CommandBatch, CommandWrites};
@@ -103,6 +103,9 @@ pub(crate) fn apply_command(
         Some(Change::HomeLearning(row)) if has_order => {
             domain_order::replace_learning(&mut batch, row)
         }
+        Some(Change::Shop(new)) if at.log_version >= LogVersion::SHOP => {
+            shop::replace_shop(&mut batch, new)
+        }
         Some(Change::Orders(change)) if at.log_version >= LogVersion::SALES => {
             orders::apply(&mut batch, change, now)
         }
@@ -115,6 +118,7 @@ pub(crate) fn apply_command(
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)
+            | Change::Shop(_)
             | Change::Statement(_)
             | Change::HomeLearning(_),
         )

@@ -61,6 +61,7 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
             | Change::LogHead(_)
             | Change::Census(_)
             | Change::Orders(_)
+            | Change::Shop(_)
             | Change::Statement(_)
             | Change::HomeLearning(_),
         ) => {}

@@ -31,6 +31,7 @@ pub(super) fn parse_events(
         sale: if has_sales { event.sale } else { None },
         is_by_order: event.is_by_order && has_sales,
         order_line: event.order_line.filter(|_| log_version >= LogVersion::ORDER_CLAIMS),
+        reason: event.reason.filter(|_| log_version >= LogVersion::CARD_REASONS),
         ..event
     };
     events.events.iter().map(|row| UserEvent::from_row(row).map(clamped)).collect()

@@ -15,6 +15,7 @@ use bailiwick_proto::store::{
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 
+use super::reason_items::trim_reason_items;
 use super::{event_rows, outbox};
 use crate::BEFORE_ANY_CHOICE;
 use crate::crypto::{DataKey, UserKey};
@@ -51,7 +52,7 @@ pub(super) struct UserWriter {
     pub(super) record: Option<StoredUserRecord>,
     /// The record as it is stored.
     stored_record: Option<StoredUserRecord>,
-    buckets: BTreeMap<u64, OpenBucket>,
+    pub(super) buckets: BTreeMap<u64, OpenBucket>,
     /// The times of the items that have come without an event.
     moved_times: BTreeMap<String, i64>,
     pub(super) origin: ChangeOrigin,
@@ -432,6 +433,7 @@ impl UserWriter {
         now: UnixMillis,
     ) -> Result<(), ApplyError> {
         let Some(mut record) = self.record.take() else { return Ok(()) };
+        trim_reason_items(batch, &mut self, &mut record)?;
         for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
             batch.delete(bucket_key(&self.user, *bound));
             for (bound, row) in split_bucket(&self.key, *bound, &bucket.events) {

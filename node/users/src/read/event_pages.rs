@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use bailiwick_core::ids::EventId;
+use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_raft::store::machine::KeyValue;
 
@@ -12,7 +12,7 @@ use crate::crypto::UserKey;
 use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
 use crate::rows::event::{event_row_key, hash_event_id};
 use crate::rows::schema::UsersRowKind;
-use crate::{RowCipher, UserEvent};
+use crate::{EventKind, RowCipher, UserEvent};
 
 /// The most bytes of an exported event without its three ids.
 const FIXED_EVENT_BYTES: usize = 68;
@@ -27,6 +27,27 @@ pub struct EventPage<P> {
     pub events: Vec<UserEvent>,
     /// The position after which the next page begins; `None` at the end.
     pub next: Option<P>,
+}
+
+/// The card that a complaint is about.
+#[derive(Clone)]
+pub struct ContestedCard {
+    /// The id of the complaint.
+    pub complaint: String,
+    pub item: String,
+    /// The card's list. Without it, any list up to `contested_at` may be meant.
+    pub log_id: Option<String>,
+    pub contested_at: UnixMillis,
+}
+
+impl ContestedCard {
+    fn is_shown_by(&self, event: &UserEvent) -> bool {
+        let is_of_list = match self.log_id {
+            Some(_) => event.log_id == self.log_id,
+            None => event.at <= self.contested_at,
+        };
+        is_of_list && event.kind == EventKind::Impression && event.item.as_str() == self.item
+    }
 }
 
 /// The reader of one user's events. Each method fails with a [`UserReadError`] if a row can't be read.
@@ -80,6 +101,22 @@ impl<'a> EventReader<'a> {
     /// Reads the next events in the order of their rows. The first page begins after the empty position.
     pub fn read_by_row(&self, after: &[u8]) -> Result<Pinned<EventPage<Vec<u8>>>, UserReadError> {
         Ok(Pinned::new(self.cipher.home().clone(), self.scan_rows(after)?))
+    }
+
+    /// Finds the last impression of each card, by the id of its complaint.
+    pub fn find_impressions(
+        &self,
+        cards: &[ContestedCard],
+    ) -> Result<Pinned<BTreeMap<String, UserEvent>>, UserReadError> {
+        let mut found = BTreeMap::<String, UserEvent>::new();
+        self.visit_all(|event| {
+            for card in cards.iter().filter(|card| card.is_shown_by(&event)) {
+                if found.get(&card.complaint).is_none_or(|other| other.at < event.at) {
+                    found.insert(card.complaint.clone(), event.clone());
+                }
+            }
+        })?;
+        Ok(Pinned::new(self.cipher.home().clone(), found))
     }
 
     /// Counts the events that are no instructions.
@@ -185,5 +222,7 @@ fn read_buckets(
 
 fn estimate_bytes(event: &UserEvent) -> usize {
     let log_id = event.log_id.as_ref().map_or(0, String::len);
-    FIXED_EVENT_BYTES + event.id.as_str().len() + event.item.as_str().len() + log_id
+    let reason = event.reason.as_ref().map_or(0, |reason| reason.key.as_str().len())
+        + event.reason_item().map_or(0, |item| item.as_str().len());
+    FIXED_EVENT_BYTES + event.id.as_str().len() + event.item.as_str().len() + log_id + reason
 }

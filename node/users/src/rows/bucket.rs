@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_proto::store::BucketRow;
-use bailiwick_proto::validate::UndoTarget;
+use bailiwick_proto::validate::{CardReason, ReasonKey, UndoTarget};
 use prost::Message as _;
 
 use super::event::{EventKind, UserEvent, hash_event_id};
@@ -18,6 +18,8 @@ const HAS_VALUE: u8 = 0x10;
 const HAS_POSITION: u8 = 0x20;
 const HAS_LOG_ID: u8 = 0x40;
 const HAS_TARGET: u8 = 0x80;
+/// The bit beside a reason's number.
+const HAS_REASON_ITEM: u8 = 0x80;
 const _: () = assert!(EventKind::ALL.len() <= 1 << KIND_BITS.count_ones());
 
 /// Returns the lowest bound that the bucket of an event can have.
@@ -76,7 +78,9 @@ fn pack(events: &[UserEvent]) -> BucketRow {
     let mut row = BucketRow { format: FORMAT, times, ..BucketRow::default() };
     for (
         place,
-        UserEvent { id, item, kind, value, log_id, position, undo, sale, order_line, .. },
+        UserEvent {
+            id, item, kind, value, log_id, position, undo, sale, order_line, reason, ..
+        },
     ) in (0..).zip(events)
     {
         let target = undo
@@ -96,6 +100,13 @@ fn pack(events: &[UserEvent]) -> BucketRow {
         row.sales.extend(sale.clone().map(|sale| (place, sale)));
         row.order_places.extend(order_line.map(|_| place));
         row.order_lines.extend(order_line);
+        if let Some(CardReason { key, item }) = reason {
+            row.reasons.resize(place as usize, 0);
+            row.reasons.push(key.to_number() | item.as_ref().map_or(0, |_| HAS_REASON_ITEM));
+            if let Some(item) = item {
+                push_text(&mut row.texts, item.as_str());
+            }
+        }
     }
     row
 }
@@ -122,10 +133,17 @@ pub(crate) fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
             is_sensitive: false,
             is_by_order: false,
             order_line: lines.next_if(|(own, _)| **own == place).map(|(_, line)| *line),
+            reason: None,
         };
         if has(HAS_TARGET) {
             let kind = take_text(texts)?.parse().ok()?;
             event.undo = Some(UndoTarget { kind, event: take_text(texts)?.parse().ok() });
+        }
+        if let Some(byte) = row.reasons.get(place as usize).filter(|byte| **byte != 0) {
+            let has_item = byte & HAS_REASON_ITEM != 0;
+            let item = if has_item { take_text(texts)?.parse().ok() } else { None };
+            let key = ReasonKey::from_number(byte & !HAS_REASON_ITEM)?;
+            event.reason = Some(CardReason { key, item });
         }
         Some(event)
     };
@@ -145,6 +163,10 @@ mod tests {
                 value: (number % 2 == 0).then_some(4.5),
                 position: (number % 3 == 0).then_some(7),
                 order_line: (number % 5 == 1).then_some(number.cast_unsigned()),
+                reason: ReasonKey::from_number(number as u8 % 3).map(|key| CardReason {
+                    key,
+                    item: (number % 2 == 0).then(|| "tent".parse().unwrap()),
+                }),
                 sale: (number == 5).then(Default::default),
                 log_id: (number % 4 == 0).then(|| "IeLtYk1CaFJZFmJKuFi1xg".into()),
                 undo: (number > 8).then(|| UndoTarget {

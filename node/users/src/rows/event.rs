@@ -8,7 +8,7 @@ use super::schema::UsersRowKind;
 use crate::crypto::{DataKey, UserKey};
 
 pub use bailiwick_proto::validate::EventKind;
-use bailiwick_proto::validate::{RATING_MAX, RATING_MIN, UndoTarget};
+use bailiwick_proto::validate::{CardReason, RATING_MAX, RATING_MIN, ReasonKey, UndoTarget};
 
 use super::outcome::CommandRefusal;
 use super::schema::FORMAT;
@@ -68,6 +68,8 @@ pub struct UserEvent {
     pub is_by_order: bool,
     /// A hash of the order's number and the line. It has no key, so it holds after a move or a merge.
     pub order_line: Option<u64>,
+    /// The reason of an impression.
+    pub reason: Option<CardReason>,
 }
 
 impl UserEvent {
@@ -99,6 +101,11 @@ impl UserEvent {
             is_sensitive: false,
             is_by_order: row.is_by_order,
             order_line: row.order_line,
+            reason: row
+                .reason
+                .as_deref()
+                .and_then(ReasonKey::from_name)
+                .map(|key| CardReason { key, item: row.reason_item().parse().ok() }),
         };
         event.validate().map(|()| event)
     }
@@ -118,6 +125,8 @@ impl UserEvent {
             sale: self.sale.clone(),
             is_by_order: self.is_by_order,
             order_line: self.order_line,
+            reason: self.reason.as_ref().map(|reason| reason.key.as_str().to_owned()),
+            reason_item: self.reason_item().map(ItemId::to_string),
             of: self.undo.as_ref().map_or("", |target| target.kind.as_str()).to_owned(),
             event: self
                 .undo
@@ -161,6 +170,11 @@ impl UserEvent {
             EventKind::Dislike | EventKind::Block => -1.0,
             EventKind::Rate => rating_weight(self.value.unwrap_or_default()),
         }
+    }
+
+    /// Returns the item that the reason of an impression names.
+    pub fn reason_item(&self) -> Option<&ItemId> {
+        self.reason.as_ref()?.item.as_ref()
     }
 
     /// Returns the kind of the event. For an undo, it is the kind that it takes back.
@@ -263,6 +277,8 @@ mod tests {
                 is_sensitive: false,
                 is_by_order: true,
                 order_line: Some(7),
+                reason: ReasonKey::from_name("you_liked")
+                    .map(|key| CardReason { key, item: "7".parse().ok() }),
             };
             assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);
         }

@@ -303,6 +303,7 @@ mod tests {
             is_sensitive: false,
             is_by_order: false,
             order_line: None,
+            reason: None,
         }
     }
 

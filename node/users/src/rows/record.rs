@@ -36,6 +36,8 @@ pub(crate) struct StoredUserRecord {
     pub(crate) profile: ProfileRow,
     /// The items whose counters hold the user, each with the day of the count. They are among those of the profile.
     pub(crate) counted_days: BTreeMap<String, u32>,
+    /// The items of the history that the reasons of impressions have named. Empty for a reader.
+    pub(crate) reason_items: BTreeSet<String>,
     pub(crate) used_ms: Option<i64>,
     pub(crate) oldest_ms: Option<i64>,
     pub(crate) expired_upto: Option<u64>,
@@ -218,8 +220,15 @@ impl StoredUserRecord {
                 .push(kind | again | bought | u64::from(entry.other_kinds) << OTHER_KINDS_SHIFT);
             packed.counted_days.push(self.counted_days.get(&entry.item).map_or(0, |day| day + 1));
         }
-        let items = entries().map(|entry| &entry.item).chain(&self.profile.older);
-        items.for_each(|item| push_text(&mut packed.items, item));
+        for (place, item) in list_packed_items(&self.profile).enumerate() {
+            push_text(&mut packed.items, item);
+            if self.reason_items.contains(item) {
+                packed.reason_bits.resize(place / 8 + 1, 0);
+                if let Some(byte) = packed.reason_bits.last_mut() {
+                    *byte |= 1 << (place % 8);
+                }
+            }
+        }
         packed
     }
 
@@ -265,6 +274,15 @@ impl StoredUserRecord {
             follows: entries.collect(),
             older: std::iter::from_fn(|| take_text(items)).collect(),
         };
+        let mut reason_items = BTreeSet::new();
+        if has_counts {
+            let bits = packed
+                .reason_bits
+                .iter()
+                .flat_map(|byte| (0..8).map(move |bit| byte & (1_u8 << bit) != 0));
+            let named = list_packed_items(&profile).zip(bits).filter(|(_, is_named)| *is_named);
+            reason_items.extend(named.map(|(item, _)| item.clone()));
+        }
         let HeadRow {
             consent,
             facts,
@@ -286,6 +304,7 @@ impl StoredUserRecord {
             facts,
             profile,
             counted_days,
+            reason_items,
             used_ms,
             oldest_ms,
             expired_upto,
@@ -301,4 +320,10 @@ impl StoredUserRecord {
             undone_ms,
         })
     }
+}
+
+/// Lists the items of a profile in the order of [`PackedProfile`].
+fn list_packed_items(profile: &ProfileRow) -> impl Iterator<Item = &String> {
+    let entries = profile.explicit.iter().chain(&profile.behaviour).chain(&profile.follows);
+    entries.map(|entry| &entry.item).chain(&profile.older)
 }

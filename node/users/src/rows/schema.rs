@@ -100,6 +100,9 @@ pub enum UsersRowKind {
     Statement = b'g',
     /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
     Learning = b'l',
+    /// language -> `ShopRow`, in plain text. The row without a language has the shop's other fields. Only a domain's
+    /// first group has them.
+    Shop = b'P',
     /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
     KindCounter = b'K',
     /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
@@ -115,7 +118,7 @@ pub enum UsersRowKind {
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -145,6 +148,7 @@ impl UsersRowKind {
         Self::Census,
         Self::Statement,
         Self::Learning,
+        Self::Shop,
         Self::KindCounter,
         Self::OrderHash,
         Self::OrderSpan,
@@ -182,6 +186,7 @@ impl UsersRowKind {
             | Self::Census
             | Self::Statement
             | Self::Learning
+            | Self::Shop
             | Self::KindCounter
             | Self::OrderHash
             | Self::OrderSpan
@@ -341,6 +346,7 @@ roots! {
     CensusRow: "a cell of the census",
     OrderedStatement: "a statement",
     HomeLearning: "the row of learning",
+    ShopRow: "a part of the shop",
     OrderMarkRow: "the mark of an order",
     OrderSpanRow: "the span of orders",
     RevenueRow: "a cell of revenue",

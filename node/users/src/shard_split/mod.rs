@@ -77,6 +77,7 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         | Kind::Census
         | Kind::Statement
         | Kind::Learning
+        | Kind::Shop
         | Kind::OrderHash
         | Kind::OrderSpan
         | Kind::Departures

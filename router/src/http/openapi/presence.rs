@@ -9,9 +9,9 @@ use bailiwick_proto::routes::{BodyKind, Operation};
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-/// The schemas of a row and its parts. Answers have them too, so they allow new fields.
-const ROW_SCHEMAS: [&str; 7] =
-    ["Row", "Pin", "Boost", "Schedule", "Experiment", "Filter", "AttributeCondition"];
+/// The schemas of a row, its parts and the shop. Answers have them too, so they allow new fields.
+const TWO_WAY_SCHEMAS: [&str; 8] =
+    ["Shop", "Row", "Pin", "Boost", "Schedule", "Experiment", "Filter", "AttributeCondition"];
 
 /// Returns the names of the schemas that requests use.
 fn list_request_schemas() -> BTreeSet<String> {
@@ -27,8 +27,8 @@ fn list_request_schemas() -> BTreeSet<String> {
 pub(super) fn mark_presence(mut schemas: Map<String, Value>) -> Value {
     let in_requests = list_request_schemas();
     for (name, schema) in &mut schemas {
-        let takes_null =
-            ROW_SCHEMAS.contains(&name.as_str()) || schema.get("additionalProperties").is_some();
+        let takes_null = TWO_WAY_SCHEMAS.contains(&name.as_str())
+            || schema.get("additionalProperties").is_some();
         let is_answer = !in_requests.contains(name);
         let mut required = Vec::new();
         let fields =

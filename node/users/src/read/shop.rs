@@ -1,0 +1,38 @@
+//! Reads the domain's shop.
+
+use std::sync::Arc;
+
+use bailiwick_core::hash::sha256_of;
+use bailiwick_proto::store::ShopRow;
+use bailiwick_proto::v1;
+use prost::Message as _;
+
+use super::{RowReader, UserReadError, scan_all};
+use crate::rows::row_cipher::decode_row;
+use crate::rows::schema::UsersRowKind;
+
+/// A shop as it was read. It is empty while the domain has none.
+#[derive(Clone, Default)]
+pub struct StoredShop {
+    pub shop: Arc<v1::Shop>,
+    sha256: [u8; 32],
+}
+
+/// Reads the shop. If it equals `cached`, that takes one small row.
+pub fn read_shop(
+    reader: &RowReader,
+    cached: Option<&StoredShop>,
+) -> Result<StoredShop, UserReadError> {
+    let prefix = UsersRowKind::Shop.prefix();
+    let Some(first) = reader.get(&prefix)? else { return Ok(StoredShop::default()) };
+    let first: ShopRow = decode_row(&first)?;
+    if let Some(cached) = cached.filter(|cached| first.sha256 == cached.sha256) {
+        return Ok(cached.clone());
+    }
+    let mut shop = first.part.unwrap_or_default();
+    for (_, value) in scan_all(reader, &prefix)? {
+        shop.texts.extend(decode_row::<ShopRow>(&value)?.part.unwrap_or_default().texts);
+    }
+    // A change during the scan gives another hash than the stored one, so the next read repeats the scan.
+    Ok(StoredShop { sha256: sha256_of(&shop.encode_to_vec()), shop: Arc::new(shop) })
+}
