@@ -3,6 +3,8 @@
 //! A pack of schema 2 names its own `codes`. These tables serve items, tokens, packs of schema 1, and codes of three
 //! letters.
 
+use std::collections::BTreeSet;
+
 use crate::ids::Jurisdiction;
 
 /// The countries of ISO 3166-1, and Kosovo: each code of two letters, followed by the one of three.
@@ -82,6 +84,24 @@ impl Jurisdiction {
     pub fn is_within(&self, place: &Self) -> bool {
         let place = place.to_canonical();
         self.to_canonical().prefixes().any(|prefix| prefix == place.as_str())
+    }
+
+    /// Returns the other codes by which apps name this place or its territories: `AX` and `FI` for `EU-FI`, and `DE-BY`
+    /// for `EU-DE-BY`.
+    pub fn list_other_codes(&self) -> BTreeSet<Self> {
+        let canonical = self.to_canonical();
+        let mut codes = BTreeSet::from([canonical.clone()]);
+        for short in respelled_codes() {
+            if short.is_within(self) {
+                codes.insert(short);
+            } else if let Some(part) =
+                canonical.as_str().strip_prefix(&format!("{}-", short.to_canonical()))
+            {
+                codes.extend(Self::new(format!("{short}-{part}")));
+            }
+        }
+        codes.remove(&self.to_capitals());
+        codes
     }
 
     /// Returns true if the code begins with that of a country or of the EU.

@@ -29,8 +29,8 @@ mod tests;
 mod wording;
 
 pub use cases::{
-    ANSWER_COLUMNS, CaseColumns, CasePattern, CounterExample, ExpectedAnswer, PolicyCase,
-    decision_to_cells, shipped_cases,
+    ANSWER_COLUMNS, CaseColumns, CasePattern, CounterExample, ExpectedAnswer, Guarantee,
+    PolicyCase, decision_to_cells, list_ended_guarantees, list_guarantees, shipped_cases,
 };
 pub use closed_enum::{ClosedEnum, EnumSet, ParseEnumError};
 pub use decide::{decide, decide_with, find_possible_profile_read};
@@ -54,7 +54,7 @@ pub use set::{
     ApplicableLaw, FieldChange, JurisdictionRules, PackRef, PackResolution, PackSet, PackSetError,
     PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange, PlaceRetention,
     ResolvedPack, StrictReason, Suspension, SuspensionScope, SuspensionTarget, WarningKind,
-    compare_sets, diff_packs, diff_sets,
+    compare_sets, describe_gaps, diff_packs, diff_sets,
 };
 pub use signal::{AlgorithmVariant, Signal, SignalSet};
 pub use terms::{

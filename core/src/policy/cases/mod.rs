@@ -3,11 +3,15 @@
 mod answer;
 mod columns;
 mod grid;
+mod guarantee;
+mod guarantee_table;
 mod proof;
 
 pub use answer::{ANSWER_COLUMNS, ExpectedAnswer, decision_to_cells};
 pub use columns::CaseColumns;
 pub(crate) use grid::FactGrid;
+pub use guarantee::{Guarantee, list_ended_guarantees};
+pub use guarantee_table::list_guarantees;
 pub use proof::{CasePattern, CounterExample};
 
 use super::DecisionInput;

@@ -155,6 +155,23 @@ impl PackSet {
         codes
     }
 
+    /// Returns the codes that a pack takes from an ancestor on some day.
+    pub fn list_shared_codes(&self) -> BTreeSet<&str> {
+        let mut shared = BTreeSet::new();
+        for timeline in &self.timelines {
+            for (code, files) in &timeline.claims {
+                let has_second_claimant = |file: &Arc<PackFile>| {
+                    let claimants = timeline.list_claimants(code, file.effective_from());
+                    BTreeSet::from_iter(claimants.map(|claimant| claimant.pack())).len() > 1
+                };
+                if files.iter().any(has_second_claimant) {
+                    shared.insert(code.as_str());
+                }
+            }
+        }
+        shared
+    }
+
     /// Returns the unclaimed codes that find a pack only while it is written in schema 1.
     pub fn list_implied_codes(&self, pack: &Jurisdiction) -> Vec<Jurisdiction> {
         let is_implied = |code: &Jurisdiction| {

@@ -45,7 +45,7 @@ pub enum PackSetErrorKind {
         "has over {ANCESTORS_MAX} ancestors, or they form a ring: inherit from a pack nearer to the root"
     )]
     TooDeep,
-    /// Two packs claim one code on the same day.
+    /// Two packs claim one code on the same day, and neither descends from the other.
     #[error("the code {code} is claimed by {packs}: remove it from one of them")]
     CodeTaken {
         code: String,

@@ -107,7 +107,8 @@ fn find_faults(timeline: &PackTimeline) -> Vec<SetFault> {
             timeline
                 .claims
                 .iter()
-                .filter_map(|(code, files)| check_claims(timeline, code, files, day)),
+                .filter(|(_, files)| files.len() > 1)
+                .filter_map(|(code, _)| check_claims(timeline, code, day)),
         );
     }
     let mut seen = BTreeSet::new();
@@ -189,16 +190,14 @@ fn check_consent_age(chain: &[Arc<PackFile>]) -> Option<Fault> {
     })
 }
 
-fn check_claims(
-    timeline: &PackTimeline,
-    code: &str,
-    files: &[Arc<PackFile>],
-    day: Date,
-) -> Option<SetFault> {
-    let mut in_force =
-        files.iter().filter(|file| files.len() > 1 && timeline.is_in_force(file, day));
-    let one = in_force.next()?;
-    let other = in_force.find(|file| file.pack() != one.pack())?;
+/// Two packs may claim one code only if one descends from the other.
+fn check_claims(timeline: &PackTimeline, code: &str, day: Date) -> Option<SetFault> {
+    let (one, other) = timeline.list_claimants(code, day).find_map(|one| {
+        let rival = timeline.list_claimants(code, day).find(|other| {
+            !timeline.is_descendant(one, other, day) && !timeline.is_descendant(other, one, day)
+        });
+        Some((one, rival?))
+    })?;
     let kind = Fault::CodeTaken {
         code: code.to_owned(),
         packs: format!("{} and {}", one.pack(), other.pack()),

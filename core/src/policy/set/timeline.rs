@@ -62,6 +62,25 @@ impl PackTimeline {
             .collect()
     }
 
+    /// Returns whether `file` is a version of the pack of `ancestor`, or inherits from it on a day.
+    pub(super) fn is_descendant(
+        &self,
+        file: &Arc<PackFile>,
+        ancestor: &PackFile,
+        day: Date,
+    ) -> bool {
+        self.collect_chain(file, day).iter().any(|member| member.pack() == ancestor.pack())
+    }
+
+    /// Iterates over the versions that claim a code and count on a day.
+    pub(super) fn list_claimants<'a>(
+        &'a self,
+        code: &str,
+        day: Date,
+    ) -> impl Iterator<Item = &'a Arc<PackFile>> + use<'a> {
+        self.claims.get(code).into_iter().flatten().filter(move |file| self.is_in_force(file, day))
+    }
+
     /// Finds the pack of a place among the versions that count on a day. It does not look at `review_by`.
     pub(super) fn find_pack(&self, place: &Jurisdiction, day: Date) -> PackResolution {
         match self.find_file(place, day).map(|file| self.collect_chain(file, day)) {
@@ -98,9 +117,11 @@ impl PackTimeline {
         day: Date,
     ) -> Result<&Arc<PackFile>, StrictReason> {
         for code in place.prefixes() {
-            if let Some(file) =
-                self.claims.get(code).into_iter().flatten().find(|file| self.is_in_force(file, day))
-            {
+            // The claimants of a valid set descend from one another, and the last descendant wins.
+            let winner = self
+                .list_claimants(code, day)
+                .reduce(|one, other| if self.is_descendant(other, one, day) { other } else { one });
+            if let Some(file) = winner {
                 return Ok(file);
             }
             if self.unusable_packs.contains(code) {

@@ -1,6 +1,8 @@
 mod changes;
 mod files;
+mod first_packs;
 mod first_schema;
+mod guarantees;
 mod laws;
 mod sets;
 mod translation;
@@ -42,6 +44,19 @@ fn read_files(dir: &str) -> Vec<PackFile> {
 
 fn default_packs() -> PackSet {
     PackSet::compile(default_files()).unwrap()
+}
+
+const TODAY: jiff::civil::Date = jiff::civil::date(2027, 1, 1);
+
+/// Returns a first pack that starts today.
+fn write_child(id: &str, parent: &str, more: &str) -> PackFile {
+    let head =
+        format!("schema = 2\npack = '{id}'\nversion = 1\ntitle = 't'\ninherits = '{parent}'");
+    PackFile::parse(&format!("{head}\neffective_from = {TODAY}\n{more}")).unwrap()
+}
+
+fn add_pack(packs: &PackSet, file: PackFile) -> PackSet {
+    PackSet::compile(packs.packs().cloned().chain([file])).unwrap()
 }
 
 /// Parses `date home location service age consent toggle gpc sensitive reachable`, separated by spaces.
