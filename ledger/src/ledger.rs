@@ -29,6 +29,8 @@ pub(crate) struct StatementOrigin {
     pub(crate) domain: DomainId,
     pub(crate) at: UnixMillis,
     pub(crate) day: Date,
+    /// False for the statements of logs before version 14.
+    pub(crate) can_share_codes: bool,
 }
 
 /// The findings about a statement that the ledger takes.
@@ -61,7 +63,7 @@ pub struct Ledger {
     pub(crate) closed_domains: BTreeSet<DomainId>,
     pub(crate) packs: PackArchive,
     /// The packs from before the first statement.
-    first_packs: PackArchive,
+    pub(crate) first_packs: PackArchive,
     pub(crate) claims: BTreeMap<Jurisdiction, DomainId>,
     pub(crate) hosts: BTreeMap<Jurisdiction, DomainId>,
     pub(crate) staff: BTreeMap<DomainId, DomainStaff>,
@@ -78,7 +80,7 @@ pub(crate) fn open_statement(
     let body = body.map_err(|error| LedgerRefusal::invalid("body", error))?;
     let at = UnixMillis(body.at_ms);
     let day = at.utc_date().ok_or_else(|| LedgerRefusal::invalid("at_ms", "it is no date"))?;
-    Ok((StatementOrigin { domain, at, day }, body.content))
+    Ok((StatementOrigin { domain, at, day, can_share_codes: body.can_share_codes }, body.content))
 }
 
 impl Ledger {
@@ -125,7 +127,7 @@ impl Ledger {
             Content::Settings(settings) => self.registry.check_settings(domain, settings)?,
             Content::Node(node) => self.registry.check_node(domain, node)?,
             Content::Machine(change) => self.check_machine_change(domain, change)?,
-            Content::PackFile(pack) => self.check_pack_file(domain, &pack.source)?,
+            Content::PackFile(pack) => self.check_pack_file(origin, &pack.source)?,
             Content::FirstStaff(first) => {
                 require(!self.has_staff(domain), LedgerRefusal::AlreadyStated)?;
                 if has_only_hosts(first) {

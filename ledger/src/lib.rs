@@ -29,6 +29,7 @@ pub use ledger::Ledger;
 pub use receipt_keys::{DomainKey, KeyChange, describe_later_key, read_stated_key};
 pub use refusal::LedgerRefusal;
 pub use registry::{DomainRecord, FormerGroups, NodeRecord};
+pub use report::guarantees::guarantee_to_proto;
 pub use retention::RetentionLaw;
 pub use signing::domain::{DomainSigner, ProvenBytes};
 pub use signing::keys::{PublicKey, SigningKey, sha256_hex};

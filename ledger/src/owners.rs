@@ -122,9 +122,10 @@ impl Ledger {
 
     pub(crate) fn check_pack_file(
         &self,
-        signer: &DomainId,
+        origin: &StatementOrigin,
         source: &str,
     ) -> Result<(), LedgerRefusal> {
+        let signer = &origin.domain;
         let file = parse_pack(source)?;
         let mut next = self.without_stand_ins(signer, file.pack());
         let stored = next.get(file.pack(), file.version());
@@ -133,7 +134,7 @@ impl Ledger {
         require(!self.staff.contains_key(signer), LedgerRefusal::HasStaff(signer.clone()))?;
         next.check_version(signer, &file)?;
         next.insert(self.file_to_stored(signer, file));
-        self.packs.check_successor(&next)
+        self.packs.check_successor(&next, origin)
     }
 
     pub(crate) fn record_pack_file(&mut self, signer: &DomainId, file: Arc<PackFile>) {

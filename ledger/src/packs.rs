@@ -8,6 +8,7 @@ use bailiwick_core::policy::{PackFile, PackSet, PackSource};
 use jiff::civil::Date;
 
 use crate::LedgerRefusal;
+use crate::ledger::StatementOrigin;
 
 /// The most ancestors that are followed. Unsigned packs may inherit in a ring.
 const ANCESTORS_MAX: usize = 32;
@@ -188,11 +189,22 @@ impl PackArchive {
     }
 
     /// Refuses a change that brings a fault. Faults of packs from before the ledger must not block their own repair.
-    pub(crate) fn check_successor(&self, next: &Self) -> Result<(), LedgerRefusal> {
-        match next.newest().faults.difference(&self.newest().faults).next() {
-            Some(fault) => {
-                Err(LedgerRefusal::Conflict(format!("the packs do not fit together: {fault}")))
-            }
+    pub(crate) fn check_successor(
+        &self,
+        next: &Self,
+        origin: &StatementOrigin,
+    ) -> Result<(), LedgerRefusal> {
+        if let Some(fault) = next.newest().faults.difference(&self.newest().faults).next() {
+            return Err(LedgerRefusal::Conflict(format!("the packs do not fit together: {fault}")));
+        }
+        if origin.can_share_codes {
+            return Ok(());
+        }
+        let shared = self.newest().set.list_shared_codes();
+        match next.newest().set.list_shared_codes().difference(&shared).next() {
+            Some(code) => Err(LedgerRefusal::Conflict(format!(
+                "a pack can take the code {code} from its ancestor after `bailiwick cluster finalize-upgrade`"
+            ))),
             None => Ok(()),
         }
     }

@@ -242,7 +242,7 @@ impl Ledger {
             }
         }
         let next = self.packs_after(change);
-        self.packs.check_successor(&next)?;
+        self.packs.check_successor(&next, origin)?;
         // A suspension could hide a loosening, and a new parent could lead a place out of a suspension.
         let suspensions =
             if self.keeps_lineage(change) { Vec::new() } else { self.suspensions_except(None) };

@@ -1,4 +1,5 @@
 //! The ledger in the messages of the public interface.
 
+pub(crate) mod guarantees;
 mod log;
 mod status;

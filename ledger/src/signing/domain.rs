@@ -83,10 +83,23 @@ impl DomainSigner {
 
     /// Signs a statement with the key of that number.
     pub fn sign_with_key(&self, number: u32, content: Content, now: UnixMillis) -> DomainStatement {
+        self.sign_body(
+            number,
+            &StatementBody { at_ms: now.0, content: Some(content), can_share_codes: false },
+        )
+    }
+
+    /// Signs a statement by which a pack may take a code from its ancestor. Release 0.4 would judge it differently.
+    pub fn sign_with_shared_codes(&self, content: Content, now: UnixMillis) -> DomainStatement {
+        let body = StatementBody { at_ms: now.0, content: Some(content), can_share_codes: true };
+        self.sign_body((self.read_number)(), &body)
+    }
+
+    fn sign_body(&self, number: u32, body: &StatementBody) -> DomainStatement {
         let key = self.find_key(number);
         let unsigned = DomainStatement {
             domain: self.domain.to_string(),
-            body: StatementBody { at_ms: now.0, content: Some(content) }.encode_to_vec(),
+            body: body.encode_to_vec(),
             signature: Vec::new(),
             key_number: key.public.number(),
         };

@@ -287,7 +287,7 @@ fn suspensions_and_a_key_s_statements_have_bounds() {
 fn a_change_of_a_domain_alone_keeps_its_time_when_control_takes_it_late() {
     let mut alone = TestCluster::new();
     let mut others =
-        TestCluster { ledger: alone.ledger.clone(), now: alone.now.plus_ms(48 * HOUR_MS) };
+        TestCluster { ledger: alone.ledger.clone(), now: alone.now.plus_ms(48 * HOUR_MS), ..alone };
     let cut = alone.ledger.position();
     let before = alone.now;
     let id = alone.draft_pack(&germany(3, "contextual")).unwrap();
@@ -308,4 +308,46 @@ fn a_change_of_a_domain_alone_keeps_its_time_when_control_takes_it_late() {
         rules.files().next().unwrap().version()
     };
     assert_eq!([before, before.plus_ms(HOUR_MS)].map(read_version), [2, 3]);
+}
+
+#[test]
+fn a_first_pack_takes_its_code_from_the_union_in_one_tightening() {
+    let mut cluster = TestCluster::new();
+    cluster.act("ada", suspension(Some("ES"))).unwrap();
+    let austria = germany(1, "explicit_only").replace("DE", "AT");
+    let id = cluster.draft_pack(&austria).unwrap();
+    cluster.take_steps(&id, "ada submit, ben approve").unwrap();
+    assert_eq!(cluster.answer_in("AT"), "profile_std@eu");
+    cluster.take_steps(&id, "ben activate").unwrap();
+    assert_eq!(cluster.answer_in("AT"), "explicit_only@eu");
+    cluster.settle();
+    assert_eq!(
+        ["AT", "IT"].map(|code| cluster.answer_in(code)),
+        ["explicit_only@eu", "profile_std@eu"]
+    );
+    let withdrawal = DraftChange::Withdraw { pack: "EU-AT".parse().unwrap(), version: 1 };
+    let id = cluster.draft(withdrawal, None).unwrap();
+    cluster.loosen(&id);
+    assert_eq!(cluster.answer_in("AT"), "profile_std@eu");
+}
+
+#[test]
+fn a_first_pack_with_a_lower_age_is_a_loosening() {
+    let mut cluster = TestCluster::new();
+    let id =
+        cluster.draft_pack(&EU_DE.replace("DE", "AT").replace("years = 16", "years = 14")).unwrap();
+    assert_refused(cluster.take_steps(&id, "ada submit, ben approve, ada activate"), "1 of 2");
+}
+
+#[test]
+fn a_statement_of_an_older_log_shares_no_code() {
+    let mut cluster = TestCluster { can_share_codes: false, ..TestCluster::empty() };
+    cluster.join("eu", &[EU, EU_DE]);
+    let austria = EU_DE.replace("DE", "AT");
+    assert_refused(cluster.supply("eu", &austria), "finalize-upgrade");
+    cluster.appoint_staff();
+    assert_refused(cluster.draft_pack(&austria), "finalize-upgrade");
+    let union = EU.replace("version = 2", "version = 3").replace("\"AT\"", "\"AT\", \"DE\"");
+    assert_refused(cluster.draft_pack(&union), "the code DE");
+    cluster.tighten(&germany(3, "contextual"));
 }

@@ -1,6 +1,7 @@
 //! Stories of a cluster with the domains `eu` and `us`. Ada, Ben and Cleo are the staff of `eu`.
 
 mod changes;
+mod guarantees;
 mod machines;
 mod owners;
 mod retention;
@@ -23,6 +24,8 @@ type StepResult<T = ()> = Result<T, LedgerRefusal>;
 struct TestCluster {
     ledger: Ledger,
     now: UnixMillis,
+    /// Whether statements are signed as in a log of version 14.
+    can_share_codes: bool,
 }
 
 fn key_of(name: &str) -> SigningKey {
@@ -68,7 +71,11 @@ fn assert_refused<T: std::fmt::Debug>(result: StepResult<T>, words: &str) {
 impl TestCluster {
     /// It is 1 July 2026.
     fn empty() -> Self {
-        Self { ledger: Ledger::default(), now: UnixMillis(1_782_900_000_000) }
+        Self {
+            ledger: Ledger::default(),
+            now: UnixMillis(1_782_900_000_000),
+            can_share_codes: true,
+        }
     }
 
     fn new() -> Self {
@@ -97,7 +104,12 @@ impl TestCluster {
 
     fn state(&mut self, domain: &str, content: Content) -> StepResult {
         self.now.0 += 1;
-        let entry = self.ledger.judge(&signer_of(domain).sign_statement(content, self.now))?;
+        let sign = if self.can_share_codes {
+            DomainSigner::sign_with_shared_codes
+        } else {
+            DomainSigner::sign_statement
+        };
+        let entry = self.ledger.judge(&sign(&signer_of(domain), content, self.now))?;
         self.ledger.record(entry)
     }
 

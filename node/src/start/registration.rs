@@ -302,7 +302,7 @@ impl NodeRegistrar {
     /// Makes a statement, unless this node's own ledger has or refuses it.
     async fn state_if_new(&self, content: Content) -> Result<(), Failure> {
         let client = &self.parts.control_client;
-        let statement = client.signer.sign_statement(content, (self.parts.context.clock)());
+        let statement = client.sign_statement(content, (self.parts.context.clock)());
         match self.parts.control.view().ledger.judge(&statement) {
             Err(LedgerRefusal::AlreadyStated) => return Ok(()),
             judged => judged?,

@@ -17,10 +17,17 @@ impl StaffView {
             "csrfToken": login.csrf_token,
             "isDev": login.dev_site.is_some(),
         });
-        let waiting = status.drafts.iter().filter(|draft| draft.state == "submitted").count();
+        let waiting =
+            Vec::from_iter(status.drafts.iter().filter(|draft| draft.state == "submitted"));
+        let waiting_path = match waiting.as_slice() {
+            [only] => format!("/console/drafts/{}", only.id),
+            _ => "/console/drafts".to_owned(),
+        };
         let content = html! {
             #session data-session=(session) {
-                @if waiting > 0 { a.waiting href="/console/drafts" { "Drafts that wait for approval: " (waiting) } }
+                @if !waiting.is_empty() {
+                    a.waiting href=(waiting_path) { "Drafts that wait for approval: " (waiting.len()) }
+                }
                 span { b { (login.name) } " · domain " b { (status.domain) } }
                 a #signer href="/console/keys" { "Your key" }
                 @if let Some(site) = &login.dev_site { a href={ (site) "/staff" } { "Switch person" } }

@@ -45,7 +45,7 @@ fn the_text_of_staff_stays_text() {
     for page in [
         render_places(&view, &query),
         render_pack(&view, file.unwrap(), None),
-        render_editor(&view, file, None),
+        render_editor(&view, file),
         render_draft(&view, &view.status.drafts[0], file, None),
         render_suspensions(&view, &query),
         render_trial(&view, &query),
@@ -86,7 +86,7 @@ fn the_check_tells_the_kind_of_change_or_the_line() {
 #[test]
 fn withdrawn_and_later_versions_use_up_a_number_but_are_no_base() {
     let view = build_view();
-    assert!(render_editor(&view, view.law.find_current("MX"), None).contains("version = 4\n"));
+    assert!(render_editor(&view, view.law.find_current("MX")).contains("version = 4\n"));
     assert_eq!(
         find_base_version(&view.status.packs, &PackFile::parse(&write_pack(4, "all")).unwrap()),
         Some(1)

@@ -113,6 +113,10 @@ pub struct StatementBody {
     /// The time by the domain's own clocks. The leader may stand in another domain, so its time does not count.
     #[prost(int64, tag = "1")]
     pub at_ms: i64,
+    /// Whether a pack may take a code from its ancestor. From log version 14 on. The statement says so itself, since it is
+    /// also judged outside the log: in a snapshot, and in a domain's own order.
+    #[prost(bool, tag = "12")]
+    pub can_share_codes: bool,
     #[prost(oneof = "statement_body::Content", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub content: ::core::option::Option<statement_body::Content>,
 }

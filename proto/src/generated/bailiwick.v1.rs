@@ -9122,6 +9122,41 @@ pub struct DraftEffect {
     #[prost(message, optional, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub expiring: ::core::option::Option<ExpiringData>,
+    /// The guarantees that the draft would end, each with a counterexample.
+    #[prost(message, repeated, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub ended_guarantees: ::prost::alloc::vec::Vec<GuaranteeCheck>,
+    /// The places that the draft would leave STRICT, and the codes that its pack would miss, in sentences.
+    #[prost(string, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A claim about the packs, tried on every combination of inputs.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuaranteeCheck {
+    /// For example `EU-DE/parent`.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub id: ::prost::alloc::string::String,
+    /// The place whose residents and visitors the claim is about.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::prost::alloc::string::String,
+    /// The claim as a sentence.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub claim: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub citation: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub holds: bool,
+    /// A made-up request that breaks the claim, in words.
+    #[prost(string, optional, tag = "6")]
+    pub counterexample: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

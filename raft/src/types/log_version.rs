@@ -113,6 +113,8 @@ impl LogVersion {
     pub const SHOP: Self = Self(14);
     /// An impression keeps the reason of its card.
     pub const CARD_REASONS: Self = Self(14);
+    /// A pack takes a code from its ancestor.
+    pub const SHARED_CODES: Self = Self(14);
     /// A domain can close.
     pub const CLOSED_DOMAINS: Self = Self(14);
     /// A purchase keeps the line of its order, a browser only claims a line, and revenue has no buyers.

@@ -103,8 +103,7 @@ async fn show_editor(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
         }
         _ => None,
     };
-    let without = query.get("without").and_then(|place| place.parse().ok());
-    caller.render(move || pages::render_editor(&view, base.as_ref(), without.as_ref())).await
+    caller.render(move || pages::render_editor(&view, base.as_ref())).await
 }
 
 async fn show_draft(caller: LoggedIn, Path(id): Path<String>) -> PageResult {

@@ -76,6 +76,11 @@ pub(super) fn describe_effect(effect: &v1::DraftEffect) -> Vec<String> {
         lines.push(format!("  {count:>8}  {place:<6} {before} -> {after}"));
     }
     lines.extend(bailiwick_pages::console::describe_expiring(effect));
+    lines.extend(effect.warnings.iter().map(|warning| format!("warning: {warning}")));
+    for ended in &effect.ended_guarantees {
+        lines.push(format!("warning: this ends a guarantee: {} ({})", ended.claim, ended.citation));
+        lines.push(format!("  Counterexample: {}", ended.counterexample()));
+    }
     let missing = effect.incomplete_nodes.iter();
     lines.extend(missing.map(|node| format!("warning: the counts lack decisions of node {node}")));
     lines

@@ -110,7 +110,11 @@ pub(super) fn find_later_version(
     let is_hosting = |statement: StaffStatement| {
         matches!(statement.action, StaffAction::Draft { change: DraftChange::Host { .. }, .. })
     };
-    let source = match StatementBody::decode(statement.body.as_slice()).ok()?.content? {
+    let body = StatementBody::decode(statement.body.as_slice()).ok()?;
+    if body.can_share_codes {
+        return Some((LogVersion::SHARED_CODES, "statements that let packs share a code"));
+    }
+    let source = match body.content? {
         Content::Node(node) => {
             return NodeRecord::from_proto(&node)?.has_host_name().then_some(machines);
         }
@@ -185,18 +189,21 @@ mod tests {
         let drain = Some(Change::Drain("a".into()));
         let body = StatementBody {
             content: Some(Content::Machine(MachineChange { change: drain })),
-            at_ms: 0,
+            ..Default::default()
         };
         let machine = DomainStatement { body: body.encode_to_vec(), ..Default::default() };
         let limits = "[[limits]]\npair_support_min = 9\ncite = 'none'\nstatus = 'firm'\n";
         let source = format!("{}\n{limits}", include_str!("../../../../deploy/policies/US.toml"));
         let content = Some(Content::PackFile(bailiwick_proto::store::PutPack { source }));
-        let body = StatementBody { content, at_ms: 0 }.encode_to_vec();
+        let body = StatementBody { content, ..Default::default() }.encode_to_vec();
+        let content = Some(Content::Start("1".into()));
+        let start = StatementBody { content, at_ms: 0, can_share_codes: true }.encode_to_vec();
         for (change, needed) in [
             (Command::Statement(statement), 4),
             (Command::Circle(claim), 5),
             (Command::Statement(machine), 6),
             (Command::Statement(DomainStatement { body, ..Default::default() }), 7),
+            (Command::Statement(DomainStatement { body: start, ..Default::default() }), 14),
         ] {
             let command =
                 ControlCommand { format: 1, at_ms: 0, change: Some(change) }.encode_to_vec();

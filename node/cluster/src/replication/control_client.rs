@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::GroupId;
+use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::control_command::Change;
+use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{ControlCommand, ControlOutcome, DomainStatement};
+use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -50,6 +52,17 @@ impl ControlClient {
         let applied = self.group.wait_applied(done.log_index, PROPOSE_TIMEOUT).await;
         // The change is made. A failure of kind `unavailable` would say that it is not.
         Ok(applied.map_err(|_| GroupError::Uncertain { group: GroupId::Control })?)
+    }
+
+    /// Signs a statement, under the newest rules for packs that all members know.
+    pub fn sign_statement(&self, content: Content, now: UnixMillis) -> DomainStatement {
+        let can_change_packs =
+            matches!(content, Content::PackFile(_) | Content::Staff(_) | Content::Start(_));
+        if can_change_packs && self.group.require_log_version(LogVersion::SHARED_CODES).is_ok() {
+            self.signer.sign_with_shared_codes(content, now)
+        } else {
+            self.signer.sign_statement(content, now)
+        }
     }
 
     /// Proposes a statement once.

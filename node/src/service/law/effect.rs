@@ -1,5 +1,5 @@
-//! The effect of a draft: on the worked cases, on the decisions that all nodes of the domain have logged, and on its
-//! stored data.
+//! The effect of a draft: on the guarantees and the worked cases, on the decisions that all nodes of the domain have
+//! logged, and on its stored data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,13 +35,16 @@ impl LawService {
     ) -> Result<v1::DraftEffect, Failure> {
         asked.check()?;
         let request = ReplayRequest { draft: asked.id, days: asked.days.unwrap_or(DAYS_DEFAULT) };
-        let mut effect = self.compare_with_draft(&request.draft).await?.compare_cases();
+        let comparison = self.compare_with_draft(&request.draft).await?;
+        let today = self.today();
+        let compared = self.offload.call(move || comparison.compare_packs(today));
+        let mut effect = compared.await.map_err(Failure::broken)?;
         let ledger = self.rollout.ledger();
         let nodes = Vec::from_iter(
             ledger.nodes().keys().filter(|node| node.domain == *self.context.domain()),
         );
         let replays = Vec::from_iter(nodes.iter().map(|node| self.fetch_replay(node, &request)));
-        let day = effect.as_of.parse().unwrap_or(self.today());
+        let day = effect.as_of.parse().unwrap_or(today);
         let times = ledger.retention_with_draft(self.context.domain(), &request.draft)?;
         let counting = timeout(CALL_TIMEOUT, self.upkeep.estimate_due(Some((times.into(), day))));
         let (parts, expiring) = futures::join!(join_all(replays), counting);

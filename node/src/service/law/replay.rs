@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     ApplicableLaw, Decision, DecisionInput, PackSet, decide, decide_with, decision_to_cells,
-    shipped_cases,
+    describe_gaps, list_ended_guarantees, shipped_cases,
 };
+use bailiwick_ledger::guarantee_to_proto;
 use bailiwick_node_users::decision_log::folder::{list_logs, list_record_files};
 use bailiwick_node_users::decision_log::{LoggedRecord, record_to_input, visit_records};
 use bailiwick_proto::peer::ReplayedGroup;
@@ -115,8 +116,21 @@ impl LawComparison {
         Self { laws, day, resolved: HashMap::new() }
     }
 
+    /// Returns the part of the effect that follows from the packs alone.
+    pub(super) fn compare_packs(&self, today: Date) -> v1::DraftEffect {
+        let [old, new] = &self.laws;
+        let ended = list_ended_guarantees(old, new, today).into_iter();
+        v1::DraftEffect {
+            ended_guarantees: ended
+                .map(|(guarantee, example)| guarantee_to_proto(&guarantee, Some(example)))
+                .collect(),
+            warnings: describe_gaps(old, new, today),
+            ..self.compare_cases()
+        }
+    }
+
     /// Tries the worked cases. One from before the change is tried as of the change's day.
-    pub(super) fn compare_cases(&self) -> v1::DraftEffect {
+    fn compare_cases(&self) -> v1::DraftEffect {
         let mut effect = v1::DraftEffect { as_of: self.day.to_string(), ..Default::default() };
         for case in shipped_cases() {
             let input = DecisionInput { date: case.input.date.max(self.day), ..case.input };

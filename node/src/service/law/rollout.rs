@@ -98,7 +98,7 @@ impl LawRollout {
             Content::Staff(signed) => ledger.check_bounds(self.context.domain(), signed, now),
             _ => Ok(()),
         };
-        let statement = self.client.signer.sign_statement(content, now);
+        let statement = self.client.sign_statement(content, now);
         match ledger.judge(&statement).and(bounded) {
             Ok(()) => Ok(Some(statement)),
             Err(LedgerRefusal::AlreadyStated) => Ok(None),

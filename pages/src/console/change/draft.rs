@@ -24,7 +24,9 @@ pub fn render_draft(
     let is_open = view.is_open(draft);
     let (old, new) = if draft.kind == "withdraw" { (file, base) } else { (base, file) };
     let terms = match file {
-        Some(file) if is_open && draft.kind == "pack" => preview_version(&view.law, file).ok(),
+        Some(file) if is_open && draft.kind == "pack" => {
+            preview_version(&view.law, file).ok().map(|preview| preview.list_changes())
+        }
         _ => None,
     };
     let is_moving = matches!(draft.state.as_str(), "spreading" | "scheduled");
@@ -38,6 +40,11 @@ pub fn render_draft(
         @if let (Some(file), Some(_)) = (file, &terms) { (render_successor(&view.law, file)) }
         .columns data-changes-at=[is_moving.then(|| if draft.state == "spreading" { "" } else { draft.starts_at() })] {
             div {
+                @if is_open { (render_panel("Its effect", html! {
+                    #effect data-path={ "/console/drafts/" (draft.id) "/effect" } {
+                        p.muted { "Checking the guarantees, and replaying the decisions of the last days…" }
+                    }
+                })) }
                 (render_panel("The change", html! {
                     (render_stated_grounds(draft))
                     (render_differences(old, new))
@@ -46,11 +53,6 @@ pub fn render_draft(
                     }
                     @if let Some(file) = file { (render_source(file)) }
                 }))
-                @if is_open { (render_panel("Its effect", html! {
-                    #effect data-path={ "/console/drafts/" (draft.id) "/effect" } {
-                        p.muted { "Replaying the decisions of the last days…" }
-                    }
-                })) }
             }
             div {
                 (render_panel("Progress", html! { (render_progress(view, draft)) (render_next_step(draft)) }))

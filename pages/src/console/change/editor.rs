@@ -1,13 +1,13 @@
 //! The editor of a pack file, and the checks that run while a person types.
 
 use bailiwick_core::ids::Jurisdiction;
-use bailiwick_core::policy::{FieldChange, PACK_FIELDS, PackFile, PlaceChange, StrictnessChange};
+use bailiwick_core::policy::{FieldChange, PACK_FIELDS, PackFile, StrictnessChange};
 use maud::html;
 
 use super::rule_form::render_rule_form;
-use super::short_codes::{list_free_codes, render_kept_codes, write_codes};
 use crate::console::law::diff::{
-    preview_version, render_changed_sentences, render_successor, render_term_changes,
+    VersionPreview, preview_version, render_changed_sentences, render_successor,
+    render_term_changes,
 };
 use crate::console::parts::{SigningForm, render_grounds, render_intro, render_panel};
 use crate::console::text::{name_code, name_place};
@@ -15,17 +15,12 @@ use crate::console::{LawView, StaffView};
 
 const PROBLEMS_SHOWN_MAX: usize = 20;
 
-/// Renders the editor, with the next version of `base` or with the outline of a new pack. The next version leaves the
-/// codes of the place `without` to a pack of its own.
-pub fn render_editor(
-    view: &StaffView,
-    base: Option<&PackFile>,
-    without: Option<&Jurisdiction>,
-) -> String {
+/// Renders the editor, with the next version of `base` or with the outline of a new pack.
+pub fn render_editor(view: &StaffView, base: Option<&PackFile>) -> String {
     match base {
         Some(file) => {
             let subject = format!("the next pack of {}.", name_place(file));
-            render_source_form(view, &subject, &write_next_version(view, file, without))
+            render_source_form(view, &subject, &write_next_version(view, file))
         }
         None => render_source_form(view, "a new pack.", &outline_pack(&view.law)),
     }
@@ -37,10 +32,15 @@ pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
     let name = name_code(place.as_str());
     let larger = place.prefixes().filter(|code| law.find_current(code).is_some());
     let parent = larger.max_by_key(|code| code.len()).unwrap_or_default();
+    // A part with a pack of its own keeps its codes.
+    let mut codes = place.list_other_codes();
+    for file in law.list_places().into_iter().filter(|file| !place.is_within(file.pack())) {
+        codes.retain(|code| code != file.pack() && !file.codes().contains(code));
+    }
     let source = format!(
         "schema = 2\npack = \"{place}\"\nversion = 1\ntitle = \"{name}\"\ninherits = \"{parent}\"\n\
-         {}effective_from = {}\n",
-        write_codes(list_free_codes(law, place).iter()),
+         codes = {}\neffective_from = {}\n",
+        serde_json::json!(Vec::from_iter(codes.iter().map(Jurisdiction::as_str))),
         law.today
     );
     render_source_form(view, &format!("the first pack of {name}."), &source)
@@ -86,7 +86,7 @@ fn outline_pack(law: &LawView) -> String {
 }
 
 /// Gives a file the next free number, and a first day that is not past. Its other lines stay.
-fn write_next_version(view: &StaffView, file: &PackFile, without: Option<&Jurisdiction>) -> String {
+fn write_next_version(view: &StaffView, file: &PackFile) -> String {
     let used = view.status.packs.iter().filter(|stored| stored.pack == file.pack().as_str());
     let next = used.map(|stored| stored.version).max().unwrap_or(0).saturating_add(1);
     let rewrite = |line: &str| match line.split_once('=').map(|(key, _)| key.trim()) {
@@ -94,9 +94,6 @@ fn write_next_version(view: &StaffView, file: &PackFile, without: Option<&Jurisd
         Some("effective_from") => {
             format!("effective_from = {}\n", file.effective_from().max(view.law.today))
         }
-        Some("codes") if without.is_some() => write_codes(
-            file.codes().iter().filter(|code| !without.is_some_and(|it| code.is_within(it))),
-        ),
         _ => format!("{line}\n"),
     };
     file.text().trim_start_matches('\u{feff}').lines().map(rewrite).collect()
@@ -108,20 +105,20 @@ type SourceProblem = (Option<usize>, String);
 fn check_source(
     law: &LawView,
     source: &str,
-) -> Result<(PackFile, Vec<PlaceChange>), Vec<SourceProblem>> {
+) -> Result<(PackFile, VersionPreview), Vec<SourceProblem>> {
     let file = PackFile::parse(source).map_err(|errors| {
         Vec::from_iter(errors.0.iter().map(|error| {
             let text = format!("{}: {}", error.field, error.message);
             (Some(error.line), text.trim_start_matches(": ").to_owned())
         }))
     })?;
-    let changes = preview_version(law, &file).map_err(|faults| {
+    let preview = preview_version(law, &file).map_err(|faults| {
         Vec::from_iter(faults.iter().map(|fault| {
             let is_here = fault.pack == file.pack().as_str() && fault.version == file.version();
             (is_here.then_some(fault.line), fault.to_string())
         }))
     })?;
-    Ok((file, changes))
+    Ok((file, preview))
 }
 
 /// Renders the part of the editor that tells the faults of `source`, or what it would change.
@@ -134,8 +131,9 @@ pub fn render_check(law: &LawView, source: &str) -> String {
                 p { (text) }
             } } }
         },
-        Ok((file, changes)) => html! {
-            @if let Some(warning) = render_kept_codes(law, &file) { (warning) }
+        Ok((file, preview)) => html! {
+            @let changes = preview.list_changes();
+            (preview.render_warnings())
             @match FieldChange::combine_all(changes.iter().flat_map(|change| &change.fields)) {
                 StrictnessChange::Same => { p.alert.calm { b { "The file is sound. " } "It changes no answer." } }
                 StrictnessChange::Tightening => { p.alert.calm { b { "A tightening. " } "It needs one approver." } }

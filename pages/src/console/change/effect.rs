@@ -1,8 +1,9 @@
-//! The effect of a draft on logged decisions and on the worked cases.
+//! The effect of a draft on guarantees, on logged decisions and on the worked cases.
 
 use bailiwick_proto::v1;
 use maud::html;
 
+use crate::console::law::diff::render_ended_guarantee;
 use crate::console::parts::{render_named_variant, render_table};
 
 /// A longer list of cases begins folded.
@@ -25,6 +26,8 @@ pub fn describe_expiring(effect: &v1::DraftEffect) -> Option<String> {
 pub fn render_effect(effect: &v1::DraftEffect) -> String {
     let changed: u64 = effect.changed_decisions.iter().map(|group| group.count).sum();
     let part = html! {
+        @for warning in &effect.warnings { p.alert { (warning) } }
+        @for ended in &effect.ended_guarantees { (render_ended_guarantee(&ended.claim, ended.counterexample())) }
         .figures {
             p {
                 strong {

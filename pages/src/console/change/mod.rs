@@ -7,5 +7,4 @@ pub(super) mod effect;
 pub(super) mod keys;
 pub(super) mod log;
 pub(super) mod rule_form;
-mod short_codes;
 pub(super) mod suspensions;

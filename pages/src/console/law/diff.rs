@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bailiwick_core::policy::{
     FieldChange, LawSentence, PackFile, PackSet, PackSetError, PackSource, PlaceChange,
-    StrictnessChange, diff_sets,
+    StrictnessChange, describe_gaps, diff_sets, list_ended_guarantees,
 };
+use jiff::civil::Date;
 use maud::{Markup, html};
 use similar::{ChangeTag, TextDiff};
 
@@ -70,18 +71,44 @@ pub(in crate::console) fn render_successor(law: &LawView, file: &PackFile) -> Ma
     } } }
 }
 
-/// Compares the law with and without a further version. Faults that the packs had before don't count.
+/// The law without and with a further version.
+pub(in crate::console) struct VersionPreview {
+    old: PackSet,
+    new: PackSet,
+    today: Date,
+}
+
+impl VersionPreview {
+    pub(in crate::console) fn list_changes(&self) -> Vec<PlaceChange> {
+        diff_sets(&self.old, &self.new, self.today)
+    }
+
+    pub(in crate::console) fn render_warnings(&self) -> Markup {
+        html! {
+            @for warning in describe_gaps(&self.old, &self.new, self.today) { p.alert { (warning) } }
+            @for (guarantee, example) in list_ended_guarantees(&self.old, &self.new, self.today) {
+                (render_ended_guarantee(&guarantee.describe_claim(), &example))
+            }
+        }
+    }
+}
+
+pub(in crate::console) fn render_ended_guarantee(claim: &str, counterexample: &str) -> Markup {
+    html! { p.alert { b { "This ends a guarantee: " } (claim) br; b { "Counterexample: " } (counterexample) } }
+}
+
+/// Compiles the law with and without a further version. Faults that the packs had before don't count.
 pub(in crate::console) fn preview_version(
     law: &LawView,
     file: &PackFile,
-) -> Result<Vec<PlaceChange>, Vec<PackSetError>> {
+) -> Result<VersionPreview, Vec<PackSetError>> {
     let [(old, known), (new, mut faults)] = [None, Some(file)].map(|added| {
         PackSet::compile_lenient(
             law.packs.packs().chain(added).map(|file| PackSource::Read(file.clone().into())),
         )
     });
     faults.retain(|fault| !known.contains(fault));
-    if faults.is_empty() { Ok(diff_sets(&old, &new, law.today)) } else { Err(faults) }
+    if faults.is_empty() { Ok(VersionPreview { old, new, today: law.today }) } else { Err(faults) }
 }
 
 pub(in crate::console) fn render_term_changes(changes: &[PlaceChange]) -> Markup {
