@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { request } from "playwright-core";
 
@@ -108,8 +109,7 @@ test("the public sees the draft, and no person", async (t) => {
 });
 
 test("a colleague sees the effect, approves and starts it", async () => {
-  await ben.reload();
-  await follow(ben, "Drafts that wait for approval: 1");
+  await follow(ben, "Drafts");
   await audit(ben, "drafts");
   await follow(ben, "EU-DE version 3");
   await see(ben, "#effect .figures", /^0 of [1-9]\d* decisions/);
@@ -290,25 +290,6 @@ test("an officer answers a request for access, erases, and gets the certificate"
   assert.equal(await auditFile(certificate, "certificate"), 1, "it prints on one page");
 });
 
-async function barProfilingBelow16() {
-  await ada.getByLabel("For people below").fill("16");
-  await ada.getByLabel("The law behind it").fill('Order "16"');
-  await see(ada, "#sentence", "For people below 16: a list may use the context only.");
-  await press(ada, "Add the rule");
-}
-
-async function passDraft(...approvers) {
-  await ada.getByLabel("Reason").fill("An order demands it.");
-  await ada.getByLabel("Citation").fill("Order 16");
-  await sign(ada, "Sign the draft", "draft");
-  await sign(ada, "Submit for approval", "submitted");
-  for (const page of approvers) {
-    await page.goto(ada.url());
-    await sign(page, "Sign the approval");
-  }
-  await sign(approvers.at(-1), "Activate", "active");
-}
-
 async function tryChildIn(place) {
   await ben.goto(`${origin}/console/try?home=${place}&location=${place}&age_band=15&consent=parental`);
   await see(ben, "#variant", "Context only");
@@ -320,27 +301,68 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await follow(ada, "France");
   await see(ada, ".panel", "Events are kept at most");
   await follow(ada, "New version");
-  await barProfilingBelow16();
+  await ada.getByLabel("For people below").fill("16");
+  await ada.getByLabel("The law behind it").fill('Order "16"');
+  await see(ada, "#sentence", "For people below 16: a list may use the context only.");
+  await press(ada, "Add the rule");
   await see(ada, "#check", "A tightening");
-  await passDraft(ben);
+  await sign(ada, "Sign the draft", "draft");
+  await sign(ada, "Submit for approval", "submitted");
+  await ben.goto(ada.url());
+  await sign(ben, "Sign the approval", "approved");
+  await sign(ben, "Activate", "active");
   await tryChildIn("EU-FR");
 });
 
-test("an officer does the same in Austria, which has no pack and whose code the union has", async () => {
-  const beginDraft = async () => {
-    await follow(ada, "Drafts");
-    await ada.locator("select[name=pack]").selectOption({ label: "Austria (EU-AT)" });
-    await press(ada, "Open the editor");
-  };
-  await beginDraft();
-  await follow(ada, "take it out of that pack");
-  await see(ada, "#check", "It needs");
-  await passDraft(...((await ada.locator("#check").textContent()).includes("one approver") ? [ben] : [ben, cleo]));
-  await beginDraft();
-  await barProfilingBelow16();
-  await see(ada, "#check", "two approvers");
-  await passDraft(ben, cleo);
+test("the same in Austria, which has no pack, takes one approver and twelve clicks, and no request is STRICT", async () => {
+  const child = runDev(folder, "token", "--sub", "toni", "--home", "AT", "--age", "15").stdout.trim();
+  const decisions = [];
+  const askAsChild = async () => decisions.push((await callAsUser("POST", "/v1/recommendations", {}, child)).decision);
+  let isDone = false;
+  const asking = (async () => {
+    while (!isDone) await Promise.all([askAsChild(), sleep(50)]);
+  })();
+  const place = ada.locator("select[name=pack]");
+  const clicks = [
+    () => follow(ada, "Drafts"),
+    () => place.focus(),
+    () => place.selectOption({ label: "Austria (EU-AT)" }),
+    () => Promise.all([ada.waitForEvent("load"), press(ada, "Open the editor")]),
+    () => ada.getByLabel("For people below").fill("16"),
+    () => ada.getByLabel("The law behind it").fill('Order "16"'),
+    () => press(ada, "Add the rule").then(() => see(ada, "#check", "one approver")),
+    () => sign(ada, "Sign the draft", "draft"),
+    () => sign(ada, "Submit for approval", "submitted"),
+    () => ben.goto(`${origin}/console`).then(() => follow(ben, "Drafts that wait for approval: 1")),
+    () => sign(ben, "Sign the approval", "approved"),
+    () => sign(ben, "Activate", "active"),
+  ];
+  try {
+    for (const click of clicks) await click();
+  } finally {
+    isDone = true;
+    await asking;
+  }
+  await askAsChild();
+  assert.ok(clicks.length <= 12);
+  assert.deepEqual(decisions.filter(({ variant }) => variant !== "contextual"), []);
+  assert.ok(decisions[0].reason_codes.includes("PARENTAL_REQUIRED"));
+  assert.ok(decisions.at(-1).reason_codes.includes("CONSENT_NO_EFFECT"));
   await tryChildIn("AT");
+});
+
+test("a draft that profiles children and leaves a place STRICT warns its author and its approver", async () => {
+  await ada.goto(`${origin}/console/drafts/new?pack=EU-DE`);
+  await ada.fill("#source", (await ada.inputValue("#source")).replace("years = 16", "years = 14").replace('["DE"]', "[]"));
+  const warnings = [/ends a guarantee: No user in Germany.*under 16.*a user of age 14/, "Germany (DE) would be STRICT"];
+  for (const words of warnings) await see(ada, "#check .alert", words);
+  await ada.getByLabel("Reason").fill("Marketing asks for it.");
+  await ada.getByLabel("Citation").fill("None");
+  await sign(ada, "Sign the draft", "draft");
+  await ben.goto(ada.url());
+  for (const words of warnings) await see(ben, "#effect .alert", words);
+  await audit(ben, "counterexample");
+  await sign(ben, "Discard the draft", "discarded");
 });
 
 test("an officer hands a regulator last month's report, and this month's has the day's work", async () => {
