@@ -3,6 +3,7 @@
 import { startDesk } from "./desk.js";
 import { find } from "./elements.js";
 import { ProductsPage } from "./products.js";
+import { startShopForm } from "./shop-form.js";
 import { forgetKey, openKey, signForm } from "./signing.js";
 
 const TYPING_PAUSE_MS = 250;
@@ -174,6 +175,7 @@ if (find("#source")) startEditor(find("#source"));
 if (find("#rule")) startRuleForm(find("#rule"), find("#source"));
 if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });
 if (find("#products")) new ProductsPage(callRouter).start();
+if (find("#shop-form")) startShopForm(find("#shop-form"), callRouter);
 if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#trial")) startTrial(find("#trial"));
 if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);

@@ -33,12 +33,13 @@ const ELEMENTS_SCRIPT: Asset = embed!("elements.js", "text/javascript");
 const PRODUCTS_SCRIPT: Asset = embed!("products.js", "text/javascript");
 const CATALOG_SCRIPT: Asset = embed!("catalog.js", "text/javascript");
 const ROW_EDITOR_SCRIPT: Asset = embed!("row-editor.js", "text/javascript");
+const SHOP_FORM_SCRIPT: Asset = embed!("shop-form.js", "text/javascript");
 const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 /// `<bailiwick-row>`, for the pages of other sites. `npm run build` in `clients/typescript` writes it.
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 13] = [
+pub const ASSETS: [Asset; 14] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
@@ -51,6 +52,7 @@ pub const ASSETS: [Asset; 13] = [
     ELEMENTS_SCRIPT,
     PRODUCTS_SCRIPT,
     CATALOG_SCRIPT,
+    SHOP_FORM_SCRIPT,
     ROW_EDITOR_SCRIPT,
 ];
 

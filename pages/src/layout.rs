@@ -37,6 +37,7 @@ impl SiteKind {
                 ("/console/log", "Log"),
                 ("/console/requests", "Requests"),
                 ("/console/audit", "Regulator"),
+                ("/console/shop", "Shop"),
                 ("/console/products", "Products"),
                 ("/console/report", "Report"),
                 ("/console/cluster", "Cluster"),

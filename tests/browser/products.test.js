@@ -1,4 +1,4 @@
-// A seller uses the console's page Products, against a real cluster with a small catalog.
+// A seller uses the console's pages Products and Shop, against a real cluster with a small catalog.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -194,4 +194,48 @@ test("a missing scope is named, and the console passes on no other route", async
   const origin = new URL(editor.url()).origin;
   assert.equal((await editor.request.get(`${origin}/console/v1/policies`)).status(), 404);
   assert.equal((await editor.request.put(`${origin}/console/v1/rows/forged`, { data: { kind: "new" } })).status(), 403);
+});
+
+test("the form Shop saves the company and a text, and keeps a colleague's change", async (t) => {
+  const page = await visit(t, "");
+  await page.getByRole("link", { name: "Shop", exact: true }).click();
+  await page.getByRole("link", { name: "Deutsch" }).click();
+  await page.waitForURL(/language=de/);
+  const fr = { "reason.popular": "Meilleure vente" };
+  await callApi("PUT", "shop", { name: "Velo", contact: "privacy@velo.example", texts: { fr } });
+  const saveShop = async (answer) => {
+    await page.getByRole("button", { name: "Save" }).click();
+    await see(page, "#shop-form output", answer);
+  };
+  await page.getByLabel("Name of the company").fill(MARKUP);
+  await page.getByLabel("Logo", { exact: true }).fill("javascript:alert(1)");
+  await saveShop("logo must be an https or http URL");
+  await page.getByLabel("Logo", { exact: true }).fill("");
+  await page.locator("summary", { hasText: "Reasons" }).click();
+  const de = { "reason.popular": `</textarea>${MARKUP}` };
+  await page.getByLabel("reason.popular").fill(de["reason.popular"]);
+  await saveShop("Saved.");
+  assert.deepEqual(await callApi("GET", "shop"), { name: MARKUP, contact: "privacy@velo.example", texts: { de, fr } });
+  await page.reload();
+  await page.locator("summary", { hasText: "1 replaced" }).click();
+  assert.equal(await page.getByLabel("reason.popular").inputValue(), de["reason.popular"]);
+  assert.equal(await page.locator("main img").count(), 0);
+  await auditPage(page, "shop-form", true);
+});
+
+test("an officer sees the title and the reason of a contested card", async (t) => {
+  const bearer = runDev(folder, "token", "--sub", "carla", "--home", "DE", "--age", "18+").stdout.trim();
+  const callAsShopper = async (method, path, message) => {
+    const headers = { authorization: `Bearer ${bearer}`, "x-request-timeout-ms": "30000" };
+    assert.equal((await fetch(`${cluster.edge}/v1/${path}`, { method, headers, body: JSON.stringify(message) })).status, 200);
+  };
+  await callAsShopper("PUT", "me/consent", { consent: "granted" });
+  const impression = { id: "2", kind: "impression", item: "pad-1", reason: "you_viewed", reason_item: "mug" };
+  await callAsShopper("POST", "events", { events: [{ id: "1", kind: "view", item: "mug" }, impression] });
+  for (const item of ["pad-1", "pad-2"]) await callAsShopper("POST", "me/complaints", { text: "Why?", item });
+  const page = await visit(t, "");
+  await page.getByRole("link", { name: "Requests" }).click();
+  await see(page, "#cases", `Alpine pad (pad-1). The reason on its card: “Because you viewed ${MARKUP}”`);
+  await see(page, "#cases", "Birch pad (pad-2). No reason was recorded.");
+  await auditPage(page, "complaint", true);
 });

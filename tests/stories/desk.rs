@@ -29,7 +29,7 @@ async fn run_user(words: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-async fn connect_officer(at: &str, home: &str) -> ApiClient {
+pub async fn connect_officer(at: &str, home: &str) -> ApiClient {
     let args = cluster().await.token_args("olga", home);
     connect(
         at,

@@ -23,7 +23,9 @@ mod merge;
 mod orders;
 mod person;
 mod policy_model;
+mod reasons;
 mod report;
+mod shop;
 
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};

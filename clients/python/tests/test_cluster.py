@@ -179,6 +179,15 @@ def test_a_misspelled_field_is_refused(client):
             client.for_user(None).recommend(request)
 
 
+def test_a_shop_that_was_read_can_be_changed_and_written(client):
+    texts = {"de": {"reason.popular": "Bestseller"}}
+    client.put_shop({"name": "Velo", "texts": texts})
+    shop = client.get_shop()
+    shop.name = "Velo GmbH"
+    assert client.put_shop(shop).to_dict() == {"name": "Velo GmbH", "texts": texts}
+    assert client.get_shop("fr").to_dict()["texts"] == {}
+
+
 def test_short_calls_change_stock_and_rows(client):
     client.put_items([Item(item=item, attributes={"grams": 3}) for item in ("peg-1", "peg-2")])
     user = client.for_user(42, home="DE")

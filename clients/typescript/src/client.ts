@@ -157,6 +157,16 @@ export class Bailiwick extends EventTarget {
     return this.#transport.call("POST", "/v1/tokens", { guest: this.#options.user?.guest, ...request });
   }
 
+  /** Returns the shop of the edge's domain, with the texts of one language or of all. */
+  getShop(language = ""): Promise<Schemas["Shop"]> {
+    return this.#transport.call("GET", `/v1/shop?language=${encodeURIComponent(language)}`);
+  }
+
+  /** Replaces the shop. It needs a server key with the scope `items:write`. */
+  putShop(shop: Schemas["Shop"]): Promise<Schemas["Shop"]> {
+    return this.#transport.call("PUT", "/v1/shop", shop);
+  }
+
   /** Stops watching the page, and sends the waiting events. */
   async close(): Promise<void> {
     this.#listeners.abort();

@@ -12,6 +12,7 @@ mod law;
 mod parts;
 mod products;
 mod report;
+mod shop_form;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -35,5 +36,6 @@ pub use law::public::{render_public_draft, render_public_law, render_public_pack
 pub use law::trial::render_trial;
 pub use products::render_products;
 pub use report::render_report;
+pub use shop_form::render_shop_form;
 pub use text::{format_time, reveal_controls};
 pub use view::{LawView, PageQuery, StaffLogin, StaffView, find_base_version};

@@ -354,7 +354,7 @@ pub struct ShopTexts {
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetShopRequest {
-    /// Only the texts of this language. `de-AT` includes those of `de`.
+    /// Only the texts of this language. `de-AT` means `de`.
     #[prost(string, optional, tag = "1")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use prost::Message as _;
 
 use super::text::{shorten_for_message, validate_prose, validate_text};
-use super::{ValidationResult, check_len, validate_optional};
+use super::{ValidationResult, validate_optional};
 use crate::failure::Failure;
 use crate::v1;
 
@@ -13,8 +13,7 @@ const NAME_CHARS_MAX: usize = 200;
 const URL_BYTES_MAX: usize = 2048;
 const KEY_BYTES_MAX: usize = 128;
 const TEXT_BYTES_MAX: usize = 4096;
-const TAG_BYTES_MAX: usize = 35;
-const LANGUAGES_MAX: usize = 64;
+
 /// The texts of one language must fit one stored row.
 const LANGUAGE_BYTES_MAX: usize = 56 << 10;
 const ALL_TEXTS_BYTES_MAX: usize = 256 << 10;
@@ -38,7 +37,7 @@ impl v1::Shop {
     }
 }
 
-/// Checks a shop, and returns it as it is stored: without blank fields, and with its languages in lower case.
+/// Checks a shop, and returns it without blank fields. Only a node knows the languages and the keys of texts.
 ///
 /// # Errors
 /// A [`Failure`] that names the invalid field.
@@ -48,6 +47,7 @@ pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
         let words = format!("name must be one line of 1 to {NAME_CHARS_MAX} characters");
         return Err(Failure::invalid_field("name", words));
     }
+    check_texts(&shop.texts)?;
     Ok(v1::Shop {
         name: name.to_owned(),
         logo: validate_url("logo", shop.logo())?,
@@ -55,7 +55,7 @@ pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
         privacy_notice: validate_url("privacy_notice", shop.privacy_notice())?,
         contact: validate_address("contact", shop.contact())?,
         authority: validate_address("authority", shop.authority())?,
-        texts: validate_languages(shop.texts)?,
+        texts: shop.texts,
     })
 }
 
@@ -82,15 +82,6 @@ fn validate_url(field: &str, url: &str) -> ValidationResult<Option<String>> {
     })
 }
 
-fn is_language_tag(tag: &str) -> bool {
-    let mut parts = tag.split('-');
-    let language = parts.next().unwrap_or_default();
-    tag.len() <= TAG_BYTES_MAX
-        && (2..=3).contains(&language.len())
-        && language.bytes().all(|byte| byte.is_ascii_lowercase())
-        && parts.all(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_alphanumeric()))
-}
-
 fn check_size(field: &str, bytes: usize, bytes_max: usize) -> ValidationResult<()> {
     if bytes <= bytes_max {
         return Ok(());
@@ -99,29 +90,19 @@ fn check_size(field: &str, bytes: usize, bytes_max: usize) -> ValidationResult<(
     Err(Failure::invalid_field(field, words))
 }
 
-fn validate_languages(
-    languages: BTreeMap<String, v1::ShopTexts>,
-) -> ValidationResult<BTreeMap<String, v1::ShopTexts>> {
-    check_len("texts", languages.len(), LANGUAGES_MAX)?;
+fn check_texts(languages: &BTreeMap<String, v1::ShopTexts>) -> ValidationResult<()> {
     let bytes = languages.values().map(|own| own.encoded_len()).sum();
     check_size("texts", bytes, ALL_TEXTS_BYTES_MAX)?;
-    let mut checked = BTreeMap::new();
     for (language, own) in languages {
-        let field = format!("texts.{}", shorten_for_message(&language));
-        let tag = language.to_ascii_lowercase().replace('_', "-");
-        if !is_language_tag(&tag) || checked.contains_key(&tag) {
-            let words = format!("{field} must name a language once, such as de or pt-BR");
-            return Err(Failure::invalid_field(field, words));
-        }
+        let field = format!("texts.{}", shorten_for_message(language));
         check_size(&field, own.encoded_len(), LANGUAGE_BYTES_MAX)?;
         for (key, text) in &own.texts {
             let field = format!("{field}.{}", shorten_for_message(key));
             validate_text(&field, key.clone(), KEY_BYTES_MAX)?;
             validate_prose(&field, text.clone(), TEXT_BYTES_MAX)?;
         }
-        checked.insert(tag, own);
     }
-    Ok(checked)
+    Ok(())
 }
 
 #[cfg(test)]
@@ -161,23 +142,20 @@ mod tests {
 
     #[test]
     fn pasted_blanks_are_dropped_and_markup_stays_text() {
-        let sent = json!({"name": " <b>Velo\n", "logo": " ", "texts": {"pt_BR": {"a": "<i>"}}});
+        let sent = json!({"name": " <b>Velo\n", "logo": " ", "texts": {"pt": {"a": "<i>"}}});
         let shop = read_shop(&sent).unwrap();
         assert_eq!(shop.name, "<b>Velo");
         assert_eq!(shop.logo, None);
-        assert_eq!(json!(shop.texts), json!({"pt-br": {"a": "<i>"}}));
+        assert_eq!(json!(shop.texts), json!({"pt": {"a": "<i>"}}));
         assert_eq!(find_bad_field(&json!({"name": " "})), "name");
     }
 
     #[test]
-    fn texts_need_a_language_and_must_fit_its_row() {
+    fn the_texts_of_a_language_must_be_strings_that_fit_its_row() {
         let long = Value::from_iter((0..20).map(|key| (key.to_string(), "x".repeat(4000))));
-        for (texts, field) in [
-            (json!({"German": {}}), "texts.German"),
-            (json!({"DE": {}, "de": {}}), "texts.de"),
-            (json!({"de": long}), "texts.de"),
-            (json!({"de": {"a": 1}}), "texts.de.a"),
-        ] {
+        for (texts, field) in
+            [(json!({"de": long}), "texts.de"), (json!({"de": {"a": 1}}), "texts.de.a")]
+        {
             assert_eq!(find_bad_field(&json!({"name": "Velo", "texts": texts})), field);
         }
     }

@@ -13,7 +13,7 @@ from .connections import Connections
 from .edges import EdgePool
 from .errors import InvalidError
 from .generated.api.backends import get_report, recommend_batch
-from .generated.api.items import delete_row, patch_items, put_items, put_row
+from .generated.api.items import delete_row, get_shop, patch_items, put_items, put_row, put_shop
 from .generated.types import UNSET
 from .messages import Json, parse_message
 from .models import (
@@ -28,6 +28,7 @@ from .models import (
     RecommendResponse,
     Report,
     Row,
+    Shop,
 )
 from .transport import KEY_PREFIX, EdgeTransport, parse_secret, unwrap
 from .user import Token, User
@@ -126,6 +127,14 @@ class Client:
 
     def delete_row(self, name: str) -> ChangeRowResponse:
         return unwrap(delete_row.sync(name, client=self.api))
+
+    def get_shop(self, language: str | None = None) -> Shop:
+        """Returns the shop of the edge's domain, with the texts of one language or of all."""
+        return unwrap(get_shop.sync(client=self.api, language=language or UNSET))
+
+    def put_shop(self, shop: Shop | Json) -> Shop:
+        """Replaces the shop of the key's domain."""
+        return unwrap(put_shop.sync(client=self.api, body=parse_message(Shop, shop)))
 
     def recommend_many(
         self, entries: Iterable[BatchRequestEntry | Json]

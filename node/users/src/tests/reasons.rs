@@ -61,7 +61,7 @@ fn an_item_leaves_all_reasons_by_each_way_out_of_the_history() {
 #[test]
 fn a_group_with_a_member_of_release_0_4_stores_no_reason() {
     let mut replica = UsersReplica::new();
-    replica.rows.log_version = LogVersion::PERSONS;
+    replica.group.log_version = LogVersion::PERSONS;
     replica.record_events("anna", &[build_impression(0, "tent")]);
     assert_eq!(replica.read_events("anna")[0].reason, None);
 }

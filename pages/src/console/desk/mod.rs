@@ -1,6 +1,7 @@
 //! The desk: one user's data, and the cases with their deadlines.
 
 mod certificate;
+mod complaint;
 
 use bailiwick_core::places::name_domain;
 use bailiwick_proto::v1;
@@ -148,7 +149,7 @@ fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
         @match &case.complaint {
             Some(complaint) => {
                 blockquote.quoted { @for line in complaint.text.lines() { (reveal_controls(line)) "\n" } }
-                @if let Some(item) = &complaint.item { small { "About the item " (reveal_controls(item)) } }
+                (complaint::render_contested_card(complaint))
             }
             None if case.kind == "complaint" => { p.muted { "The text is gone: the person was erased." } }
             None => { p.muted { "This did not finish. Find the person, and try again." } }
