@@ -40,7 +40,7 @@ impl CertificateCell {
         Ok(Self(RwLock::new(Arc::new(pair))))
     }
 
-    fn current(&self) -> Arc<CertifiedKey> {
+    pub(super) fn current(&self) -> Arc<CertifiedKey> {
         Arc::clone(&self.0.read())
     }
 

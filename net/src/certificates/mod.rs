@@ -13,6 +13,7 @@ pub mod identity;
 mod open_connections;
 pub mod pki;
 mod revocation_file;
+mod signed_document;
 #[cfg(test)]
 mod tests;
 pub mod trust;
@@ -26,3 +27,4 @@ pub use file_stamps::{FILE_CHECK_INTERVAL, FileStamps};
 pub(crate) use open_connections::{ConnectionGuard, OpenConnections};
 pub(crate) use revocation_file::read_revocations;
 pub use revocation_file::write_revocations;
+pub use signed_document::{DocumentError, DocumentSigner, verify_documents};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::time::DAY;
+use bailiwick_core::time::{DAY, DAY_MS};
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
 use rustls::pki_types::UnixTime;
 
@@ -202,4 +202,43 @@ fn a_restarted_router_still_refuses_a_revoked_node() {
     router.verifier.add_revocations(&[revoked]);
     assert_eq!(router.save_revocations(0), 1);
     assert!(start().verifier.check_own(&stolen).is_err());
+}
+
+fn sign_page(domain: &Domain, process: &str, at: UnixMillis) -> Vec<u8> {
+    let credentials = TlsCredentials::from_der(certify(&domain.issuer, process)).unwrap();
+    credentials.sign_document("<p>Müller & Söhne", at).unwrap().into_bytes()
+}
+
+#[test]
+fn each_byte_of_a_signed_document_counts() {
+    let domain = Domain::new();
+    let roots = [domain.path("eu/ca.pem")];
+    let file = sign_page(&domain, "node/one", system_clock());
+    assert_eq!(verify_documents(&file, &roots).unwrap()[0].node, identity("node/one"));
+    for at in 0..file.len() {
+        let mut changed = file.clone();
+        changed[at] ^= 1;
+        assert!(verify_documents(&changed, &roots).is_err(), "byte {at}");
+        assert!(verify_documents(&file[..at], &roots).is_err(), "{at} bytes");
+    }
+    for longer in [[&file[..], b"\n"], [b"\n", &file[..]]] {
+        assert!(verify_documents(&longer.concat(), &roots).is_err());
+    }
+}
+
+#[test]
+fn only_a_node_under_the_readers_root_signs_a_document() {
+    let domain = Domain::new();
+    let namesake = Domain::new();
+    let roots = [domain.path("eu/ca.pem"), namesake.path("eu/ca.pem")];
+    let now = system_clock();
+    let foreign = sign_page(&namesake, "node/one", now);
+    let both = [sign_page(&domain, "node/one", now), foreign.clone()].concat();
+    assert_eq!(verify_documents(&both, &roots).unwrap()[1].root, roots[1]);
+    let of_router = sign_page(&domain, "router/edge", now);
+    let expired = sign_page(&domain, "node/one", now.plus_ms(7 * DAY_MS));
+    for file in [foreign, both, of_router, expired] {
+        let refusal = verify_documents(&file, &roots[..1]).unwrap_err();
+        assert!(matches!(refusal, DocumentError::Untrusted(_)), "{refusal}");
+    }
 }
