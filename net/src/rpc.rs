@@ -235,6 +235,9 @@ rpc_methods! {
     /// Brings a user's refusal, reset or new home to another domain.
     HomeNotice = 287, "home_notice",
         AnyDomain(peer::HomeNotice) -> peer::HomeNoticeAnswer;
+    /// Looks for a made-up person of the caller's domain.
+    ProbeSearch = 288, "probe_search",
+        AnyDomain(peer::ProbeSearchRequest) -> peer::ProbeSearchAnswer;
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

@@ -4,6 +4,7 @@ import { startDesk } from "./desk.js";
 import { find } from "./elements.js";
 import { ProductsPage } from "./products.js";
 import { startShopForm } from "./shop-form.js";
+import { startRegulator } from "./regulator.js";
 import { forgetKey, openKey, signForm } from "./signing.js";
 
 const TYPING_PAUSE_MS = 250;
@@ -177,6 +178,7 @@ if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });
 if (find("#products")) new ProductsPage(callRouter).start();
 if (find("#shop-form")) startShopForm(find("#shop-form"), callRouter);
 if (find("#cluster")) watchCluster(find("#cluster"));
+if (find("#sign-report")) startRegulator(find("#sign-report"), { callRouter, parsePage });
 if (find("#trial")) startTrial(find("#trial"));
 if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);
 if (find("[data-changes-at]")) watchChange(find("[data-changes-at]").dataset.changesAt).catch(showNotice);

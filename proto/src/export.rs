@@ -107,6 +107,7 @@ macro_rules! exports {
 // - An undo names an item, so the outbox sends it only within the reach of the user's pack.
 // - A domain's update for a training run is masked, and shows only its shape.
 // - A model is made of sums over at least `k_min` users. Files of the item index are made of items.
+// - A probe describes a made-up person.
 // - All other messages are about machines.
 exports! {
     peer::Hello,
@@ -132,6 +133,8 @@ exports! {
     peer::HomeNoticeAnswer,
     peer::InstructionNotice,
     peer::InstructionAnswer,
+    peer::ProbeSearchRequest,
+    peer::ProbeSearchAnswer,
     peer::StatusRequest,
     peer::LearnAsk,
     peer::LearnTell,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -365,16 +365,28 @@ test("a draft that profiles children and leaves a place STRICT warns its author 
   await sign(ben, "Discard the draft", "discarded");
 });
 
-test("an officer hands a regulator last month's report, and this month's has the day's work", async () => {
+function verifyReport(text, domain) {
+  writeFileSync(join(folder, "report.html"), text);
+  const words = ["audit", "verify-report", "report.html", "--root", `.bailiwick/pki/trust/${domain}.pem`];
+  return execFileSync(process.env.BAILIWICK, words, { cwd: folder, encoding: "utf8", stdio: "pipe" });
+}
+
+test("an officer signs a report with all checks, and a regulator verifies it", async () => {
   await follow(ada, "Regulator");
   await see(ada, "#report", "ben activated EU-FR version 3");
   await audit(ada, "regulator");
   const [{ requests }] = JSON.parse(await download(ada, "As JSON")).domains;
-  assert.deepEqual(requests.map(({ answered }) => answered), [1, 1, 1]);
-  await follow(ada, "Last month");
+  assert.deepEqual(requests.map(({ answered }) => answered), [0, 0, 0], "single requests are withheld");
   const report = await download(ada, "Download the report");
-  assert.match(report, /No list can be shown for this period/);
+  await see(ada, "#report output", "All checks have passed");
+  await see(ada, ".first-page", "No personal data were found abroad.");
+  assert.match(report, /Germany whose stated age is under 16/);
   await auditFile(report, "regulator-file");
+  assert.match(verifyReport(report, "eu"), /eu: unchanged since/);
+  assert.throws(() => verifyReport(report.replace("intact", "Intact"), "eu"), /changed after it was signed/);
+  assert.throws(() => verifyReport(report, "us"), /no node that a given root/);
+  await follow(ada, "Last month");
+  await see(ada, "#report", "No list can be shown for this period");
 });
 
 test("the shop leads to the console, people switch and leave, and a link works once", async () => {

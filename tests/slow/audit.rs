@@ -57,6 +57,22 @@ fn check_residency(cluster: &Cluster) {
     );
 }
 
+/// Writes Germany's report, verifies the file, and returns the warnings.
+fn sign_report(cluster: &Cluster, flags: &[&str]) -> String {
+    let mut command = Command::new(BINARY);
+    command.args(["audit", "report", "--place", "Germany", "--dir"]).arg(cluster.state_dir());
+    let output = command.args(flags).output().unwrap();
+    let file = cluster.state_dir().join("report.html");
+    fs::write(&file, &output.stdout).unwrap();
+    for (root, code) in [("pki/trust/eu.pem", 0), ("pki/trust/us.pem", 1)] {
+        let mut command = Command::new(BINARY);
+        command.args(["audit", "verify-report"]).arg(&file).arg("--root");
+        let verdict = command.arg(cluster.state_dir().join(root)).output().unwrap();
+        assert_eq!(verdict.status.code(), Some(code), "{verdict:?}");
+    }
+    String::from_utf8(output.stderr).unwrap()
+}
+
 /// Returns the longest file of decisions in Europe, and its node.
 fn find_log(cluster: &Cluster) -> (PathBuf, String) {
     let files = cluster.node_names_in("eu").into_iter().flat_map(|node| {
@@ -81,6 +97,13 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
     let europe = &replay["domains"][0];
     assert!(replay["ok"] == true && europe["replayed"].as_u64() > Some(30), "{replay}");
 
+    assert_eq!(sign_report(&cluster, &[]), "");
+    let reader = TokenArgs { scope: "audit:read".into(), ..cluster.token_args("audrey", "EU-DE") };
+    let token = cluster.mint_token(&reader);
+    let warnings =
+        sign_report(&cluster, &["--router", &cluster.router_url("eu"), "--token", &token]);
+    assert!(warnings.contains("`residency`") && warnings.contains("cluster:admin"), "{warnings}");
+
     let (path, node) = find_log(&cluster);
     let bytes = fs::read(&path).unwrap();
     let mut changed = bytes.clone();
@@ -95,6 +118,7 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
         let found = run_audit(&cluster, &["verify"])["domains"][0]["findings"].to_string();
         assert!(found.contains(words) && found.contains(name), "{found}");
     }
+    assert!(sign_report(&cluster, &[]).contains("`log`. The log has faults"));
     fs::write(&path, bytes).unwrap();
     let erased = TestUser::new(&cluster, "user-0", "EU-DE").client_at("eu");
     assert!(erased.send(Method::DELETE, "/v1/me", Bytes::new()).await.unwrap().status.is_success());
@@ -106,6 +130,7 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
         [&verdict["domains"][0]["missing_nodes"], &verdict["domains"][0]["findings"]],
         [&json!([node]), &json!([])]
     );
+    assert!(sign_report(&cluster, &[]).contains(&format!("could not be checked: {node}")));
     let report = run_audit(&cluster, &["report", "--place", "Germany"]);
     assert_eq!(
         [&report["domains"][0]["silent_nodes"], &report["domains"][0]["variants"]],

@@ -4,21 +4,22 @@ use std::io::{IsTerminal as _, Write, stdout};
 
 use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs};
 use bailiwick_demo::dev::TempCluster;
-use bailiwick_pages::console::render_audit_file;
 use bailiwick_proto::v1;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
+use super::report_file::{VerifyReportArgs, fetch_signed_file};
 use super::{RightsError, StaffArgs, residency, write_json};
 
-/// The subcommands of `bailiwick audit`. Each needs a token with the scope `audit:read` for each domain that it covers.
+/// The subcommands of `bailiwick audit`. Those that ask a cluster need a token with the scope `audit:read` for each domain.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AuditCommand {
     /// Find any record of the decision log that was changed, dropped or moved.
     Verify(PeriodArgs),
     /// Verify the log, and make each decision again under the law of its time.
     Replay(PeriodArgs),
-    /// Print the report for a regulator, as HTML. The default period is the last 30 days.
+    /// Run the checks, and print the signed report for a regulator as HTML. --json has only the figures.
+    /// The default period is the last 30 days.
     Report {
         /// Only the residents of this place.
         #[arg(long)]
@@ -26,6 +27,8 @@ pub(crate) enum AuditCommand {
         #[command(flatten)]
         period: PeriodArgs,
     },
+    /// Verify the signature of a report, without the cluster.
+    VerifyReport(VerifyReportArgs),
     /// Let made-up persons use every edge, and search the other domains for their traces. Needs `cluster:admin`.
     Residency(ResidencyArgs),
 }
@@ -118,19 +121,25 @@ impl PeriodArgs {
                 ClientError::Usage("the report is HTML: add `> report.html`, or --json").into()
             );
         }
-        let mut domains = Vec::<v1::AuditReport>::new();
+        let mut domains = Vec::<(v1::AuditReport, ApiClient)>::new();
         for client in self.connect_auditors().await? {
-            domains.push(client.get(&self.to_path("report", "place", place)).await?);
+            let report = client.get(&self.to_path("report", "place", place)).await?;
+            domains.push((report, client));
         }
-        if place.is_some() && domains.iter().any(|report| !report.residents.is_empty()) {
+        if place.is_some() && domains.iter().any(|(report, _)| !report.residents.is_empty()) {
             // Another domain has counted the lists that it served to these residents.
-            domains.retain(|report| !report.residents.is_empty() || !report.variants.is_empty());
+            domains
+                .retain(|(report, _)| !report.residents.is_empty() || !report.variants.is_empty());
         }
         if self.staff.json {
-            Ok(write_json(out, json!({"domains": domains}))?)
-        } else {
-            Ok(writeln!(out, "{}", render_audit_file(&domains))?)
+            let reports = Vec::from_iter(domains.iter().map(|(report, _)| report));
+            return Ok(write_json(out, json!({"domains": reports}))?);
         }
+        let mut file = String::new();
+        for (report, client) in &domains {
+            file += &fetch_signed_file(client, report).await?;
+        }
+        Ok(out.write_all(file.as_bytes())?)
     }
 }
 
@@ -169,6 +178,7 @@ impl AuditCommand {
     pub(crate) async fn run(self, out: &mut impl Write) -> Result<(), RightsError> {
         match self {
             Self::Verify(period) => period.check_logs("verify", out).await,
+            Self::VerifyReport(args) => args.verify_file(out),
             Self::Replay(period) => period.check_logs("replay", out).await,
             Self::Report { place, period } => period.write_report(&place, out).await,
             Self::Residency(ResidencyArgs { self_test: false, staff }) => {

@@ -1,6 +1,7 @@
 //! `bailiwick user` and `bailiwick audit`: answers for people and for regulators.
 
 mod audit;
+mod report_file;
 mod residency;
 mod user;
 

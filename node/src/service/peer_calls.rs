@@ -136,6 +136,7 @@ impl PeerCallHandler {
             DecisionSearch(search) => users.decisions.search_own_log(search).await?,
             DecisionFiles(request) => users.decisions.read_own_files(request).await?,
             ResidencySearch(request) => audit.search_here(&request).await?,
+            ProbeSearch(request) => audit.search_for_domain(from.domain(), request).await?,
 
             NodeStatus(_) => cluster.local_status(from.domain()),
             GroupRows(request) => {

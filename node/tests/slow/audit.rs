@@ -54,6 +54,13 @@ async fn serve_group(world: &TestCluster, age: AgeBand, creator: &[&str]) {
     }
 }
 
+/// Returns the results of a signed report's checks: the log, the replay and residency.
+async fn run_checks(world: &TestCluster, from: Option<&str>) -> Vec<String> {
+    let period = v1::AuditReportRequest { from: from.map(Into::into), ..Default::default() };
+    let signed = world.services(NODE).audit.sign_report(as_auditor(world, period)).await.unwrap();
+    signed.into_inner().report.unwrap().checks.into_iter().map(|check| check.result).collect()
+}
+
 /// Ends the day, and returns the report of the last 30.
 async fn close_day(world: &TestCluster) -> v1::AuditReport {
     pass_days(world, 2).await;
@@ -125,6 +132,13 @@ async fn a_replay_finds_a_sealed_decision_that_the_law_did_not_allow() {
     world.recommend("ann", AT_HOME).await;
     let right = audit.replay(all()).await.unwrap().into_inner();
     assert!(right.ok && right.replayed == 1 && right.unsealed_bytes == 0, "{right:?}");
+    assert_eq!(run_checks(&world, None).await, ["passed"; 3]);
+    for unlogged in ["2001-01-01", "2099-01-01"] {
+        assert_eq!(
+            run_checks(&world, Some(unlogged)).await,
+            ["incomplete", "incomplete", "passed"]
+        );
+    }
 
     let file = right.heads[0].file.split_once('/').unwrap().1;
     let mut record =
@@ -142,5 +156,6 @@ async fn a_replay_finds_a_sealed_decision_that_the_law_did_not_allow() {
         findings.len() == 1 && findings[0].problem.contains("the log has profile_full"),
         "{findings:?}"
     );
+    assert_eq!(run_checks(&world, None).await, ["passed", "failed", "passed"]);
     world.stop().await;
 }

@@ -935,6 +935,20 @@ pub struct SharedBlend {
     #[prost(float, repeated, tag = "3")]
     pub powers: ::prost::alloc::vec::Vec<f32>,
 }
+/// Asks a node to look for a made-up person of the caller's domain.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeSearchRequest {
+    #[prost(string, tag = "1")]
+    pub probe: ::prost::alloc::string::String,
+    /// False: begin to watch. True: search.
+    #[prost(bool, tag = "2")]
+    pub search: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeSearchAnswer {
+    #[prost(bool, tag = "1")]
+    pub has_trace: bool,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum LearnTask {

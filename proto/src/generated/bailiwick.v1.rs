@@ -10610,6 +10610,54 @@ pub struct AuditReport {
     #[prost(string, repeated, tag = "21")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub silent_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The shop's name and contact, if it has stated them.
+    #[prost(string, optional, tag = "22")]
+    pub company: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "23")]
+    pub contact: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only in a signed report: the member of staff or the server key that asked for it, its checks and its guarantees.
+    #[prost(string, optional, tag = "24")]
+    pub author: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "25")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub checks: ::prost::alloc::vec::Vec<ReportCheck>,
+    #[prost(message, repeated, tag = "26")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub guarantees: ::prost::alloc::vec::Vec<GuaranteeCheck>,
+}
+/// One check behind the report's first page. It has no number of people or decisions.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportCheck {
+    /// log, replay or residency.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+    /// passed, failed, or incomplete if the check could not cover its whole claim.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub result: ::prost::alloc::string::String,
+    /// The evidence or the obstacle, in words.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub detail: ::prost::alloc::string::String,
+    /// RFC 3339.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub checked_at: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SignedReport {
+    #[prost(message, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub report: ::core::option::Option<AuditReport>,
+    /// The report as HTML, with the signature at its end. Save it unchanged, as UTF-8.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub file: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -10709,7 +10757,8 @@ pub struct MeanInterval {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub high: f64,
 }
-/// The requests of one kind that arrived in the period. They are counted exactly, each once, whoever acted on them.
+/// The requests of one kind that arrived in the period. Each number is a lower bound: it counts whole groups of `k_min`
+/// people with the same place and outcome. `GET /v1/requests` has the single cases.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10727,6 +10776,7 @@ pub struct CaseFigures {
     #[prost(uint32, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub late: u32,
+    /// The median and the largest of the groups' mean times to an answer, in whole days.
     #[prost(double, optional, tag = "5")]
     pub days_median: ::core::option::Option<f64>,
     #[prost(double, optional, tag = "6")]
@@ -10756,6 +10806,10 @@ pub struct PlaceOfData {
     #[prost(uint32, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_days: u32,
+    /// All countries to which the law lets the data go, in words. The cluster may have no node there.
+    #[prost(string, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lawful_transfers: ::prost::alloc::string::String,
 }
 /// The nodes of one domain that hold one kind of data.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -11579,6 +11633,28 @@ pub mod audit_client {
             req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Audit", "Report"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/audit/reports
+        pub async fn sign_report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AuditReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignedReport>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Audit/SignReport",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Audit", "SignReport"));
+            self.inner.unary(req, path, codec).await
+        }
         /// POST /v1/audit/probes
         pub async fn create_probe(
             &mut self,
@@ -11656,6 +11732,11 @@ pub mod audit_server {
             &self,
             request: tonic::Request<super::AuditReportRequest>,
         ) -> std::result::Result<tonic::Response<super::AuditReport>, tonic::Status>;
+        /// POST /v1/audit/reports
+        async fn sign_report(
+            &self,
+            request: tonic::Request<super::AuditReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignedReport>, tonic::Status>;
         /// POST /v1/audit/probes
         async fn create_probe(
             &self,
@@ -11861,6 +11942,49 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Audit/SignReport" => {
+                    #[allow(non_camel_case_types)]
+                    struct SignReportSvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::AuditReportRequest>
+                    for SignReportSvc<T> {
+                        type Response = super::SignedReport;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AuditReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::sign_report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SignReportSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -309,6 +309,11 @@ routes! {
         "Audit/Report"(AuditReportRequest, query: [place, from, to]) -> AuditReport,
         AUDIT;
 
+    /// Running the checks, and signing the regulator's report. One check stores and erases a made-up person.
+    SignReport, "sign_report", POST "/v1/audit/reports",
+        "Audit/SignReport"(AuditReportRequest: shared) -> SignedReport,
+        RouteRules { only_reads: false, ..AUDIT };
+
     /// Making up a person for the audit of residency.
     CreateProbe, "create_probe", POST "/v1/audit/probes",
         "Audit/CreateProbe"(CreateProbeRequest) -> ResidencyProbe,

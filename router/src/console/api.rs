@@ -7,8 +7,8 @@ use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::PackFile;
 use bailiwick_pages::console::{PageQuery, StaffLogin, StaffView};
 use bailiwick_proto::v1;
-use http::Request;
 use http::header::AUTHORIZATION;
+use http::{HeaderValue, Request};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tower::ServiceExt as _;
@@ -16,6 +16,7 @@ use tower::ServiceExt as _;
 use super::{Console, ConsoleError, PageResult};
 
 const ANSWER_BYTES_MAX: usize = 16 << 20;
+pub(super) const TIMEOUT_HEADER: &str = "x-request-timeout-ms";
 
 #[derive(Clone)]
 pub(super) struct StaffCaller {
@@ -49,10 +50,9 @@ impl StaffCaller {
         builder: http::request::Builder,
         body: Body,
     ) -> Result<Body, ConsoleError> {
-        let builder = builder
-            .header(AUTHORIZATION, format!("Bearer {}", self.token))
-            .header("x-request-timeout-ms", "30000");
-        let request = builder.body(body).map_err(|_| ConsoleError::Broken)?;
+        let builder = builder.header(AUTHORIZATION, format!("Bearer {}", self.token));
+        let mut request = builder.body(body).map_err(|_| ConsoleError::Broken)?;
+        request.headers_mut().entry(TIMEOUT_HEADER).or_insert(HeaderValue::from_static("30000"));
         let Ok(response) = self.console.api.clone().oneshot(request).await;
         let status = response.status();
         if status.is_success() {

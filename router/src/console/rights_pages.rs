@@ -13,7 +13,7 @@ use http::Request;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use serde_json::json;
 
-use super::api::select_query;
+use super::api::{TIMEOUT_HEADER, select_query};
 use super::staff_pages::LoggedIn;
 use super::{Console, ConsoleError, PageResult};
 
@@ -22,7 +22,7 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/requests", get(show_desk))
         .route("/console/requests/{id}", post(answer_case))
         .route("/console/users/{action}", post(act_on_user))
-        .route("/console/audit", get(show_audit))
+        .route("/console/audit", get(show_audit).post(sign_report))
 }
 
 async fn show_desk(caller: LoggedIn) -> PageResult {
@@ -65,7 +65,7 @@ async fn act_on_user(
     Ok(caller.render(move || render(&request, &summary)).await?.into_response())
 }
 
-/// Shows the report, or with `as` hands it out as a file.
+/// Shows the report, or with `as` hands it out as an unsigned file.
 async fn show_audit(caller: LoggedIn, query: Query<PageQuery>) -> Result<Response, ConsoleError> {
     let path = format!("/v1/audit/report?{}", select_query(&query, &["place", "from", "to"]));
     let report: v1::AuditReport = caller.call(Request::get(path), Body::empty()).await?;
@@ -75,7 +75,7 @@ async fn show_audit(caller: LoggedIn, query: Query<PageQuery>) -> Result<Respons
     Ok(match query.get("as").map(String::as_str) {
         Some("json") => (attach("json"), Json(json!({"domains": [report]}))).into_response(),
         Some(_) => {
-            let file = caller.render(move || pages::render_audit_file(&[report])).await?;
+            let file = caller.render(move || pages::render_audit_file(&report)).await?;
             (attach("html"), file).into_response()
         }
         None => {
@@ -83,4 +83,11 @@ async fn show_audit(caller: LoggedIn, query: Query<PageQuery>) -> Result<Respons
             caller.render(move || pages::render_audit(&view, &report)).await?.into_response()
         }
     })
+}
+
+/// Runs the checks, and returns the signed report. The checks may take 35 seconds.
+async fn sign_report(caller: LoggedIn, request: Body) -> Result<Response, ConsoleError> {
+    let builder = Request::post("/v1/audit/reports").header(TIMEOUT_HEADER, "44000");
+    let signed = caller.open_call(builder, request).await?;
+    Ok(([(CONTENT_TYPE, "application/json")], signed).into_response())
 }

@@ -16,11 +16,13 @@ use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_ledger::SigningKey;
+use bailiwick_proto::routes::Operation as Route;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -160,6 +162,10 @@ impl<H: ShopHost> Shop<H> {
                 ShopTask::Law => self.change_law(round).await,
                 ShopTask::Learning => self.train_models(round).await,
             };
+            // A report reads the disks of all other domains, so a run signs only one.
+            if task == ShopTask::Law && round == 1 {
+                self.offer(&self.staff(GERMANY), Route::SignReport, "", json!({})).await;
+            }
             let pause = Duration::from_millis(factor * count * dice.random_range(ROUND_PAUSE_MS));
             let mut closing = self.is_closing.subscribe();
             let is_closing =

@@ -164,14 +164,10 @@ impl ObserverTeam {
             }
         }
         let clues = ObserverClues::new(self.home, world.step, "");
-        self.call_routes(
-            world,
-            Observer::Regulator,
-            &world.staff(self.home)?,
-            &[Route::AuditReport],
-            clues,
-        )
-        .await;
+        let is_last = world.step + 1 == self.step_count;
+        let report = if is_last { Route::SignReport } else { Route::AuditReport };
+        self.call_routes(world, Observer::Regulator, &world.staff(self.home)?, &[report], clues)
+            .await;
         if self.is_secret_abroad {
             self.observe_from_abroad(world).await?;
         }
@@ -272,7 +268,7 @@ impl ObserverTeam {
             let observation = ObservedAnswer::from_answer(world.step, observer, route, &answer);
             clues.note_answer(route, &observation.content);
             // The erasure's report would race with the next build.
-            if matches!(route, Route::Erase | Route::EraseUser) {
+            if matches!(route, Route::Erase | Route::EraseUser | Route::SignReport) {
                 world.wait_for_lists().await;
             }
             self.observations.push(observation);

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{GroupId, NodeId};
-use bailiwick_core::policy::LimitKind;
+use bailiwick_core::places::name_domain;
+use bailiwick_core::policy::{DomainSet, LimitKind};
 use bailiwick_proto::v1;
 
 use super::AuditService;
@@ -11,6 +12,17 @@ use super::AuditService;
 const USERS: &str = "Choices, events, profiles and complaints";
 const DECISIONS: &str = "Decisions";
 const BACKUPS: &str = "Encrypted backups";
+
+fn describe_reach(reach: &DomainSet) -> String {
+    let (DomainSet::Only(named) | DomainSet::AllExcept(named)) = reach;
+    let names = Vec::from_iter(named.iter().map(|domain| name_domain(domain.as_str()))).join(", ");
+    match reach {
+        DomainSet::Only(_) if named.is_empty() => "no country".to_owned(),
+        DomainSet::Only(_) => names,
+        DomainSet::AllExcept(_) if named.is_empty() => "any country".to_owned(),
+        DomainSet::AllExcept(_) => format!("any country but {names}"),
+    }
+}
 
 impl AuditService {
     pub(super) fn list_residents(&self) -> Vec<v1::PlaceOfData> {
@@ -28,6 +40,7 @@ impl AuditService {
                     .filter(|it| law.home.reach.contains(it))
                     .map(ToString::to_string)
                     .collect(),
+                lawful_transfers: describe_reach(&law.home.reach),
                 events_days: law.policy.limits.get(LimitKind::EventsDays),
                 profile_days: law.policy.limits.get(LimitKind::ProfileDays),
                 log_days: law.policy.limits.get(LimitKind::LogDays),

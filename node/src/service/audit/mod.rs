@@ -1,5 +1,7 @@
 //! The checks of one domain: its decision log, the report for a regulator, and the residency of other domains' data.
 
+mod abroad;
+mod checks;
 mod counterfactual;
 mod figures;
 mod holdings;
@@ -7,7 +9,9 @@ mod logs;
 mod probe;
 mod replay;
 mod report;
+mod requests;
 mod residency;
+mod signing;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -33,6 +37,8 @@ pub(crate) struct AuditStatus {
     pub(crate) late_cases: AtomicU64,
     /// The markers that a self-test leaks into the metrics for a moment.
     pub(crate) leaked_markers: Mutex<Vec<String>>,
+    /// The recent searches that other domains have asked for.
+    foreign_searches: Mutex<abroad::SearchQuota>,
 }
 
 /// Answers auditors.
@@ -74,6 +80,14 @@ grpc_service!(
         ) -> RpcResult<v1::AuditReport> {
             let (_, request) = self.context.accept(request)?;
             Ok(Response::new(self.build_report(&request).await?))
+        }
+
+        async fn sign_report(
+            &self,
+            request: Request<v1::AuditReportRequest>,
+        ) -> RpcResult<v1::SignedReport> {
+            let (auditor, request) = self.context.accept_for_method("Audit/SignReport", request)?;
+            Ok(Response::new(self.build_signed_report(&auditor, &request).await?))
         }
 
         async fn create_probe(

@@ -23,20 +23,21 @@ pub(super) struct MadeUpPerson {
     pub(super) id: String,
     pub(super) marker: String,
     /// The first bytes of the row key at home. A decision log has no more of it.
-    pub(super) home_key: [u8; 8],
+    pub(super) home_key: Option<[u8; 8]>,
     /// The key that the person would have in this domain.
     pub(super) local_key: UserKey,
 }
 
 impl MadeUpPerson {
     /// Returns the bytes that no other domain may have, each with its name.
-    pub(super) fn list_traces(&self) -> [(&'static str, Vec<u8>); 4] {
-        [
-            ("id", self.id.clone().into()),
-            ("marker", self.marker.clone().into()),
-            ("key", self.home_key.into()),
-            ("key", HEXLOWER.encode(&self.home_key).into()),
-        ]
+    pub(super) fn list_traces(&self) -> Vec<(&'static str, Vec<u8>)> {
+        let mut traces =
+            vec![("id", self.id.clone().into()), ("marker", self.marker.clone().into())];
+        if let Some(key) = self.home_key {
+            traces.push(("key", key.into()));
+            traces.push(("key", HEXLOWER.encode(&key).into()));
+        }
+        traces
     }
 }
 
@@ -88,7 +89,7 @@ impl AuditService {
                 home,
                 id: subject.as_str().to_owned(),
                 marker: derive_text(&seed, "marker"),
-                home_key: (masked_key ^ derive_mask(&seed)).to_be_bytes(),
+                home_key: Some((masked_key ^ derive_mask(&seed)).to_be_bytes()),
                 local_key: self.parts.users.shards.user_key(&issuer, &subject),
             })
         };

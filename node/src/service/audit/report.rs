@@ -8,15 +8,15 @@ use std::time::Duration;
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::report::{day_to_month, release_cells};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::read::{RowReader, StoredCase, read_census};
+use bailiwick_node_users::read::{RowReader, read_census};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{CaseRow, CensusLabel};
 use bailiwick_proto::{v1, validate};
 use prost::Message as _;
 
 use super::AuditService;
-use super::figures::{ReleasedCells, round_figure};
-use crate::service::desk::CaseKind;
+use super::figures::ReleasedCells;
+use super::requests::count_requests;
 use crate::service::report::{format_day, name_counted_place};
 use crate::service::user_controls::time_to_rfc3339;
 
@@ -52,37 +52,8 @@ impl ReportScope {
     }
 }
 
-/// Keeps one case for each request: staff may act on it several times. The first answer counts.
-fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRow> {
-    let name_request = |StoredCase { user, id, row }: &StoredCase| {
-        let complaint = (row.kind == CaseKind::Complaint.as_str()).then_some(*id);
-        let user = complaint.is_none().then_some(*user.as_bytes());
-        (user, row.kind.clone(), row.received_ms / DAY_MS, complaint)
-    };
-    cases.sort_by_cached_key(|case| (name_request(case), case.row.answered_ms.unwrap_or(i64::MAX)));
-    cases.dedup_by_key(|case| name_request(case));
-    cases.into_iter().map(|case| case.row).collect()
-}
-
-fn count_cases(kind: CaseKind, cases: &[CaseRow], now_ms: i64) -> v1::CaseFigures {
-    let cases = Vec::from_iter(cases.iter().filter(|case| case.kind == kind.as_str()));
-    let times = cases.iter().filter_map(|case| Some(case.answered_ms? - case.received_ms));
-    let mut times = Vec::from_iter(times);
-    times.sort_unstable();
-    let to_days = |ms: &i64| round_figure(*ms as f64 / DAY_MS as f64);
-    let late = cases.iter().filter(|case| case.answered_ms.unwrap_or(now_ms) > case.due_ms);
-    v1::CaseFigures {
-        kind: kind.as_str().to_owned(),
-        received: cases.len() as u32,
-        answered: times.len() as u32,
-        late: late.count() as u32,
-        days_median: times.get(times.len() / 2).map(to_days),
-        days_max: times.last().map(to_days),
-    }
-}
-
 impl AuditService {
-    fn count_days(&self, before_ms: i64) -> u32 {
+    pub(super) fn count_days(&self, before_ms: i64) -> u32 {
         u32::try_from((self.context.now().0 - before_ms) / DAY_MS).unwrap_or_default()
     }
 
@@ -99,9 +70,9 @@ impl AuditService {
         let scope = ReportScope { days: first..=last, place: place.map(|it| self.widen_place(it)) };
         let figures = self.sum_census(&scope).await?;
         let now = self.context.now();
-        let mut cases = cases_to_requests(self.users.read_all_cases().await?);
-        cases.retain(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms));
-        let kinds = [CaseKind::Access, CaseKind::Erasure, CaseKind::Complaint];
+        let mut cases = self.users.read_all_cases().await?;
+        cases.retain(|case| scope.has_place(&case.row.place));
+        let shop = self.parts.users.shards.read_shop().await?;
         let is_silent = |node: &&_| {
             **node != self.context.identity.node_id() && !self.parts.mesh.is_connected(node)
         };
@@ -111,7 +82,9 @@ impl AuditService {
             from: format_day(first),
             to: format_day(last),
             made_at: time_to_rfc3339(now).unwrap_or_default(),
-            requests: kinds.map(|kind| count_cases(kind, &cases, now.0)).into(),
+            company: Some(shop.name.clone()).filter(|name| !name.is_empty()),
+            contact: shop.contact.clone(),
+            requests: count_requests(cases, &scope.days, figures.k_min, now),
             counterfactuals: self.compare_histories(figures.k_min).await?,
             residents: self.list_residents(),
             holdings: self.list_holdings(),

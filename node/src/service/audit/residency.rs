@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bailiwick_base::marker_watch::{LOG_WATCH, MarkerWatch};
 use bailiwick_core::ids::NodeId;
-use bailiwick_net::rpc;
+use bailiwick_net::{NetMetrics, rpc};
 use bailiwick_node_users::DeclaredInterests;
+use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::has_rows;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
@@ -63,6 +64,10 @@ fn search_folder(dir: &Path, traces: &[Vec<u8>]) -> io::Result<Vec<(PathBuf, usi
     Ok(hits)
 }
 
+fn list_watches(net: &NetMetrics) -> [(&'static str, &MarkerWatch); 2] {
+    [("log", &LOG_WATCH), ("received", &net.received_markers)]
+}
+
 impl AuditService {
     /// Lets each node of this domain watch or search.
     pub(super) async fn search_domain(
@@ -80,7 +85,7 @@ impl AuditService {
             join_all(Vec::from_iter(nodes.iter().map(|node| self.search_node(node, request))))
                 .await;
         for person in &planted {
-            self.erase_rows(person).await?;
+            self.erase_rows(person.local_key).await?;
         }
         let mut findings = v1::ResidencyFindings {
             domain: self.context.domain().to_string(),
@@ -111,26 +116,29 @@ impl AuditService {
         request: &v1::ResidencyRequest,
     ) -> Result<v1::ResidencyFindings, Failure> {
         let people = self.open_probes(&request.probes)?;
-        let net = self.parts.mesh.metrics();
-        let watches = [("log", &LOG_WATCH), ("received", &net.received_markers)];
         if !request.search {
-            for (_, trace) in people.iter().flat_map(MadeUpPerson::list_traces) {
-                watches.iter().for_each(|(_, watch)| watch.watch_for(&trace));
-            }
+            self.watch_people(&people);
             return Ok(v1::ResidencyFindings::default());
         }
         let planted =
             people.iter().filter(|person| request.leaked_markers.contains(&person.marker));
         self.plant_leaks(&Vec::from_iter(planted))?;
-        let hits = self.find_hits(&people, watches).await;
+        let hits = self.find_hits(&people).await;
         self.plant_leaks(&[])?;
         Ok(v1::ResidencyFindings { hits: hits?, ..Default::default() })
     }
 
-    async fn find_hits(
+    pub(super) fn watch_people(&self, people: &[MadeUpPerson]) {
+        for (_, trace) in people.iter().flat_map(MadeUpPerson::list_traces) {
+            list_watches(&self.parts.mesh.metrics())
+                .iter()
+                .for_each(|(_, watch)| watch.watch_for(&trace));
+        }
+    }
+
+    pub(super) async fn find_hits(
         &self,
         people: &[MadeUpPerson],
-        watches: [(&str, &MarkerWatch); 2],
     ) -> Result<Vec<v1::ResidencyHit>, Failure> {
         let to_hit = |person: &MadeUpPerson, what: &str, store: &str| v1::ResidencyHit {
             node: self.context.identity.name.to_string(),
@@ -154,7 +162,7 @@ impl AuditService {
                 has_rows(shard.group.reader(), &key)?.then(|| to_hit(person, "rows", "users")),
             );
             for (what, trace) in person.list_traces() {
-                for (store, watch) in watches {
+                for (store, watch) in list_watches(&self.parts.mesh.metrics()) {
                     // A node that has started meanwhile has not watched, so it proves nothing.
                     let was_seen =
                         watch.was_seen(&trace).ok_or_else(|| Failure::unavailable("no watch"))?;
@@ -208,8 +216,8 @@ impl AuditService {
         Ok(())
     }
 
-    async fn erase_rows(&self, person: &MadeUpPerson) -> Result<(), Failure> {
-        let user = self.parts.users.locate_key(person.local_key).await?;
+    pub(super) async fn erase_rows(&self, key: UserKey) -> Result<(), Failure> {
+        let user = self.parts.users.locate_key(key).await?;
         self.users.erasures.erase_unreported(self.context.domain(), &user, self.context.now()).await
     }
 }

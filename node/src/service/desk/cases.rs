@@ -46,7 +46,7 @@ impl CaseKind {
     }
 }
 
-fn name_staff(staff: &VerifiedCaller) -> Option<String> {
+pub(in crate::service) fn name_staff(staff: &VerifiedCaller) -> Option<String> {
     let token = staff.verified.as_ref()?;
     let key = token.server_key.as_ref().map(|key| format!("key {}", key.name));
     key.or_else(|| Some(token.subject.as_str().to_owned()))

@@ -18,7 +18,7 @@ use bailiwick_proto::validate::DeskQuery;
 use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
 
-pub(super) use self::cases::CaseKind;
+pub(super) use self::cases::{CaseKind, name_staff};
 use bailiwick_node_users::read::{has_traces, read_cases, read_erased_at};
 
 use super::UserService;

@@ -1,34 +1,23 @@
 //! The regulator's report, in the console and as a file.
 
 mod figures;
+mod first_page;
 mod records;
 
-use bailiwick_core::places::name_domain;
 use bailiwick_proto::v1::AuditReport;
 use maud::{Markup, html};
 
 use super::StaffView;
 use super::parts::{NO_LEGAL_ADVICE, render_home_options, render_intro};
-use super::text::{capitalize, format_time, name_code};
 use crate::layout::render_file;
-
-fn describe_scope(report: &AuditReport) -> String {
-    let AuditReport { from, to, k_min, .. } = report;
-    let place = report
-        .place
-        .as_ref()
-        .map(|place| format!(", residents of {}", name_code(place)))
-        .unwrap_or_default();
-    format!(
-        "{}{place}, {from} to {to}. Made on {}. Figures about users cover closed days. Groups of fewer than \
-         {k_min} people are withheld, also from totals.",
-        capitalize(&name_domain(&report.domain)),
-        format_time(&report.made_at),
-    )
-}
 
 fn render_body(report: &AuditReport) -> Markup {
     html! {
+        (first_page::render_first_page(report))
+        p.muted {
+            "Figures about lists and consents cover closed days. Groups of fewer than " (report.k_min)
+            " people are withheld, also from totals."
+        }
         @if !report.silent_nodes.is_empty() {
             p.alert { "Out of reach: " (report.silent_nodes.join(", ")) ". Their last counts may be missing." }
         }
@@ -39,13 +28,13 @@ fn render_body(report: &AuditReport) -> Markup {
     }
 }
 
-/// Renders the reports of some domains as one file.
-pub fn render_audit_file(reports: &[AuditReport]) -> String {
+/// Renders the report as a file, ready to be signed.
+pub fn render_audit_file(report: &AuditReport) -> String {
     render_file(
         "Report on the recommender",
         &html! {
             .intro { h1 { "Report on the recommender" } }
-            #report { @for report in reports { p { b { (describe_scope(report)) } } (render_body(report)) } }
+            #report { (render_body(report)) }
         },
     )
 }
@@ -58,7 +47,7 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
     };
     let this = link(&report.from, &report.to);
     view.render_page("Regulator", "Regulator", &html! {
-        (render_intro(html! { "What a regulator " em { "would ask." } }, describe_scope(report)))
+        (render_intro(html! { "What a regulator " em { "would ask." } }, "The download runs all checks, and is signed. That can take half a minute."))
         #report {
             form {
                 label { "Place " select name="place" {
@@ -69,8 +58,12 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
                 label { "To " input name="to" type="date" value=(report.to); }
                 button.button { "Show" }
                 a.button href=(link(&last.first_of_month().to_string(), &last.to_string())) { "Last month" }
-                a.button.primary href={ (this) "&as=html" } { "Download the report" }
+                button.button.primary #sign-report type="button" { "Download the report" }
                 a.button href={ (this) "&as=json" } { "As JSON" }
+                output {}
+            }
+            @if report.company.is_none() {
+                p.alert { "The report names no company yet. " a href="/console/shop" { "Enter its name" } "." }
             }
             (render_body(report))
         }

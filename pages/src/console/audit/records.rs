@@ -7,20 +7,21 @@ use maud::{Markup, html};
 use crate::console::parts::{render_panel, render_state, render_step, render_table};
 use crate::console::text::{capitalize, format_time, name_suspension, reveal_controls};
 
-/// A longer history begins folded.
-const OPEN_ENTRIES_MAX: usize = 20;
-
 fn render_requests(report: &AuditReport) -> Markup {
     let rows = html! { @for it in &report.requests { tr {
         th scope="row" { (capitalize(&it.kind)) }
-        @for count in [it.received, it.answered, it.late] { td { (count) } }
-        @for days in [it.days_median, it.days_max] { td { @if let Some(days) = days { (format!("{days:.1}")) } } }
+        @for count in [it.received, it.answered, it.late] { td { @if count == 0 { "–" } @else { "at least " (count) } } }
+        @for days in [it.days_median, it.days_max] { td { @if let Some(days) = days { (days) } @else { "–" } } }
     } } };
     render_panel(
         "Requests and complaints",
         html! {
             p.muted { "These reached the staff. People who export or erase their data themselves are not among them." }
-            (render_table("Requests", &["Kind", "Arrived", "Answered", "Late", "Days, median", "Days, longest"], rows))
+            p.muted {
+                "Only whole groups of " (report.k_min) " people count, with the same place, outcome and day, or whole month. "
+                "A dash means none or too few, so it does not rule out late answers."
+            }
+            (render_table("Requests", &["Kind", "Arrived", "Answered", "Late", "Days, median group", "Days, slowest group"], rows))
         },
     )
 }
@@ -34,14 +35,15 @@ fn render_holdings(report: &AuditReport) -> Markup {
     let residents = html! { @for it in &report.residents { tr {
         th.prose scope="row" { (reveal_controls(&it.title)) }
         td.prose { (capitalize(&Vec::from_iter([&report.domain].into_iter().chain(&it.may_go_to).map(|it| name_domain(it))).join(", "))) }
+        td.prose { (capitalize(&it.lawful_transfers)) }
         @for days in [it.events_days, it.profile_days, it.log_days] { td { (days) } }
     } } };
     render_panel(
         "Where which data are",
         html! {
-            (render_table("Holdings", &["Data", "Personal", "Country", "Regions", "Nodes"], holdings))
+            (render_table("Holdings", &["Data", "Personal", "Stored in", "Regions", "Nodes"], holdings))
             h3.label { "By the residents' law" }
-            (render_table("Residents", &["Residents of", "May be stored in", "Events, days", "Profile, days", "Decisions, days"], residents))
+            (render_table("Residents", &["Residents of", "May be stored in", "The law allows", "Events, days", "Profile, days", "Decisions, days"], residents))
         },
     )
 }
@@ -55,12 +57,12 @@ pub(super) fn render_records(report: &AuditReport) -> Markup {
                 span { (name_suspension(it)) ": " (reveal_controls(&it.reason)) } (render_state(&it.state)) (render_step(it.by.as_ref()))
             } } }
         }))
-        (render_panel("The history of the law", html! { details open[report.law.len() <= OPEN_ENTRIES_MAX] {
-            summary { "Statements in this period: " (report.law.len()) }
+        (render_panel("The history of the law", html! {
+            p.muted { "Statements in this period: " (report.law.len()) }
             ul.rows { @for entry in &report.law { li {
                 span { (entry.person.as_deref().unwrap_or("The nodes")) " " (reveal_controls(&entry.summary)) }
                 span.muted { (format_time(&entry.at)) }
             } } }
-        } }))
+        }))
     }
 }
