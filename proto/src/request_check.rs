@@ -49,6 +49,8 @@ checked_requests! {
     ComplaintRequest: validate::check_complaint;
     DeskRequest: |r| validate::validate_desk_request(r).map(drop);
     ListCasesRequest: |_| Ok(());
+    OpenCaseRequest: |r| validate::validate_open_request(r).map(drop);
+    LetterFactsRequest: |r| validate::validate_letter_request(r).map(drop);
     AnswerCaseRequest: |r| validate::parse_erasure_id(&r.id).and(validate::check_free_text("answer", &r.answer));
     LogAuditRequest: |r| validate::parse_period(r.from(), r.to()).map(drop);
     AuditReportRequest: |r| validate::parse_period(r.from(), r.to()).map(drop);

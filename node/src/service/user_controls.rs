@@ -110,7 +110,7 @@ grpc_service!(
             let (caller, _) = self.context.accept(request)?;
             let user = self.users.require_stored_user(&caller).await?;
             let is_known = self.is_known(&caller, &user).await?;
-            Ok(Response::new(self.erasures.erase_user(&caller, is_known).await?))
+            Ok(Response::new(self.erasures.erase_user(&caller, is_known, None).await?))
         }
 
         async fn complain(

@@ -1172,6 +1172,17 @@ pub struct CaseRow {
     /// The user's country, or state. Only staff who may speak for it see the case.
     #[prost(string, tag = "9")]
     pub home: ::prost::alloc::string::String,
+    /// From log version 14 on: CaseRemarks, under a key of the domain.
+    #[prost(message, optional, tag = "10")]
+    pub remarks: ::core::option::Option<Sealed>,
+}
+/// The texts that staff have added to a case.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CaseRemarks {
+    #[prost(string, optional, tag = "1")]
+    pub reference: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub note: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A complaint, or as a change without a text, only its answer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1425,6 +1436,9 @@ pub struct ErasePerson {
     /// From log version 14 on.
     #[prost(message, optional, tag = "20")]
     pub delivery: ::core::option::Option<ErasureDelivery>,
+    /// The deadline of the desk's case. Without it, `deadline_days` count from `asked_ms`.
+    #[prost(int64, optional, tag = "21")]
+    pub due_ms: ::core::option::Option<i64>,
 }
 /// The way by which an erasure has come, and where it must go on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1513,6 +1527,9 @@ pub struct GuestsErasure {
     pub is_move: bool,
     #[prost(bytes = "vec", repeated, tag = "5")]
     pub guests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// As in ErasePerson.
+    #[prost(int64, optional, tag = "6")]
+    pub due_ms: ::core::option::Option<i64>,
 }
 /// Brings the user's word, as it is stored at the delivery, to the person's other ids.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2428,6 +2445,9 @@ pub struct ErasureRow {
     /// From log version 14 on: true while the outbox has guests of the user to erase.
     #[prost(bool, tag = "17")]
     pub awaits_guests: bool,
+    /// From log version 14 on: as in ErasePerson.
+    #[prost(int64, optional, tag = "18")]
+    pub due_ms: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SliceErasure {

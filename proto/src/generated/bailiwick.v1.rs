@@ -10246,7 +10246,7 @@ pub mod law_server {
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeskRequest {
-    /// The id that the user's tokens have in `sub`.
+    /// The id that the user's tokens have in `sub`. Blanks around it count only if a user has exactly that id.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub user: ::prost::alloc::string::String,
@@ -10265,6 +10265,91 @@ pub struct DeskRequest {
     pub page: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
     pub decisions_before: ::core::option::Option<::prost::alloc::string::String>,
+    /// The request's number in your own files. An export or erasure that finds the user closes the open request with it.
+    #[prost(string, optional, tag = "7")]
+    pub reference: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Keeps a request open until its user is found. With the kind and reference of an open request, it replaces the note.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OpenCaseRequest {
+    /// access or erasure.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    /// As in `DeskRequest`.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub received: ::core::option::Option<::prost::alloc::string::String>,
+    /// The request's number in your own files, at most 100 characters. It outlives an erasure.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub reference: ::prost::alloc::string::String,
+    /// At most 2,000 characters. It is deleted when the request is closed.
+    #[prost(string, optional, tag = "5")]
+    pub note: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LetterFactsRequest {
+    /// As in `DeskRequest`.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::prost::alloc::string::String,
+    /// The items that the letter names, at most 300.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The part of a letter that comes from the packs, the cluster and the catalog. It depends on no user.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LetterFacts {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// The other domains of this cluster where the data may be stored.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub may_go_to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The citations of the transfers to these domains.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub transfer_citations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// True if a profile needs consent at any age.
+    #[prost(bool, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub needs_consent: bool,
+    #[prost(uint32, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub events_days: u32,
+    #[prost(uint32, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub profile_days: u32,
+    #[prost(uint32, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub log_days: u32,
+    /// The most days for a decision under another place's law, and the days for a closed case.
+    #[prost(uint32, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub log_days_max: u32,
+    #[prost(uint32, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub case_days: u32,
+    /// The titles by item. An item that the catalog lacks is absent.
+    #[prost(btree_map = "string, string", tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub titles: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// The amount of data about a user.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -10359,7 +10444,7 @@ pub struct DeskCase {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub id: ::prost::alloc::string::String,
-    /// lookup, access, erasure or complaint.
+    /// lookup, access, erasure, complaint, or tombstone for an erasure that found no data.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
@@ -10381,7 +10466,7 @@ pub struct DeskCase {
     /// The member of staff, or the server key, that acted.
     #[prost(string, optional, tag = "7")]
     pub by: ::core::option::Option<::prost::alloc::string::String>,
-    /// False if the answer was that there is no such person.
+    /// False if no user was found, or if staff closed the request without an export or erasure.
     #[prost(bool, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub found: bool,
@@ -10389,6 +10474,15 @@ pub struct DeskCase {
     #[prost(message, optional, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub complaint: ::core::option::Option<Complaint>,
+    #[prost(string, optional, tag = "10")]
+    pub reference: ::core::option::Option<::prost::alloc::string::String>,
+    /// The note of an open request, or the reason why staff closed it without an export or erasure.
+    #[prost(string, optional, tag = "11")]
+    pub note: ::core::option::Option<::prost::alloc::string::String>,
+    /// The user's country, or state.
+    #[prost(string, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -10422,6 +10516,7 @@ pub struct AnswerCaseRequest {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub id: ::prost::alloc::string::String,
     /// The user reads it in the export and on the page of their data. At most 2,000 characters.
+    /// For a request, it is the reason for closing, and only staff read it.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub answer: ::prost::alloc::string::String,
@@ -11086,6 +11181,47 @@ pub mod desk_client {
             req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "List"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/requests
+        pub async fn open(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OpenCaseRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCase>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/Open");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Open"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/requests/facts
+        pub async fn get_letter_facts(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LetterFactsRequest>,
+        ) -> std::result::Result<tonic::Response<super::LetterFacts>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Desk/GetLetterFacts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Desk", "GetLetterFacts"));
+            self.inner.unary(req, path, codec).await
+        }
         /// `POST /v1/requests/{id}/answer`
         pub async fn answer(
             &mut self,
@@ -11140,6 +11276,16 @@ pub mod desk_server {
             &self,
             request: tonic::Request<super::ListCasesRequest>,
         ) -> std::result::Result<tonic::Response<super::DeskCases>, tonic::Status>;
+        /// POST /v1/requests
+        async fn open(
+            &self,
+            request: tonic::Request<super::OpenCaseRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCase>, tonic::Status>;
+        /// POST /v1/requests/facts
+        async fn get_letter_facts(
+            &self,
+            request: tonic::Request<super::LetterFactsRequest>,
+        ) -> std::result::Result<tonic::Response<super::LetterFacts>, tonic::Status>;
         /// `POST /v1/requests/{id}/answer`
         async fn answer(
             &self,
@@ -11380,6 +11526,92 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/Open" => {
+                    #[allow(non_camel_case_types)]
+                    struct OpenSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::OpenCaseRequest>
+                    for OpenSvc<T> {
+                        type Response = super::DeskCase;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OpenCaseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::open(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OpenSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/GetLetterFacts" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetLetterFactsSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::LetterFactsRequest>
+                    for GetLetterFactsSvc<T> {
+                        type Response = super::LetterFacts;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LetterFactsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::get_letter_facts(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetLetterFactsSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

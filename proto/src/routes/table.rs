@@ -289,7 +289,17 @@ routes! {
         "Desk/List"(ListCasesRequest) -> DeskCases,
         DESK;
 
-    /// Answering a complaint.
+    /// Keeping a request open.
+    OpenCase, "open_case", POST "/v1/requests",
+        "Desk/Open"(OpenCaseRequest) -> DeskCase,
+        DESK;
+
+    /// Reading the law and the titles for a letter.
+    GetLetterFacts, "get_letter_facts", POST "/v1/requests/facts",
+        "Desk/GetLetterFacts"(LetterFactsRequest) -> LetterFacts,
+        RouteRules { only_reads: true, ..DESK };
+
+    /// Answering a complaint, or closing a request.
     AnswerCase, "answer_case", POST "/v1/requests/{id}/answer",
         "Desk/Answer"(AnswerCaseRequest, path: id) -> DeskCase,
         DESK;

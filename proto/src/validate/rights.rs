@@ -15,17 +15,50 @@ use crate::v1;
 const TEXT_CHARS_MAX: usize = 2000;
 const LOG_ID_BYTES_MAX: usize = 256;
 const PROBES_MAX: usize = 64;
+const REFERENCE_CHARS_MAX: usize = 100;
+/// The most items whose titles one letter asks for.
+pub const LETTER_ITEMS_MAX: usize = 300;
 
 /// A checked request about a named user.
+#[derive(Clone)]
 pub struct DeskQuery {
-    /// The user's id.
+    /// The user's id, without blanks around it.
     pub subject: Subject,
+    /// The id as it was sent, if it had such blanks.
+    pub untrimmed_subject: Option<Subject>,
     /// The place where the user lives.
     pub home: Jurisdiction,
     /// The issuer of the user's tokens, if staff have named one.
     pub issuer: Option<Issuer>,
     /// The time at which the request arrived, if that was earlier.
     pub received: Option<UnixMillis>,
+    /// The request's number in the staff's own files.
+    pub reference: Option<String>,
+}
+
+/// A checked request whose user is not found yet. Its fields are those of [`DeskQuery`].
+pub struct RequestIntake {
+    pub home: Jurisdiction,
+    pub received: Option<UnixMillis>,
+    pub reference: String,
+}
+
+/// Removes the blanks and invisible marks that come along when a text is copied from a mail.
+pub fn trim_pasted_text(text: &str) -> &str {
+    text.trim_matches(|letter: char| {
+        let is_direction = matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        let has_no_width = matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+        letter.is_whitespace() || is_direction || has_no_width
+    })
+}
+
+fn parse_reference(text: &str) -> ValidationResult<Option<String>> {
+    let text = trim_pasted_text(text);
+    if text.chars().count() > REFERENCE_CHARS_MAX || text.contains(char::is_control) {
+        let problem = format!("must be one line of at most {REFERENCE_CHARS_MAX} characters");
+        return Err(refuse("reference", &problem));
+    }
+    Ok((!text.is_empty()).then(|| text.to_owned()))
 }
 
 fn refuse(field: &str, problem: &str) -> Failure {
@@ -37,7 +70,8 @@ fn refuse(field: &str, problem: &str) -> Failure {
 /// # Errors
 /// A [`Failure`] that names the field, here and in the functions below.
 pub fn parse_place(field: &str, text: &str) -> ValidationResult<Jurisdiction> {
-    let code = place_to_code(text.trim(), None).unwrap_or_else(|| text.to_owned());
+    let text = trim_pasted_text(text);
+    let code = place_to_code(text, None).unwrap_or_else(|| text.to_owned());
     code.parse().map_err(|_| refuse(field, "must be a place such as EU-DE, or a country's name"))
 }
 
@@ -46,16 +80,52 @@ pub fn parse_place(field: &str, text: &str) -> ValidationResult<Jurisdiction> {
 /// # Errors
 /// [`Failure`].
 pub fn validate_desk_request(request: &v1::DeskRequest) -> ValidationResult<DeskQuery> {
-    let subject = request.user.parse();
-    let issuer = Some(request.issuer()).filter(|text| !text.is_empty()).map(str::parse).transpose();
+    let user = trim_pasted_text(&request.user);
+    let issuer = Some(trim_pasted_text(request.issuer()))
+        .filter(|text| !text.is_empty())
+        .map(str::parse)
+        .transpose();
     parse_time("decisions_before", request.decisions_before.as_deref())?;
     Ok(DeskQuery {
-        subject: subject
+        untrimmed_subject: request.user.parse().ok().filter(|_| user != request.user),
+        subject: user
+            .parse()
             .map_err(|_| refuse("user", "must have 1 to 128 bytes, and no control character"))?,
         home: parse_place("home", &request.home)?,
         issuer: issuer.map_err(|_| refuse("issuer", "must have 1 to 256 bytes"))?,
         received: parse_time("received", request.received.as_deref())?,
+        reference: parse_reference(request.reference())?,
     })
+}
+
+/// Checks a request that is to stay open.
+///
+/// # Errors
+/// [`Failure`].
+pub fn validate_open_request(request: &v1::OpenCaseRequest) -> ValidationResult<RequestIntake> {
+    if !["access", "erasure"].contains(&request.kind.as_str()) {
+        return Err(refuse("kind", "must be access or erasure"));
+    }
+    if !trim_pasted_text(request.note()).is_empty() {
+        check_free_text("note", request.note())?;
+    }
+    Ok(RequestIntake {
+        home: parse_place("home", &request.home)?,
+        received: parse_time("received", request.received.as_deref())?,
+        reference: parse_reference(&request.reference)?
+            .ok_or_else(|| refuse("reference", "is missing; use the number of your ticket"))?,
+    })
+}
+
+/// Checks a request for the facts of a letter, and returns its home.
+///
+/// # Errors
+/// [`Failure`].
+pub fn validate_letter_request(request: &v1::LetterFactsRequest) -> ValidationResult<Jurisdiction> {
+    if request.items.len() > LETTER_ITEMS_MAX {
+        return Err(refuse("items", &format!("has more than {LETTER_ITEMS_MAX} entries")));
+    }
+    parse_place("home", &request.home)
 }
 
 /// Checks the text of a complaint or of an answer.
@@ -63,7 +133,7 @@ pub fn validate_desk_request(request: &v1::DeskRequest) -> ValidationResult<Desk
 /// # Errors
 /// [`Failure`].
 pub fn check_free_text(field: &str, text: &str) -> ValidationResult<()> {
-    if text.trim().is_empty() || text.chars().count() > TEXT_CHARS_MAX {
+    if trim_pasted_text(text).is_empty() || text.chars().count() > TEXT_CHARS_MAX {
         Err(refuse(field, &format!("must have 1 to {TEXT_CHARS_MAX} characters")))
     } else {
         Ok(())
@@ -131,7 +201,12 @@ mod tests {
             validate_desk_request(&v1::DeskRequest { user, home, ..Default::default() })
         };
         assert_eq!(ask("=CMD()", "Germany").unwrap().home.as_str(), "DE");
-        assert!(!ask("zelda\n", "DE").err().unwrap().message.contains("zelda"));
+        for pasted in
+            ["zelda ", "\u{a0}zelda\r\n", "\u{feff}zelda\u{200b}", "\u{202a}zelda\u{202c}"]
+        {
+            assert_eq!(ask(pasted, " DE ").unwrap().subject.as_str(), "zelda");
+        }
+        assert!(!ask("zelda\nz", "DE").err().unwrap().message.contains("zelda"));
         assert_eq!(ask("zelda", "").err().unwrap().field.unwrap(), "home");
     }
 }

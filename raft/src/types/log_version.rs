@@ -115,6 +115,8 @@ impl LogVersion {
     pub const CARD_REASONS: Self = Self(14);
     /// A pack takes a code from its ancestor.
     pub const SHARED_CODES: Self = Self(14);
+    /// The reference and note of a case, and its deadline in an erasure.
+    pub const OPEN_REQUESTS: Self = Self(14);
     /// A domain can close.
     pub const CLOSED_DOMAINS: Self = Self(14);
     /// A purchase keeps the line of its order, a browser only claims a line, and revenue has no buyers.

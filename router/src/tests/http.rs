@@ -207,6 +207,8 @@ pub(super) fn good_body(operation: Operation) -> &'static str {
         Operation::Merge => r#"{"token": "x"}"#,
         Operation::Complain => r#"{"text": "Why?"}"#,
         Operation::AnswerCase => r#"{"answer": "So."}"#,
+        Operation::OpenCase => r#"{"kind": "access", "home": "DE", "reference": "T-1"}"#,
+        Operation::GetLetterFacts => r#"{"home": "DE"}"#,
         Operation::FindUser | Operation::ExportUser | Operation::EraseUser => {
             r#"{"user": "ann", "home": "DE"}"#
         }

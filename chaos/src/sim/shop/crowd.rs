@@ -80,7 +80,10 @@ impl<H: ShopHost> Shop<H> {
             Route::Complain => return self.settle_complaint(&user, home).await,
             Route::EraseUser => {
                 let staff = self.staff(home);
-                let request = json!({"user": name, "home": home.place});
+                let intake = json!({"kind": "erasure", "home": home.place, "reference": "T-1", "note": name});
+                let case =
+                    self.offer(&staff, Route::OpenCase, "", intake).await.unwrap_or_default();
+                let request = json!({"user": name, "home": home.place, "reference": text_at(&case, "/reference")});
                 self.offer(&staff, Route::FindUser, "", request.clone()).await;
                 self.offer(&staff, Route::ExportUser, "", request.clone()).await;
                 return self.offer(&staff, route, "", request).await;

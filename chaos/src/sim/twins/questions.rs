@@ -29,7 +29,7 @@ pub(super) fn list_open_routes(scopes: &str) -> Vec<Route> {
 pub(super) fn is_shared_write(route: Route) -> bool {
     route.effect() == CallEffect::Write
         && route.route_class() == RouteClass::Shared
-        && ![Route::EraseUser, Route::AnswerCase].contains(&route)
+        && ![Route::EraseUser, Route::OpenCase, Route::AnswerCase].contains(&route)
 }
 
 /// Returns the requests for each row that reads other people's data.
@@ -147,8 +147,10 @@ impl ObserverClues {
             Route::Merge => json!({"token": self.other_token}),
             Route::Complain => json!({"text": "Why this?"}),
             Route::FindUser | Route::ExportUser | Route::EraseUser => {
-                json!({"user": PERSON_ID, "home": place})
+                json!({"user": PERSON_ID, "home": place, "reference": SCRATCH_NAME})
             }
+            Route::OpenCase => json!({"kind": "erasure", "home": place, "reference": SCRATCH_NAME}),
+            Route::GetLetterFacts => json!({"home": other_place, "items": SECRET_ITEMS}),
             Route::AnswerCase => json!({"answer": "It is popular."}),
             Route::ResizeVectors => json!({"dimensions": 4}),
             Route::PutItems | Route::PatchItems => json!([{"item": SCRATCH_NAME, "title": "New"}]),

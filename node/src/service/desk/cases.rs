@@ -5,13 +5,13 @@ use std::cmp::Reverse;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::LimitKind;
-use bailiwick_core::time::DAY_MS;
+use bailiwick_core::time::{DAY_MS, compute_deadline};
 use bailiwick_node_users::CommandTime;
 use bailiwick_node_users::read::{StoredCase, read_cases, read_complaints};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
+use bailiwick_proto::store::{CaseChange, CaseRemarks, CaseRow, ComplaintRow};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 use data_encoding::HEXLOWER;
@@ -32,6 +32,8 @@ pub(in crate::service) enum CaseKind {
     Lookup,
     Access,
     Erasure,
+    /// An erasure that found no data. It has met no request.
+    Tombstone,
     Complaint,
 }
 
@@ -41,6 +43,7 @@ impl CaseKind {
             Self::Lookup => "lookup",
             Self::Access => "access",
             Self::Erasure => "erasure",
+            Self::Tombstone => "tombstone",
             Self::Complaint => "complaint",
         }
     }
@@ -65,7 +68,7 @@ fn format_ms(at_ms: i64) -> String {
 
 impl UserService {
     /// Returns an open case. Those of one user, kind and day with the same `detail` are one case.
-    fn open_case(
+    pub(super) fn open_case(
         &self,
         user: &LocalUser,
         home: &Jurisdiction,
@@ -82,7 +85,7 @@ impl UserService {
             place: law.packs.first().map(|pack| name_counted_place(pack, home)).unwrap_or_default(),
             home: shorten_home(home),
             received_ms: received.0,
-            due_ms: received.0 + i64::from(law.policy.limits.get(limit)) * DAY_MS,
+            due_ms: compute_deadline(received, law.policy.limits.get(limit)).0,
             found: true,
             ..CaseRow::default()
         };
@@ -99,9 +102,11 @@ impl UserService {
     ) -> StoredCase {
         let by = name_staff(&call.staff);
         let now = self.context.now();
-        let detail = by.as_deref().unwrap_or_default().as_bytes();
         let received = call.query.received.map_or(now, |received| received.min(now));
-        let mut case = self.open_case(user, &call.query.home, kind, detail, received);
+        let staff = by.as_deref().unwrap_or_default();
+        let reference = call.query.reference.as_deref().unwrap_or_default();
+        let detail = format!("{staff}\n{reference}\n{}\n{found}", received.0 / DAY_MS);
+        let mut case = self.open_case(user, &call.query.home, kind, detail.as_bytes(), received);
         case.row.by = by;
         case.row.found = found;
         case
@@ -111,7 +116,11 @@ impl UserService {
         self.change_case(case, Some(case.row.clone())).await
     }
 
-    async fn change_case(&self, case: &StoredCase, row: Option<CaseRow>) -> Result<(), Failure> {
+    pub(super) async fn change_case(
+        &self,
+        case: &StoredCase,
+        row: Option<CaseRow>,
+    ) -> Result<(), Failure> {
         let row_key = case.user.as_bytes().into();
         let id = case.id.into();
         let change = Change::DeskCase(CaseChange { row_key, id, row });
@@ -222,7 +231,10 @@ impl UserService {
         Ok(cases)
     }
 
-    async fn read_own_cases(&self, staff: &VerifiedCaller) -> Result<Vec<StoredCase>, Failure> {
+    pub(super) async fn read_own_cases(
+        &self,
+        staff: &VerifiedCaller,
+    ) -> Result<Vec<StoredCase>, Failure> {
         let token = staff.require_token()?;
         let mut cases = self.read_all_cases().await?;
         cases.retain(|case| case.row.home.parse().is_ok_and(|home| token.may_speak_for(&home)));
@@ -246,8 +258,8 @@ impl UserService {
         Ok(v1::DeskCases { open_count, open, answered })
     }
 
-    /// Closes a case. The user gets the answer, unless they were erased.
-    pub(super) async fn answer_complaint(
+    /// Closes a case. The user gets the answer to a complaint. A request keeps it as the reason why it was not met.
+    pub(super) async fn close_case(
         &self,
         staff: &VerifiedCaller,
         request: v1::AnswerCaseRequest,
@@ -257,7 +269,7 @@ impl UserService {
         // A merge that broke off leaves a case twice. The open one comes first.
         let cases = self.read_own_cases(staff).await?.into_iter().filter(|case| case.id == id);
         let case = cases.min_by_key(|case| case.row.answered_ms);
-        let case =
+        let mut case =
             case.ok_or_else(|| Failure::new(ErrorKind::NotFound, "there is no such case"))?;
         let complaint = self.find_complaint(&case).await?;
         if case.row.answered_ms.is_some() {
@@ -270,6 +282,10 @@ impl UserService {
         if complaint.is_some() {
             let answer = v1::Complaint { answer: Some(request.answer), ..Default::default() };
             self.store_complaint(&case, answer, staff.asked_at).await?;
+        } else if case.row.kind != CaseKind::Complaint.as_str() {
+            let remarks = CaseRemarks { note: Some(request.answer), ..self.open_remarks(&case) };
+            case.row.remarks = self.seal_remarks(&remarks)?;
+            case.row.found = false;
         }
         Ok(self.case_to_proto(self.answer_case(staff, case).await?).await)
     }
@@ -300,7 +316,8 @@ impl UserService {
         converted
     }
 
-    async fn case_to_proto(&self, case: StoredCase) -> v1::DeskCase {
+    pub(super) async fn case_to_proto(&self, case: StoredCase) -> v1::DeskCase {
+        let CaseRemarks { reference, note } = self.open_remarks(&case);
         v1::DeskCase {
             id: HEXLOWER.encode(&case.id),
             // One group out of reach must not hide the other cases.
@@ -312,6 +329,9 @@ impl UserService {
             answered_at: case.row.answered_ms.map(format_ms),
             by: case.row.by,
             found: case.row.found,
+            home: case.row.home,
+            reference,
+            note,
         }
     }
 }

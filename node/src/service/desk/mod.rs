@@ -5,13 +5,15 @@
 
 mod cases;
 mod complaint_reasons;
+mod letter_facts;
+mod requests;
 mod visitors;
 
 use std::collections::BTreeSet;
 
 use bailiwick_auth::{TokenUser, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Issuer};
+use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, UnixMillis};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::desk_server::Desk;
 use bailiwick_proto::validate::DeskQuery;
@@ -19,7 +21,7 @@ use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
 
 pub(super) use self::cases::{CaseKind, name_staff};
-use bailiwick_node_users::read::{has_traces, read_cases, read_erased_at};
+use bailiwick_node_users::read::{has_rows, has_traces, read_cases, read_erased_at};
 
 use super::UserService;
 use super::caller::VerifiedCaller;
@@ -48,10 +50,7 @@ grpc_service!(
             let v1::DeskRequest { page, decisions_before, .. } = call.request.clone();
             let request = v1::ExportRequest { page, decisions_before };
             let export = self.export_user_data(&call.subject, &user, &request).await?;
-            // A later page does not say whether the user was found, and is recorded if it is asked for alone.
-            let case =
-                self.describe_case(&call, &user, CaseKind::Access, export.found != Some(false));
-            self.answer_case(&call.staff, case).await?;
+            self.record_export(&call, &user, &export).await?;
             Ok(Response::new(export))
         }
 
@@ -65,9 +64,22 @@ grpc_service!(
             Ok(Response::new(self.list_cases(&staff).await?))
         }
 
+        async fn open(&self, request: Request<v1::OpenCaseRequest>) -> RpcResult<v1::DeskCase> {
+            let (staff, request) = self.context.accept(request)?;
+            Ok(Response::new(self.keep_request_open(&staff, request).await?))
+        }
+
+        async fn get_letter_facts(
+            &self,
+            request: Request<v1::LetterFactsRequest>,
+        ) -> RpcResult<v1::LetterFacts> {
+            let (_, request) = self.context.accept(request)?;
+            Ok(Response::new(self.collect_letter_facts(request)?))
+        }
+
         async fn answer(&self, request: Request<v1::AnswerCaseRequest>) -> RpcResult<v1::DeskCase> {
             let (staff, request) = self.context.accept(request)?;
-            Ok(Response::new(self.answer_complaint(&staff, request).await?))
+            Ok(Response::new(self.close_case(&staff, request).await?))
         }
     }
 );
@@ -93,11 +105,41 @@ impl UserService {
 
     fn check_request(&self, request: &v1::DeskRequest) -> Result<DeskQuery, Failure> {
         let query = validate::validate_desk_request(request)?;
+        self.check_arrival(query.received)?;
+        Ok(query)
+    }
+
+    /// Checks that a deadline can be set: the law is known, and the request has arrived.
+    fn check_arrival(&self, received: Option<UnixMillis>) -> Result<(), Failure> {
         self.context.require_policy_lease()?;
-        if query.received > Some(self.context.now().plus_ms(bailiwick_core::time::DAY_MS)) {
+        if received > Some(self.context.now().plus_ms(bailiwick_core::time::DAY_MS)) {
             return Err(Failure::invalid_field("received", "received is in the future"));
         }
-        Ok(query)
+        Ok(())
+    }
+
+    fn check_home(&self, staff: &VerifiedCaller, home: &Jurisdiction) -> Result<(), Failure> {
+        if let Some(other) = self.users.find_other_domain(home) {
+            return Err(refuse_home(format!("this home is in domain {other}: ask its staff")));
+        }
+        if !staff.require_token()?.may_speak_for(home) {
+            return Err(refuse_home("your issuer may not speak for this home".into()));
+        }
+        Ok(())
+    }
+
+    /// Returns the user whose id has the very blanks that staff sent. Trimming them would name another person.
+    async fn find_untrimmed_subject(
+        &self,
+        staff: &VerifiedCaller,
+        query: &DeskQuery,
+    ) -> Result<Option<VerifiedCaller>, Failure> {
+        let Some(subject) = query.untrimmed_subject.clone() else { return Ok(None) };
+        let caller = self.find_subject(staff, &DeskQuery { subject, ..query.clone() }).await?;
+        let user = self.users.locate_user(&caller).await?;
+        let is_user =
+            self.is_known(&caller, &user).await? || self.has_own_erasure(&caller, &user).await?;
+        Ok(is_user.then_some(caller))
     }
 
     async fn open_resident(
@@ -106,13 +148,11 @@ impl UserService {
         query: DeskQuery,
         request: v1::DeskRequest,
     ) -> Result<DeskCall, Failure> {
-        if let Some(other) = self.users.find_other_domain(&query.home) {
-            return Err(refuse_home(format!("this home is in domain {other}: ask its staff")));
-        }
-        if !staff.require_token()?.may_speak_for(&query.home) {
-            return Err(refuse_home("your issuer may not speak for this home".into()));
-        }
-        let subject = self.find_subject(&staff, &query).await?;
+        self.check_home(&staff, &query.home)?;
+        let subject = match Box::pin(self.find_untrimmed_subject(&staff, &query)).await? {
+            Some(subject) => subject,
+            None => self.find_subject(&staff, &query).await?,
+        };
         // A visitor's slice stands under the same key, and this domain's staff may only export it.
         let user = self.users.locate_user(&subject).await?;
         self.users.ensure_fresh(&user).await?;
@@ -224,30 +264,58 @@ impl UserService {
         })
     }
 
-    async fn has_own_erasure(&self, call: &DeskCall, user: &LocalUser) -> Result<bool, Failure> {
-        Ok(self
-            .erasures
-            .report_last_erasure(&call.subject, user)
-            .await?
-            .is_some_and(|it| it.found()))
+    /// Records a page of an export. Only the last page of a user who was found meets a request.
+    async fn record_export(
+        &self,
+        call: &DeskCall,
+        user: &LocalUser,
+        export: &v1::ExportResponse,
+    ) -> Result<(), Failure> {
+        // A later page does not say whether the user was found.
+        if !export.found() && !has_rows(user.shard.group.reader(), &user.key)? {
+            let case = self.describe_case(call, user, CaseKind::Lookup, false);
+            return self.answer_case(&call.staff, case).await.map(drop);
+        }
+        let mut request = self.match_request(call, user, CaseKind::Access).await?;
+        if export.next_page.is_some() {
+            self.store_request(&mut request).await
+        } else {
+            self.complete_request(request).await
+        }
     }
 
-    /// The case is opened first, so no erasure lacks the record of who acted.
+    async fn has_own_erasure(
+        &self,
+        subject: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<bool, Failure> {
+        Ok(self.erasures.report_last_erasure(subject, user).await?.is_some_and(|it| it.found()))
+    }
+
+    /// The case is stored first, so no erasure lacks the record of who acted.
     async fn erase_named_user(&self, call: &DeskCall) -> Result<v1::ErasureReceipt, Failure> {
         let user = self.users.require_stored_user(&call.subject).await?;
-        let is_known = self.is_known(&call.subject, &user).await?;
-        let case = self.describe_case(call, &user, CaseKind::Erasure, is_known);
-        self.record_case(&case).await?;
-        let receipt = match read_erased_at(user.shard.group.reader(), &user.key)? {
-            // The last erasure is sent again. That keeps its certificate.
-            Some(asked_at) if !is_known && self.has_own_erasure(call, &user).await? => {
+        let mut request = self.match_request(call, &user, CaseKind::Erasure).await?;
+        let due_ms = Some(request.case.row.due_ms);
+        if self.is_known(&call.subject, &user).await? {
+            self.store_request(&mut request).await?;
+            let receipt = self.erasures.erase_user(&call.subject, true, due_ms).await?;
+            return self.complete_request(request).await.map(|()| receipt);
+        }
+        let case = self.describe_case(call, &user, CaseKind::Tombstone, false);
+        self.answer_case(&call.staff, case).await?;
+        match read_erased_at(user.shard.group.reader(), &user.key)? {
+            // The last erasure is sent again. That keeps its certificate, and meets a request that is still open.
+            Some(asked_at) if self.has_own_erasure(&call.subject, &user).await? => {
                 let mut subject = call.subject.clone();
                 subject.asked_at = asked_at;
-                let receipt = self.erasures.erase_user(&subject, false).await?;
-                v1::ErasureReceipt { found: Some(false), signature: Default::default(), ..receipt }
+                let receipt = self.erasures.erase_user(&subject, false, None).await?;
+                if request.open_case.is_some() {
+                    self.complete_request(request).await?;
+                }
+                Ok(v1::ErasureReceipt { found: Some(false), signature: None, ..receipt })
             }
-            _ => self.erasures.erase_user(&call.subject, is_known).await?,
-        };
-        self.answer_case(&call.staff, case).await.map(|_| receipt)
+            _ => self.erasures.erase_user(&call.subject, false, None).await,
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The export of a visitor's slice. Its events may not leave this domain, so home's desk can't give them.
 
-use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::ids::{Issuer, Jurisdiction};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::DeskQuery;
@@ -39,6 +39,24 @@ impl UserService {
         ))
     }
 
+    /// Returns the rows under an id. Its blanks count only if rows stand under exactly that id.
+    async fn locate_named_user(
+        &self,
+        issuer: &Issuer,
+        query: &DeskQuery,
+    ) -> Result<LocalUser, Failure> {
+        if let Some(subject) = &query.untrimmed_subject {
+            let user = self.users.locate_key(self.users.shards.user_key(issuer, subject)).await?;
+            self.users.ensure_fresh(&user).await?;
+            if self.users.read_known(&user)?.has_rows {
+                return Ok(user);
+            }
+        }
+        let user =
+            self.users.locate_key(self.users.shards.user_key(issuer, &query.subject)).await?;
+        self.users.ensure_fresh(&user).await.map(|()| user)
+    }
+
     /// Returns the slice that a request means. With a home of this domain, a resident of that id comes first.
     async fn find_slice(
         &self,
@@ -51,9 +69,7 @@ impl UserService {
         for issuer in
             self.list_issuers(token, query, named.as_ref().unwrap_or(self.context.domain()))
         {
-            let user =
-                self.users.locate_key(self.users.shards.user_key(&issuer, &query.subject)).await?;
-            self.users.ensure_fresh(&user).await?;
+            let user = self.locate_named_user(&issuer, query).await?;
             let known = self.users.read_known(&user)?;
             let home = self.users.find_visitor_home(&user);
             if named.is_none() && home.is_none() && known.has_rows {

@@ -75,8 +75,9 @@ impl ErasureService {
         let named = if erase.is_move { None } else { links.account };
         if let Some((account, mut guests)) = self.users.find_account(user, named).await? {
             guests.retain(|key| *key != user.key);
-            let (_, of_account) =
+            let (_, mut of_account) =
                 self.prepare_erasure(&account, asked, erase.deadline_days).await?;
+            of_account.due_ms = erase.due_ms;
             let group = account.shard.group.id().to_string();
             erase.linked.push(LinkedErasure { group, receipt: of_account.receipt_hash.into() });
             self.erase_with_guests(&account, &guests, of_account, asked).boxed().await?;
@@ -105,6 +106,7 @@ impl ErasureService {
             receipt: Vec::new(),
             asked_ms: asked.0,
             deadline_days,
+            due_ms: erase.due_ms,
             is_move,
             guests,
         };
@@ -152,6 +154,7 @@ impl ErasureService {
             && read_last_erasure(rows, &guest.key)? <= Some(asked);
         if is_due && guest.shard.read_erasure(&erase.receipt_hash).await?.is_none() {
             erase.is_move = erasure.is_move;
+            erase.due_ms = erasure.due_ms;
             erase.delivery.is_binding = true;
             self.erase_rows(&guest, &erase, asked).await?;
         }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
-use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
@@ -109,11 +109,12 @@ pub struct ErasureService {
 }
 
 impl ErasureService {
-    /// Erases all stored data of the caller, and returns the receipt.
+    /// Erases all stored data of the caller, and returns the receipt. `due_ms` is the deadline of the desk's case.
     pub(super) async fn erase_user(
         &self,
         caller: &VerifiedCaller,
         is_known: bool,
+        due_ms: Option<i64>,
     ) -> Result<v1::ErasureReceipt, Failure> {
         let user = self.users.require_stored_user(caller).await?;
         // The group would lower a later time, and the id could not be derived from the tombstone.
@@ -127,6 +128,7 @@ impl ErasureService {
         // No directory names a user's former homes, so all domains are asked that the user's law reaches.
         let mut reached = self.users.list_reached_domains(caller.home());
         erase.is_unknown = !is_known;
+        erase.due_ms = due_ms;
         erase.delivery.name = Some(self.users.seal_caller(caller)?);
         erase.delivery.former_homes = reached.iter().map(DomainId::to_string).collect();
         // The lowered time can seem older than the stored choice. Another node, or a later try, must then get its chance.
@@ -256,7 +258,7 @@ impl ErasureService {
         let members_done = are_linked_done
             && !own.progress.awaits_guests
             && have_all_erased(&members, &own.progress);
-        let members = self.describe_members(members, &own.progress);
+        let members = self.describe_members(members, &own.progress, caller.home());
         let found = tell_found(&own.progress);
         let erasure = own.progress;
         let report = v1::Erasure {
@@ -313,12 +315,17 @@ impl ErasureService {
         &self,
         members: Vec<MemberStatus>,
         erasure: &ErasureProgress,
+        home: &Jurisdiction,
     ) -> Vec<v1::MemberErasure> {
         let context = &self.context;
         let now = self.context.now();
+        let decisions_max = context.policy.find_longest_days(LimitKind::LogDays, now);
         let days = KeptDays {
             tombstone: count_trace_days(&context.policy, now),
-            decisions: context.policy.find_longest_days(LimitKind::LogDays, now),
+            decisions: context
+                .policy
+                .find_days(home, LimitKind::LogDays, now)
+                .unwrap_or(decisions_max),
             orders: context
                 .policy
                 .find_longest_days(LimitKind::EventsDays, now)

@@ -120,7 +120,7 @@ const STORES: [UserDataStore; 12] = [
     },
     UserDataStore {
         name: "requests",
-        contents: "kind, times and staff of the person's requests, if any, under a keyed hash; no text",
+        contents: "kind, times, reference and staff of the person's requests, if any, under a keyed hash; no text of the person",
         waits_for: "they are kept as proof of the answers",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.tombstone),
@@ -128,7 +128,7 @@ const STORES: [UserDataStore; 12] = [
     UserDataStore {
         name: "decisions",
         contents: "the law of each decision; no item, no query. They are unlinked from the person, except those from before anything was stored: these keep a keyed hash",
-        waits_for: "it is kept as proof of the decisions",
+        waits_for: "it is kept as proof of the decisions; one under another law, as on a journey, is kept for that law's time",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.decisions + 1),
     },
@@ -188,6 +188,7 @@ mod tests {
             erased_at: UnixMillis(2),
             log_index: 7,
             due_at: UnixMillis(3),
+            deadline_days: 30,
             slices: Vec::new(),
             former_homes: Vec::new(),
             holder_hash: Vec::new(),

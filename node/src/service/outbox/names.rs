@@ -40,7 +40,7 @@ pub(super) fn hide_unreadable<E>(_: E) -> Failure {
 
 impl UserAccess {
     /// Seals a message under a key of the domain. It outlives its user's key, and opens in any group.
-    pub(super) fn seal_for_domain(
+    pub(in crate::service) fn seal_for_domain(
         &self,
         purpose: &'static str,
         message: &impl Message,
@@ -50,7 +50,7 @@ impl UserAccess {
         Ok(key.seal_body(self.context.entropy.as_ref(), &context, &message.encode_to_vec())?)
     }
 
-    pub(super) fn open_for_domain<M: Message + Default>(
+    pub(in crate::service) fn open_for_domain<M: Message + Default>(
         &self,
         purpose: &'static str,
         sealed: &Sealed,

@@ -91,6 +91,8 @@ pub struct UserErasure {
     pub earlier_receipt: Option<[u8; 32]>,
     /// The days that the user's pack gives for an erasure.
     pub deadline_days: u32,
+    /// The deadline of the desk's case. Without it, the days count from the call.
+    pub due_ms: Option<i64>,
     /// Whether a search has found neither rows nor decisions of the user.
     pub is_unknown: bool,
     /// The account that has taken the user's history.
@@ -284,6 +286,7 @@ impl CommandBuilder {
             learnable: erase.is_trainable,
             is_move: erase.is_move,
             deadline_days: erase.deadline_days,
+            due_ms: erase.due_ms,
             is_unknown: erase.is_unknown,
             earlier_receipt: erase.earlier_receipt.map(Vec::from),
             merged_into: erase.merged_into.map(|account| account.as_bytes().to_vec()),

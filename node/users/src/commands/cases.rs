@@ -12,7 +12,7 @@ use crate::rows::schema::{FORMAT, UsersRowKind};
 /// The most complaints of one user. They expire with their cases.
 const COMPLAINTS_MAX: usize = 50;
 
-/// Opens a case, answers it, or deletes one that has moved to another user. A repeated command changes nothing.
+/// Opens, changes or answers a case, or deletes one that has moved to another user. Its deadline and first answer stay.
 pub(super) fn record_case(
     batch: &mut CommandBatch<'_, '_>,
     change: &CaseChange,
@@ -24,10 +24,17 @@ pub(super) fn record_case(
         batch.delete(at);
         return Ok(CommandOutcome::default());
     }
-    let new = CaseRow { format: FORMAT, ..change.row.clone().unwrap_or_default() };
+    let has_remarks = batch.log_version() >= LogVersion::OPEN_REQUESTS;
+    let mut new = CaseRow { format: FORMAT, ..change.row.clone().unwrap_or_default() };
+    if !has_remarks {
+        new.remarks = None;
+    }
     let row = match batch.get_plain::<CaseRow>(&at)? {
         None => new,
         Some(answered) if answered.answered_ms.is_some() => answered,
+        Some(open) if has_remarks => {
+            CaseRow { received_ms: open.received_ms, due_ms: open.due_ms, ..new }
+        }
         Some(open) => CaseRow { answered_ms: new.answered_ms, by: new.by, ..open },
     };
     batch.put_plain(at, &row).map(|()| CommandOutcome::default())

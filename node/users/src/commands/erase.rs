@@ -79,6 +79,7 @@ pub(crate) fn apply(
         log_index: erasure_epoch,
         epoch: dedup_key.epoch,
         holder: change.holder.clone(),
+        due_ms: change.due_ms.filter(|_| batch.log_version() >= LogVersion::OPEN_REQUESTS),
         ..ErasureRow::default()
     };
     let mut opened = UserWriter::open(batch, &user);

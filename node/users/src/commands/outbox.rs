@@ -117,6 +117,7 @@ pub(super) fn queue_erasure(
             receipt: change.receipt.clone(),
             asked_ms: report.asked_ms,
             deadline_days: change.deadline_days,
+            due_ms: change.due_ms,
             is_move: change.is_move,
             guests: delivery.guests.clone(),
         }));

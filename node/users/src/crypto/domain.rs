@@ -134,6 +134,11 @@ impl DomainSecret {
         UserKey(self.order_key.compute_mac(&[b"buyer", order.as_bytes()]))
     }
 
+    /// Returns the key under which a request waits until staff find its user.
+    pub fn unknown_requester_key(&self, reference: &str) -> UserKey {
+        UserKey(self.erasure_key.compute_mac(&[b"requester", reference.as_bytes()]))
+    }
+
     /// Returns the id of a case about a user. The same `parts` give the same id, so a repeated request counts once.
     pub fn case_id(&self, user_key: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
         self.erasure_key.compute_mac_128(&[&[b"case", &user_key.0[..]], parts].concat())

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use bailiwick_core::ids::{DomainId, IdError, UnixMillis};
 use bailiwick_core::policy::LimitKind;
-use bailiwick_core::time::DAY_MS;
+use bailiwick_core::time::{DAY_MS, compute_deadline};
 use bailiwick_proto::store::{self, ErasedLearning, ErasureRow, LinkedErasure, Sealed, UserRole};
 
 use super::{ROWS_PER_PAGE, RowReader, UserReadError, read_tombstone};
@@ -24,6 +24,8 @@ pub struct ErasureProgress {
     pub log_index: u64,
     /// The deadline that the user's pack sets.
     pub due_at: UnixMillis,
+    /// The days that the pack gives, from the arrival of the request.
+    pub deadline_days: u32,
     /// The other domains that held a slice, with the time at which each erased it.
     pub slices: Vec<(DomainId, Option<UnixMillis>)>,
     /// Those of these domains that are asked as possible former homes.
@@ -100,7 +102,10 @@ fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
         asked_at: UnixMillis(row.asked_ms),
         erased_at: UnixMillis(row.erased_ms),
         log_index: row.log_index,
-        due_at: UnixMillis(row.asked_ms).plus_ms(i64::from(days) * DAY_MS),
+        due_at: row
+            .due_ms
+            .map_or_else(|| compute_deadline(UnixMillis(row.asked_ms), days), UnixMillis),
+        deadline_days: days,
         slices: row.slices.into_iter().map(slice).collect::<Result<_, _>>()?,
         holder_hash: row.holder,
         found: row.found,
@@ -204,7 +209,7 @@ impl ErasureProgress {
 
     /// Returns whether the erasure is near its deadline or past it, unless it is done with all up to `done_index`.
     pub fn may_be_late(&self, done_index: Option<u64>, now: UnixMillis) -> bool {
-        self.due_at.0 - now.0 < (self.due_at.0 - self.asked_at.0) / LEFT_SHARE_DIVISOR
+        self.due_at.0 - now.0 < i64::from(self.deadline_days) * DAY_MS / LEFT_SHARE_DIVISOR
             && (Some(self.log_index) > done_index || self.is_undelivered(now))
     }
 }
