@@ -68,14 +68,17 @@ impl TextCatalog {
         self.format_text(&format!("{key}_{category}"), &values)
     }
 
-    /// Returns the sentence of a reason such as `you_viewed`. Without a title, it speaks of "another item".
+    /// Returns the sentence of a reason such as `you_viewed`. Without a title, the sentence names no item.
     pub fn format_reason(&self, key: &str, title: Option<&str>) -> Option<String> {
         let text = self.find_in_section("reason", key)?;
-        if !text.contains('{') {
-            return Some(text.into());
+        match title {
+            Some(title) => Some(fill_placeholders(text, &[("title", title)])),
+            None if text.contains("{title}") => {
+                let unnamed = self.find_in_section("unnamed", key);
+                Some(unnamed.unwrap_or_else(|| self.find_text("reason.your_history")).into())
+            }
+            None => Some(text.into()),
         }
-        let title = title.unwrap_or_else(|| self.find_text("data.unnamed_item"));
-        Some(fill_placeholders(text, &[("title", title)]))
     }
 
     /// Returns the texts of the sections that `is_wanted` accepts, by their keys.

@@ -134,3 +134,10 @@ fn a_replacement_needs_a_known_key_and_known_placeholders() {
     let expected = Err(ReplacementError::UnknownPlaceholder { original });
     assert_eq!(check_replacement("row.hidden", "{titel} ist weg."), expected);
 }
+
+#[test]
+fn a_reason_whose_item_is_gone_has_no_gap() {
+    let texts = TextCatalog::default();
+    assert_eq!(texts.format_reason("similar_to", None).unwrap(), "similar to another item");
+    assert_eq!(texts.format_reason("you_liked", None).unwrap(), "because of your history");
+}

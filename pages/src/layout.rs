@@ -17,8 +17,6 @@ pub enum SiteKind {
     Entrance,
     /// The public page of the law.
     PublicLaw,
-    /// The page of a user's own data.
-    MyData,
 }
 
 impl SiteKind {
@@ -42,7 +40,6 @@ impl SiteKind {
                 ("/console/report", "Report"),
                 ("/console/cluster", "Cluster"),
             ],
-            Self::MyData => &[("/me", "My data")],
             Self::Entrance => &[("/console", "Console")],
             Self::PublicLaw => &[("/law", "The law in force")],
         }

@@ -1,7 +1,8 @@
 //! The web pages: plain values in, HTML out. This crate knows no server and no cluster.
 //!
 //! All pages share one layout and one style sheet. They load nothing from another host, and have no inline script or
-//! style. So [`SECURITY_HEADERS`] can forbid all of that. Only the shop may load the pictures that a catalog names.
+//! style. So [`SECURITY_HEADERS`] can forbid all of that. Only the shop may load the pictures that a catalog names,
+//! and a shopper's page the shop's logo.
 
 mod assets;
 pub mod console;
@@ -10,6 +11,7 @@ mod layout;
 mod my_data;
 pub mod reference;
 pub mod shop;
+mod shop_identity;
 
 pub use assets::{ASSETS, Asset, ROW_SCRIPT, SECURITY_HEADERS};
 pub use layout::{SiteKind, render_problem};

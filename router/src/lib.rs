@@ -105,7 +105,7 @@ impl Router {
         let api = http::api::build_routes(&state).layer(build_cors_layer());
         // Without `with_state`, axum would build each handler and its layers anew for every request.
         let public_routes = PortRoutes {
-            http: pages::build_routes(shop).merge(api).with_state(()),
+            http: pages::build_routes(shop, api.clone()).merge(api).with_state(()),
             grpc: Some(grpc.layer(build_cors_layer()).with_state(())),
             early_refusal: Some(EarlyRefusal::new(Arc::clone(&state))),
         };

@@ -128,20 +128,16 @@ impl ObjectiveContext {
             ..w
         };
         let mut parameters: Vec<RankingParameter> = sources.into_iter().map(scaled).collect();
-        let objective = |source, description, weight: Ratio| RankingParameter {
-            source,
-            description,
-            weight: weight.get(),
-        };
+        let objective = |source, weight: Ratio| RankingParameter { source, weight: weight.get() };
         let weighed = [
-            objective("calibration", "balance among your categories", self.calibration_weight()),
-            objective("freshness", "how new it is", self.objectives.freshness),
-            objective("nearness", "how near to you it was made", self.nearness_weight()),
-            objective("small_creators", "how small its creator is", self.objectives.small_creators),
+            objective("calibration", self.calibration_weight()),
+            objective("freshness", self.objectives.freshness),
+            objective("nearness", self.nearness_weight()),
+            objective("small_creators", self.objectives.small_creators),
         ];
         parameters.extend(weighed.into_iter().filter(|objective| objective.weight > 0.0));
         parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-        let limit = objective("creator_share_max", "a limit on one creator's items", Ratio::ZERO);
+        let limit = objective("creator_share_max", Ratio::ZERO);
         parameters.extend(self.has_creator_limit().then_some(limit));
         parameters
     }

@@ -404,15 +404,12 @@ fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<
     let mut parameters =
         context.request.objectives.main_parameters(context.scorer.main_parameters(&used));
     // These two fill places and score nothing. Each weighs its share of the places, and the other weights shrink.
-    for (source, description) in [
-        (ExplorationOptions::NAME, "chance, among new items"),
-        (PinnedRow::NAME, "the operator's fixed places"),
-    ] {
+    for source in [ExplorationOptions::NAME, PinnedRow::NAME] {
         let places = used.iter().filter(|name| **name == source).count();
         if places > 0 {
             let weight = places as f32 / result.items.len() as f32;
             parameters.iter_mut().for_each(|other| other.weight *= 1.0 - weight);
-            parameters.push(RankingParameter { source, description, weight });
+            parameters.push(RankingParameter { source, weight });
             parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         }
     }

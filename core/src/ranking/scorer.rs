@@ -2,13 +2,11 @@
 
 use super::{Candidate, CandidateTable, RowId, SourceScore};
 
-/// The weight of a source or objective, with its description for users.
+/// The weight of a source or objective.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct RankingParameter {
-    /// The name of the source or objective.
+    /// The name of the source or objective. The language files describe it as `parameter.NAME`.
     pub source: &'static str,
-    /// A short text for `main_parameters` that says what is measured.
-    pub description: &'static str,
     pub weight: f32,
 }
 

@@ -163,7 +163,7 @@ fn rules(granted: &[Signal], limit: usize) -> RankingRequest {
 }
 
 fn scorer() -> LinearScorer {
-    let weight = |source, weight| RankingParameter { source, description: "", weight };
+    let weight = |source, weight| RankingParameter { source, weight };
     LinearScorer::new(vec![weight("a", 1.0), weight("b", 0.5)])
 }
 

@@ -6,3 +6,4 @@ mod handlers;
 pub mod openapi;
 pub mod pages;
 pub(crate) mod response;
+mod shopper_pages;

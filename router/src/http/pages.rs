@@ -7,7 +7,7 @@ use axum::Router;
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use bailiwick_pages::reference::render_reference;
-use bailiwick_pages::{ASSETS, ROW_SCRIPT, SECURITY_HEADERS, SiteKind, render_my_data};
+use bailiwick_pages::{ASSETS, ROW_SCRIPT, SECURITY_HEADERS, SiteKind};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::bufread::GzEncoder;
@@ -17,15 +17,15 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue};
 
-use super::openapi;
 use super::response::HttpFailure;
+use super::{openapi, shopper_pages};
 
 /// Builds the routes of all pages. They stay outside the CORS layer, so that no other site can read them.
-pub(crate) fn build_routes(shop: Option<Router>) -> Router {
+pub(crate) fn build_routes(shop: Option<Router>, api: Router) -> Router {
     let site = if shop.is_some() { SiteKind::Development } else { SiteKind::Production };
     let reference = Html(Bytes::from(render_reference(&openapi::build_document(), site)));
     let pages = shop.unwrap_or_default().route("/docs", get(reference));
-    let pages = pages.route("/me", get(Html(Bytes::from(render_my_data()))));
+    let pages = pages.merge(shopper_pages::build_routes(api));
     build_site(pages.route(ROW_SCRIPT.path, get(serve_row_script)))
 }
 
@@ -82,8 +82,10 @@ mod tests {
     async fn the_tag_comes_packed_only_to_those_who_ask() {
         for (accepted, expected) in [("br, gzip", Some("gzip")), ("identity", None)] {
             let request = http::Request::get(ROW_SCRIPT.path).header(ACCEPT_ENCODING, accepted);
-            let answer =
-                build_routes(None).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+            let answer = build_routes(None, Router::new())
+                .oneshot(request.body(Body::empty()).unwrap())
+                .await
+                .unwrap();
             assert_eq!(
                 answer.headers().get(CONTENT_ENCODING).map(|it| it.to_str().unwrap()),
                 expected
@@ -97,7 +99,7 @@ mod tests {
             [("/docs", 200), ("/assets/style.css", 200), ("/", 404), ("/shop/token", 404)]
         {
             let request = http::Request::get(path).body(Body::empty()).unwrap();
-            let response = build_routes(None).oneshot(request).await.unwrap();
+            let response = build_routes(None, Router::new()).oneshot(request).await.unwrap();
             assert_eq!(response.status(), status, "{path}");
             assert_eq!(response.headers().contains_key("content-security-policy"), status == 200);
         }

@@ -7,12 +7,13 @@ use bailiwick_core::ranking::{
     AttributeRef, BlendPart, ExplorationOptions, ExploredRow, ItemLookup, ItemMetadata, Occasion,
     PinnedRow, RankingParameter, RankingResult, ScoredItem, SourceScore, UnmetConstraint,
 };
+use bailiwick_languages::TextCatalog;
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
 
 use super::UserHistory;
-use super::reasons::{SIMILAR_TO, sentence_with_title, sentence_without_title};
-use super::source_table::{self, FitKind, Sentence};
+use super::reasons::{SIMILAR_TO, choose_key_with_title, choose_key_without_title};
+use super::source_table::{self, FitKind};
 
 /// The choice whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,27 +31,27 @@ pub fn items_to_proto(
     history: &UserHistory,
     disclosure: HistoryDisclosure,
     include: &BTreeSet<String>,
+    texts: &TextCatalog,
 ) -> Vec<v1::RankedItem> {
-    let explainer = SlateExplainer { catalog, history, disclosure };
+    let explainer = SlateExplainer { catalog, history, disclosure, texts };
     ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, include)).collect()
 }
 
 /// A reason before its text is written.
 struct ChosenReason<'a> {
     signal: Option<Signal>,
-    sentence: Sentence,
+    key: &'static str,
     seed: Option<&'a ItemMetadata>,
 }
 
 impl ChosenReason<'_> {
-    fn to_proto(&self) -> v1::Why {
-        let (key, text) = self.sentence;
+    fn to_proto(&self, texts: &TextCatalog) -> v1::Why {
         let title = self.seed.and_then(find_title);
         let mut why = v1::Why {
             signal: self.signal.map_or("editorial", |signal| signal.as_str()).into(),
             from: self.seed.map(|seed| seed.id.as_str().into()),
-            key: key.into(),
-            text: title.map_or_else(|| text.into(), |title| [text, " ", title].concat()),
+            key: self.key.into(),
+            text: texts.format_reason(self.key, title).unwrap_or_default(),
             ..v1::Why::default()
         };
         why.values.extend(title.map(|title| ("title".into(), title.into())));
@@ -66,6 +67,7 @@ struct SlateExplainer<'a> {
     catalog: &'a dyn ItemLookup,
     history: &'a UserHistory,
     disclosure: HistoryDisclosure,
+    texts: &'a TextCatalog,
 }
 
 impl SlateExplainer<'_> {
@@ -83,7 +85,7 @@ impl SlateExplainer<'_> {
         let mut reasons: Vec<ChosenReason<'_>> = Vec::new();
         for (score, _) in item.contributions.iter().filter(is_reason) {
             let reason = self.choose_reason(score);
-            let name = |reason: &ChosenReason<'_>| (reason.signal, reason.sentence.0);
+            let name = |reason: &ChosenReason<'_>| (reason.signal, reason.key);
             if reasons.iter().all(|earlier| name(earlier) != name(&reason)) {
                 reasons.push(reason);
             }
@@ -97,7 +99,7 @@ impl SlateExplainer<'_> {
             item: metadata.id.as_str().into(),
             score,
             title,
-            why: reasons.iter().map(ChosenReason::to_proto).collect(),
+            why: reasons.iter().map(|reason| reason.to_proto(self.texts)).collect(),
             attributes: attributes.collect(),
         })
     }
@@ -108,16 +110,16 @@ impl SlateExplainer<'_> {
         let can_name_item = !is_personal || self.disclosure == HistoryDisclosure::Named;
         let from = if can_name_item { score.explanation_item } else { None };
         let seed = from.and_then(|row| self.catalog.metadata(row));
-        let sentence = match seed.filter(|seed| find_title(seed).is_some()) {
+        let key = match seed.filter(|seed| find_title(seed).is_some()) {
             Some(seed) => {
                 let is_similarity = fit
                     .is_some_and(|fit| matches!(fit.part, BlendPart::Model | BlendPart::Vectors));
                 let kind = (is_personal && is_similarity).then(|| self.history.find_kind(&seed.id));
-                fit.map_or(SIMILAR_TO, |fit| sentence_with_title(fit, kind.flatten()))
+                fit.map_or(SIMILAR_TO, |fit| choose_key_with_title(fit, kind.flatten()))
             }
-            None => sentence_without_title(score.source),
+            None => choose_key_without_title(score.source),
         };
-        ChosenReason { signal: score.signal, sentence, seed }
+        ChosenReason { signal: score.signal, key, seed }
     }
 }
 
@@ -129,10 +131,11 @@ fn find_included<'a>(item: &'a ItemMetadata, name: &str) -> Option<AttributeRef<
 }
 
 /// Returns the sources that contributed to the slate with the weights that were used, largest first.
-pub fn main_parameters(ranking: &RankingResult) -> Vec<v1::MainParameter> {
+pub fn main_parameters(ranking: &RankingResult, texts: &TextCatalog) -> Vec<v1::MainParameter> {
     let weights = ranking.main_parameters.iter();
     let to_proto = |w: &RankingParameter| v1::MainParameter {
-        name: w.description.into(),
+        key: w.source.into(),
+        name: texts.find_in_section("parameter", w.source).unwrap_or(w.source).into(),
         weight: w.weight.into(),
     };
     weights.map(to_proto).collect()
@@ -185,9 +188,10 @@ mod tests {
         let score =
             SourceScore { source: "profile", signal: None, score: 1.0, explanation_item: Some(0) };
         let disclosure = HistoryDisclosure::Named;
-        SlateExplainer { catalog: &catalog.view(), history: &history, disclosure }
+        let texts = &TextCatalog::default();
+        SlateExplainer { catalog: &catalog.view(), history: &history, disclosure, texts }
             .choose_reason(&score)
-            .to_proto()
+            .to_proto(texts)
     }
 
     #[test]

@@ -1,57 +1,73 @@
-//! The sentences of reasons. Each has a key, by which an app translates it.
+//! The choice of an item's reason. The language files have the sentence of each key.
 
 use bailiwick_core::ranking::{BlendPart, ExplorationOptions, Occasion, PinnedRow};
 use bailiwick_proto::validate::EventKind;
 
-use super::source_table::{FitKind, Sentence, SourceKind};
+use super::source_table::{FitKind, SourceKind};
 
-pub(super) const SIMILAR_TO: Sentence = ("similar_to", "similar to");
-const SESSION_ITEM: Sentence = ("session_item", "because this session has");
+pub(super) const SIMILAR_TO: &str = "similar_to";
+const SESSION_ITEM: &str = "session_item";
 
-/// Returns the sentence of a fit that names its seed. `kind` is the event by which the user took the seed.
-pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sentence {
+/// Returns the reason of a fit that names its seed. `kind` is the event by which the user took the seed.
+pub(super) fn choose_key_with_title(fit: &FitKind, kind: Option<EventKind>) -> &'static str {
     match (fit.part, fit.occasion) {
-        (BlendPart::Together | BlendPart::Next | BlendPart::Adjacent, _) => {
-            ("taken_with", "people here took it along with")
-        }
-        (BlendPart::Orders | BlendPart::Baskets, _) => {
-            ("bought_with", "people here bought it together with")
-        }
-        (BlendPart::Texts | BlendPart::RecentTexts, _) => {
-            ("shares_with", "has something in common with")
-        }
+        (BlendPart::Together | BlendPart::Next | BlendPart::Adjacent, _) => "taken_with",
+        (BlendPart::Orders | BlendPart::Baskets, _) => "bought_with",
+        (BlendPart::Texts | BlendPart::RecentTexts, _) => "shares_with",
         (_, Occasion::InView) => SIMILAR_TO,
         (_, Occasion::Profile) => match kind {
-            Some(EventKind::Like) => ("you_liked", "because you liked"),
-            Some(EventKind::Rate) => ("you_rated", "because you rated"),
-            Some(EventKind::Follow) => ("you_follow", "because you follow"),
-            Some(EventKind::Purchase) => ("you_bought", "because you bought"),
-            Some(EventKind::Cart) => ("your_cart", "because you added"),
-            Some(EventKind::Play) => ("you_played", "because you played"),
-            Some(EventKind::View) => ("you_viewed", "because you viewed"),
+            Some(EventKind::Like) => "you_liked",
+            Some(EventKind::Rate) => "you_rated",
+            Some(EventKind::Follow) => "you_follow",
+            Some(EventKind::Purchase) => "you_bought",
+            Some(EventKind::Cart) => "your_cart",
+            Some(EventKind::Play) => "you_played",
+            Some(EventKind::View) => "you_viewed",
             _ => SESSION_ITEM,
         },
         _ => SESSION_ITEM,
     }
 }
 
-/// Returns the sentence of a source that names no item.
-pub(super) fn sentence_without_title(source: &str) -> Sentence {
+/// Returns the reason of a source that names no item.
+pub(super) fn choose_key_without_title(source: &str) -> &'static str {
     match FitKind::from_name(source).map(|fit| (fit.occasion, fit.part)) {
-        Some((Occasion::Profile, _)) => ("your_history", "because of your history"),
-        Some((Occasion::Session, _)) => ("this_session", "because of this session"),
-        Some((_, BlendPart::Next | BlendPart::Adjacent)) => {
-            ("taken_with_in_view", "people here took it along with the item in view")
-        }
-        Some((_, BlendPart::Orders | BlendPart::Baskets)) => {
-            ("bought_with_in_view", "people here bought it together with the item in view")
-        }
-        Some(_) => ("similar_to_in_view", "similar to the item in view"),
+        Some((Occasion::Profile, _)) => "your_history",
+        Some((Occasion::Session, _)) => "this_session",
+        Some((_, BlendPart::Next | BlendPart::Adjacent)) => "taken_with_in_view",
+        Some((_, BlendPart::Orders | BlendPart::Baskets)) => "bought_with_in_view",
+        Some(_) => "similar_to_in_view",
         None => match source {
-            ExplorationOptions::NAME => ("explored", "new, shown to find out whom it suits"),
-            PinnedRow::NAME => ("pinned", "placed here by the operator"),
-            _ => SourceKind::from_name(source)
-                .map_or(("catalog", "from the catalog"), |it| it.reason),
+            ExplorationOptions::NAME => "explored",
+            PinnedRow::NAME => "pinned",
+            _ => SourceKind::from_name(source).map_or("catalog", |it| it.reason),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bailiwick_core::policy::ClosedEnum as _;
+    use bailiwick_languages::{Language, is_reason_key, is_reason_with_title};
+
+    use super::*;
+    use crate::recommend::source_table::{FIT_KINDS, SOURCE_KINDS};
+
+    #[test]
+    fn every_source_has_the_texts_of_its_parameter_and_its_reasons() {
+        let fits = FIT_KINDS.iter().map(|fit| fit.name);
+        let sources = fits.chain(SOURCE_KINDS.iter().map(|kind| kind.name));
+        for source in sources.chain([ExplorationOptions::NAME, PinnedRow::NAME]) {
+            let parameter = format!("parameter.{source}");
+            assert!(Language::ENGLISH.find_text(&parameter).is_some(), "{source}");
+            let key = choose_key_without_title(source);
+            assert!(is_reason_key(key) && !is_reason_with_title(key), "{key}");
+        }
+        for fit in FIT_KINDS {
+            for kind in EventKind::ALL {
+                let key = choose_key_with_title(fit, Some(*kind));
+                assert!(is_reason_with_title(key), "{key}");
+            }
+        }
     }
 }

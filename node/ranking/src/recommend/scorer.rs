@@ -38,12 +38,10 @@ impl RankingPlan<'_> {
         let blend = blends.get(self.occasion());
         let fits = self.list_fits().map(|(kind, _)| RankingParameter {
             source: kind.name,
-            description: kind.description,
             weight: self.weigh_fit(kind, blends),
         });
         let to_parameter = |kind: &SourceKind| RankingParameter {
             source: kind.name,
-            description: kind.description,
             weight: self.weigh_source(kind, blends),
         };
         let is_fit = |kind: &&SourceKind| match kind.weight {

@@ -1,9 +1,8 @@
-//! The table of all sources of candidates: the name of each, its weight, and its texts for users.
+//! The table of all sources of candidates: the name of each, its weight, and the key of its reason.
+//!
+//! The language files have their texts, as `parameter.NAME` and `reason.KEY`.
 
 use bailiwick_core::ranking::{BlendPart, Occasion};
-
-/// A reason's key and its English text. The title of an item follows the text, if the reason names one.
-pub(super) type Sentence = (&'static str, &'static str);
 
 /// The weight of the whole blend in a slate without seeds. Declared interests and the category in view outweigh it.
 pub(super) const NO_SEEDS_SHARE: f32 = 0.2;
@@ -26,68 +25,46 @@ pub(super) enum SourceWeight {
 pub(super) struct SourceKind {
     pub(super) name: &'static str,
     pub(super) weight: SourceWeight,
-    /// Its text in `main_parameters`.
-    pub(super) description: &'static str,
-    /// The reason of an item that it has brought.
-    pub(super) reason: Sentence,
+    /// The key of the reason of an item that it has brought.
+    pub(super) reason: &'static str,
 }
 
 macro_rules! source_kinds {
-    ($($(#[$doc:meta])* $id:ident $name:literal $weight:expr, $description:literal, $reason:expr;)+) => {
+    ($($(#[$doc:meta])* $id:ident $name:literal $weight:expr, $reason:literal;)+) => {
         $($(#[$doc])* pub(super) const $id: &str = $name;)+
 
         /// All sources that fit no seeds.
         pub(super) const SOURCE_KINDS: &[SourceKind] = {
             use SourceWeight::*;
-            &[$(SourceKind { name: $name, weight: $weight, description: $description, reason: $reason }),+]
+            &[$(SourceKind { name: $name, weight: $weight, reason: $reason }),+]
         };
     };
 }
 
 source_kinds! {
-    SAME_KIND "same_kind" Kinship, "the kind of the item in view",
-        ("similar_to_in_view", "similar to the item in view");
-    COMPLETES "completes" Learned(BlendPart::Kinds), "the kinds that people here buy with it",
-        ("completes", "of a kind that goes with this kind");
-    REPEATS "repeats" Learned(BlendPart::Repeats), "how often you bought an item",
-        ("bought_before", "you bought it before");
-    RECENT_REPEATS "recent_repeats" Learned(BlendPart::RecentRepeats), "what you bought lately",
-        ("bought_before", "you bought it before");
-    SALES "sales" Learned(BlendPart::Sales), "recent sales here",
-        ("popular", "popular with many people here");
-    POPULAR "popular" Learned(BlendPart::Popular), "popularity here",
-        ("popular", "popular with many people here");
+    SAME_KIND "same_kind" Kinship, "similar_to_in_view";
+    COMPLETES "completes" Learned(BlendPart::Kinds), "completes";
+    REPEATS "repeats" Learned(BlendPart::Repeats), "bought_before";
+    RECENT_REPEATS "recent_repeats" Learned(BlendPart::RecentRepeats), "bought_before";
+    SALES "sales" Learned(BlendPart::Sales), "popular";
+    POPULAR "popular" Learned(BlendPart::Popular), "popular";
     /// The items that no editor chose.
-    CATALOG "catalog" Fixed(1e-6), "the rest of the catalog, newest first",
-        ("catalog", "from the catalog");
-    RISING "rising" Learned(BlendPart::Rising), "what many people here take now",
-        ("rising", "many people here take it now");
-    NEW "new" Learned(BlendPart::New), "new items",
-        ("new", "new in the catalog");
-    EDITORIAL "editorial" Editors, "the editors' choice",
-        ("editors", "chosen by the editors");
-    INTERESTS "interests" Fixed(0.35), "your declared interests",
-        ("interests", "matches the interests you declared");
-    CATEGORY "category" Fixed(0.3), "the category in view",
-        ("category", "in the category in view");
+    CATALOG "catalog" Fixed(1e-6), "catalog";
+    RISING "rising" Learned(BlendPart::Rising), "rising";
+    NEW "new" Learned(BlendPart::New), "new";
+    EDITORIAL "editorial" Editors, "editors";
+    INTERESTS "interests" Fixed(0.35), "interests";
+    CATEGORY "category" Fixed(0.3), "category";
     /// Half of its weight exceeds all contextual sources together. So only the packs' minimums displace its items.
-    FOLLOWED "followed" Fixed(4.0), "the sources that you follow",
-        ("followed", "from a source that you follow");
-    LATEST "latest" Fixed(NO_SEEDS_SHARE), "the date of each item",
-        ("new", "new in the catalog");
+    FOLLOWED "followed" Fixed(4.0), "followed";
+    LATEST "latest" Fixed(NO_SEEDS_SHARE), "new";
     /// An item with one of three words still beats the best fit to a profile.
-    QUERY "query" Fixed(6.0), "the words of your search",
-        ("query", "matches your search");
-    BOOST "boost" Boosts, "the operator's boosts",
-        ("boosted", "promoted by the operator");
-    SEEN_BEFORE "seen_before" Fixed(NO_SEEDS_SHARE), "what you viewed",
-        ("seen_before", "you looked at it before");
-    BOUGHT_OFTEN "bought_often" Fixed(NO_SEEDS_SHARE), "what you buy repeatedly",
-        ("bought_often", "you bought it more than once");
-    BOUGHT_BEFORE "bought_before" Fixed(NO_SEEDS_SHARE), "what you bought once",
-        ("bought_before", "you bought it before");
-    LEFT_IN_CART "left_in_cart" Fixed(NO_SEEDS_SHARE), "what you left in the cart",
-        ("left_in_cart", "you left it in your cart");
+    QUERY "query" Fixed(6.0), "query";
+    BOOST "boost" Boosts, "boosted";
+    SEEN_BEFORE "seen_before" Fixed(NO_SEEDS_SHARE), "seen_before";
+    BOUGHT_OFTEN "bought_often" Fixed(NO_SEEDS_SHARE), "bought_often";
+    BOUGHT_BEFORE "bought_before" Fixed(NO_SEEDS_SHARE), "bought_before";
+    LEFT_IN_CART "left_in_cart" Fixed(NO_SEEDS_SHARE), "left_in_cart";
 }
 
 impl SourceKind {
@@ -101,43 +78,41 @@ pub(super) struct FitKind {
     pub(super) occasion: Occasion,
     pub(super) part: BlendPart,
     pub(super) name: &'static str,
-    pub(super) description: &'static str,
 }
 
 macro_rules! fit_kinds {
-    ($($occasion:ident $part:ident $name:literal $description:literal,)+) => {
+    ($($occasion:ident $part:ident $name:literal,)+) => {
         /// All sources that fit items to seeds.
         pub(super) const FIT_KINDS: &[FitKind] = &[$(FitKind {
             occasion: Occasion::$occasion,
             part: BlendPart::$part,
             name: $name,
-            description: $description,
         }),+];
     };
 }
 
 fit_kinds! {
-    Profile Model "profile" "similarity to your history",
-    Profile Vectors "profile_vectors" "similarity of content to your history",
-    Profile Together "taken_together" "what people here took along",
-    Profile Texts "similar_texts" "what items share with your history",
-    Profile RecentTexts "profile_texts" "what items share with your last ones",
-    Profile Next "profile_next" "what people here took after your last items",
-    Profile Adjacent "profile_adjacent" "what people here took right after your last item",
-    Profile Orders "profile_orders" "what people here bought with your last items",
-    Session Model "session" "similarity to this session",
-    Session Vectors "session_vectors" "similarity of content to this session",
-    Session RecentTexts "session_texts" "what items share with this session",
-    Session Next "session_next" "what people here took after this session's items",
-    Session Adjacent "session_adjacent" "what people here took right after this session's last item",
-    Session Orders "session_orders" "what people here bought with this session's items",
-    InView Model "in_view" "similarity to the item in view",
-    InView Vectors "in_view_vectors" "similarity of content to the item in view",
-    InView RecentTexts "in_view_texts" "what items share with the item in view",
-    InView Next "in_view_next" "what people here took after the item in view",
-    InView Adjacent "in_view_adjacent" "what people here took right after the item in view",
-    InView Orders "in_view_orders" "what people here bought with the item in view",
-    InView Baskets "in_view_baskets" "what completes such an order here",
+    Profile Model "profile",
+    Profile Vectors "profile_vectors",
+    Profile Together "taken_together",
+    Profile Texts "similar_texts",
+    Profile RecentTexts "profile_texts",
+    Profile Next "profile_next",
+    Profile Adjacent "profile_adjacent",
+    Profile Orders "profile_orders",
+    Session Model "session",
+    Session Vectors "session_vectors",
+    Session RecentTexts "session_texts",
+    Session Next "session_next",
+    Session Adjacent "session_adjacent",
+    Session Orders "session_orders",
+    InView Model "in_view",
+    InView Vectors "in_view_vectors",
+    InView RecentTexts "in_view_texts",
+    InView Next "in_view_next",
+    InView Adjacent "in_view_adjacent",
+    InView Orders "in_view_orders",
+    InView Baskets "in_view_baskets",
 }
 
 impl FitKind {

@@ -14,6 +14,7 @@ use bailiwick_core::ranking::{
     ScoredItem, SlateObjectives, SourceScore,
 };
 use bailiwick_core::rng::CounterRng;
+use bailiwick_languages::TextCatalog;
 use bailiwick_learning::{
     CatalogScorer, DomainLists, EmbeddingModel, ItemNumbering, Matrix, OrderCounts, TimedHistory,
     UserItems,
@@ -244,7 +245,14 @@ fn an_item_without_vectors_is_in_the_lists() {
     for (disclosure, from) in
         [(HistoryDisclosure::Named, Some("0399")), (HistoryDisclosure::Hidden, None)]
     {
-        let shown = &items_to_proto(&ranking, &catalog, &history, disclosure, &BTreeSet::new())[0];
+        let shown = &items_to_proto(
+            &ranking,
+            &catalog,
+            &history,
+            disclosure,
+            &BTreeSet::new(),
+            &TextCatalog::default(),
+        )[0];
         assert_eq!((shown.item.as_str(), shown.why[0].from.as_deref()), ("0005", from));
     }
 }

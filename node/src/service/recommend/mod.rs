@@ -17,6 +17,7 @@ use bailiwick_core::policy::{
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_languages::{Language, TextCatalog};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
@@ -199,6 +200,7 @@ impl RecommendService {
         answer.arm = list.name_arm();
         meter.run_stage(RequestStage::Count, || self.events.count_list(caller, &list, measured));
         answer.receipt = user.receipt;
+        answer.can_store_consent = Some(self.users.can_store_consent(caller, &known));
         // A key's guest has no home but the domain that has counted the list. The clicks belong there.
         let is_key_guest = caller.server_key.is_some() && caller.verified.is_none();
         let home =
@@ -303,14 +305,16 @@ impl RecommendService {
         let life_ms =
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
         let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
-        let explain = || items_to_proto(&ranking, &catalog, &history, disclosure, &query.include);
+        let texts = self.load_list_texts(query);
+        let explain =
+            || items_to_proto(&ranking, &catalog, &history, disclosure, &query.include, &texts);
         let answer = v1::RecommendResponse {
             expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
             items: meter.run_stage(RequestStage::Explain, explain),
             row: query.row.clone(),
             next_page: next_page.flatten(),
             notices,
-            main_parameters: main_parameters(&ranking),
+            main_parameters: main_parameters(&ranking, &texts),
             ..v1::RecommendResponse::default()
         };
         let explored = explored_to_proto(&ranking, &catalog);
@@ -320,6 +324,16 @@ impl RecommendService {
             explored,
             measured,
         })
+    }
+
+    /// Returns the texts of reasons and main parameters, in the language of the request.
+    fn load_list_texts(&self, query: &RecommendQuery) -> TextCatalog {
+        let language = query.language.as_deref().and_then(Language::from_tag).unwrap_or_default();
+        let shop = self.users.shards.cached_shop();
+        let own = shop.texts.get(language.tag()).into_iter().flat_map(|own| &own.texts);
+        let own =
+            own.filter(|(key, _)| key.starts_with("reason.") || key.starts_with("parameter."));
+        TextCatalog::new(language).with_replacements(own)
     }
 
     fn find_history(

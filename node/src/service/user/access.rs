@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::{KeyMode, KeyUse, VerifiedToken};
+use bailiwick_auth::{KeyMode, KeyUse, TokenScope, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
@@ -93,7 +93,8 @@ impl UserAccess {
         if users::read::has_traces(user.shard.group.reader(), &user.key)? {
             Ok(user)
         } else {
-            Err(self.describe_lack_of_domain(caller))
+            // The field lets *My data* tell this refusal from others.
+            Err(Failure { field: Some("home".into()), ..self.describe_lack_of_domain(caller) })
         }
     }
 
@@ -107,6 +108,16 @@ impl UserAccess {
             Some(home) if !self.has_domain(home) => Err(self.describe_lack_of_domain(caller)),
             _ => Ok(()),
         }
+    }
+
+    /// Returns whether the caller may give a consent, and has a home that can store it.
+    pub(in crate::service) fn can_store_consent(
+        &self,
+        caller: &VerifiedCaller,
+        law: &ApplicableLaw,
+    ) -> bool {
+        caller.verified.as_ref().is_some_and(|user| user.has_scope(TokenScope::Person))
+            && law.home.domain.as_ref().is_some_and(|home| self.has_domain(home))
     }
 
     fn has_domain(&self, domain: &DomainId) -> bool {

@@ -77,6 +77,7 @@ fn on_the_first_day_an_item_finds_its_kin_and_a_guest_gets_no_alphabet() {
         &history,
         HistoryDisclosure::Named,
         &BTreeSet::new(),
+        &TextCatalog::default(),
     );
     assert!(shown.iter().all(|item| item.why[0].key == "catalog"), "no editor chose them");
     assert!(shown.iter().filter(|shown| shown.item.as_str() < "0040").count() < 10);

@@ -50,7 +50,14 @@ fn ask_as(
         ..request(&decision, &query, &location, history, &[], 0)
     };
     let ranking = recommend_items(&request, &catalog);
-    let items = items_to_proto(&ranking, &catalog, history, request.disclosure, &query.include);
+    let items = items_to_proto(
+        &ranking,
+        &catalog,
+        history,
+        request.disclosure,
+        &query.include,
+        &TextCatalog::default(),
+    );
     (
         items.iter().map(|item| format!("{}:{}", item.item, item.why[0].key)).collect(),
         list_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key).collect(),

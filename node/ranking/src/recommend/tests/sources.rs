@@ -62,8 +62,14 @@ fn what_chance_brings_passes_every_filter() {
         let ranking = recommend_items(&request, &catalog);
         assert_eq!((ranking.items.len(), ranking.explored_rows.len()), (10, 3));
         let logged = explored_to_proto(&ranking, &catalog);
-        let shown =
-            items_to_proto(&ranking, &catalog, &history, HistoryDisclosure::Named, &query.include);
+        let shown = items_to_proto(
+            &ranking,
+            &catalog,
+            &history,
+            HistoryDisclosure::Named,
+            &query.include,
+            &TextCatalog::default(),
+        );
         for known in &logged {
             assert_eq!(shown[known.place as usize - 1].item, known.item);
             brought.insert(known.item.clone());
