@@ -9,7 +9,7 @@ use crate::plural::strip_category;
 use crate::{Language, ReplacementError, TextCatalog, check_replacement, fill_placeholders};
 
 /// The texts that another language spells as English does.
-const SAME_AS_ENGLISH: &[(&str, &str)] = &[("nl", "Contact: {contact}")];
+const SAME_AS_ENGLISH: &[(&str, &str)] = &[];
 
 fn list_texts(language: Language) -> BTreeMap<String, String> {
     TextCatalog::new(language).collect_sections(|_| true)

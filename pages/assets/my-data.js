@@ -4,35 +4,49 @@ import { saveFile } from "./download.js";
 import { build, buildAction, find } from "./elements.js";
 
 const LISTED_MAX = 20;
-const ENDED = "This link has ended, or is not valid. Open this page from the app again.";
-const DEEDS = { view: "viewed", like: "liked", rate: "rated", purchase: "bought", play: "played", cart: "put into the cart", follow: "followed" };
+const DEEDS = ["view", "like", "rate", "purchase", "play", "cart", "follow"];
 
-const words = JSON.parse(find("#my-data").dataset.words);
-const formatDay = (at) => new Date(at).toLocaleDateString("en", { dateStyle: "long" });
-const nameDomain = (domain) => words.domains[domain] ?? `the region “${domain}”`;
+const language = document.documentElement.lang;
+const texts = JSON.parse(find("#my-data").dataset.texts);
+const fillIn = (text, values = {}) => text.replace(/\{(\w+)\}/g, (gap, name) => values[name] ?? gap);
+const formatText = (name, values) => fillIn(texts[`data.${name}`], values);
+const formatDay = (at) => new Date(at).toLocaleDateString(language, { dateStyle: "long" });
+const formatList = (names) => new Intl.ListFormat(language).format(names);
+const nameDomain = (domain) => (/^[a-z]{2}$/.test(domain) ? new Intl.DisplayNames(language, { type: "region" }).of(domain.toUpperCase()) : domain);
+/** The items by id. A deleted one is `null`. */
 const items = new Map();
 let contested = {};
 
 // The token leaves the address, so that no bookmark or shared link has it.
 if (location.hash.includes(".")) sessionStorage.setItem("token", location.hash.slice(1));
-history.replaceState(null, "", location.pathname);
+history.replaceState(null, "", location.pathname + location.search);
 addEventListener("hashchange", () => location.hash.includes(".") && location.reload());
+
+/** A failure in the reader's language. The messages of the API and the browser are English, and meant for developers. */
+class ReadableError extends Error {}
+
+function describeError(error) {
+  console.warn(error, error.cause);
+  return error instanceof ReadableError ? error.message : formatText("failed");
+}
 
 async function call(method, path, message) {
   const headers = { authorization: `Bearer ${sessionStorage.getItem("token")}`, "x-request-timeout-ms": "30000" };
   const response = await fetch(path, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
-    throw new Error("The service does not answer. Try again in a moment.", { cause });
+    throw new ReadableError(formatText("no_answer"), { cause });
   });
-  if (response.type === "opaqueredirect") throw new Error("Your data are kept elsewhere. Open this page from the app again.");
-  if (response.status === 401) throw new Error(ENDED);
+  if (response.type === "opaqueredirect") throw new ReadableError(formatText("elsewhere"));
+  if (response.status === 401) throw new ReadableError(formatText("ended"));
+  if (response.status >= 500 || response.status === 429) throw new ReadableError(formatText("no_answer"));
   const answer = await response.json();
-  if (!response.ok) throw new Error(`That did not work: ${answer.error.message}.`);
-  return answer;
+  if (response.ok) return answer;
+  const hasNoDomain = answer.error.kind === "refused" && answer.error.field === "home";
+  throw new ReadableError(hasNoDomain ? formatText("nothing") : formatText("failed"), { cause: answer.error });
 }
 
 /** Runs a change, and shows its result and the new state. */
 async function act(change) {
-  const said = await change().catch((error) => error.message);
+  const said = await change().catch(describeError);
   if (said) await show().finally(() => find("#notice").replaceChildren(said));
 }
 
@@ -45,93 +59,104 @@ function fill(selector, rows, empty) {
 }
 
 function buildRow(title, note, ...buttons) {
-  return build("li", "", build("span", "", title), build("span", "buttons", ...buttons), build("small", "", note));
+  return build("li", "", build("bdi", "", title), build("span", "buttons", ...buttons), build("small", "", note));
 }
 
 async function send(events, said) {
   const answer = await call("POST", "/v1/events", { events: events.map((event) => ({ id: crypto.getRandomValues(new BigUint64Array(2)).join("-"), ...event })) });
-  return answer.stored === "none" && !answer.undone ? "Nothing was stored, since your choices allow no profile." : said;
+  return answer.stored === "none" && !answer.undone ? formatText("not_stored") : said;
 }
 
-const titleOf = (item) => items.get(item)?.title || item;
+const titleOf = (item) => (items.get(item) === null ? `${item} (${formatText("deleted_item")})` : items.get(item)?.title || item);
+
+/** Returns the reason that stood on an impression's card. It names no item that has left the history or the catalog. */
+function describeReason({ reason, reason_item }) {
+  const text = texts[`reason.${reason}`] ?? formatText("no_reason");
+  const title = items.get(reason_item)?.title;
+  return title || !text.includes("{title}") ? fillIn(text, { title }) : (texts[`unnamed.${reason}`] ?? texts["reason.your_history"]);
+}
 
 function showLikes(data, liked, deeds) {
   const counts = new Map();
   for (const name of liked.flatMap(({ item }) => items.get(item)?.category ?? [])) counts.set(name, (counts.get(name) ?? 0) + 1);
   const top = [...counts].sort((one, other) => other[1] - one[1]).slice(0, 3).map(([name]) => name);
-  find("#categories").textContent = top.length ? `Mostly: ${top.join(", ")}.` : "";
+  find("#categories").textContent = top.length ? formatText("mostly", { categories: formatList(top) }) : "";
   const rows = liked.map(({ item, kind, at }) => {
-    const kinds = new Set(deeds.filter((deed) => deed.item === item && deed.kind in DEEDS).map((deed) => deed.kind));
-    const less = () => send([{ item, kind: "dislike" }], "You will see less like this.");
-    const wrong = () => send([...kinds].map((of) => ({ item, kind: "undo", of })), "This no longer counts for you.");
+    const kinds = new Set(deeds.filter((deed) => deed.item === item && DEEDS.includes(deed.kind)).map((deed) => deed.kind));
+    const less = () => send([{ item, kind: "dislike" }], formatText("less_done"));
+    const wrong = () => send([...kinds].map((of) => ({ item, kind: "undo", of })), formatText("wrong_done"));
     const title = titleOf(item);
-    return buildRow(title, `You ${DEEDS[kind]} this on ${formatDay(at)}.`, buildButton("Less", title, less), buildButton("Wrong", title, wrong));
+    return buildRow(title, formatText(`did_${kind}`, { day: formatDay(at) }), buildButton(formatText("less"), title, less), buildButton(formatText("wrong"), title, wrong));
   });
   const { categories, creators, languages } = data.interests;
   const chosen = { categories, creators, languages };
   for (const [field, names] of Object.entries(chosen)) {
     const drop = (name) => call("PUT", "/v1/me/interests", { ...chosen, [field]: names.filter((other) => other !== name) });
-    rows.push(...names.map((name) => buildRow(name, "You chose this interest.", buildButton("Wrong", name, () => drop(name).then(() => "The interest is gone.")))));
+    rows.push(...names.map((name) => buildRow(name, formatText("interest"), buildButton(formatText("wrong"), name, () => drop(name).then(() => formatText("wrong_done"))))));
   }
   const ofGuests = new Set(data.guests.flatMap(({ interests }) => Object.keys(chosen).flatMap((field) => interests[field].filter((name) => !chosen[field].includes(name)))));
-  rows.push(...[...ofGuests].map((name) => buildRow(name, "You chose this interest before you logged in. A fresh start deletes it.")));
-  fill("#likes", rows, "Nothing. Your lists rest on no profile.");
+  rows.push(...[...ofGuests].map((name) => buildRow(name, formatText("guest_interest"))));
+  fill("#likes", rows, formatText("no_likes"));
 }
 
 function showImpressions(data, impressions) {
   const decisions = new Map(data.decisions.map((decision) => [decision.log_id, decision]));
-  const rows = impressions.map(({ item, at, log_id }) => {
-    const decision = decisions.get(log_id);
-    const why = decision ? [words.variants[decision.variant], ...decision.reason_codes.map((code) => words.reasons[code])] : ["How this list was made is not on record here."];
+  const rows = impressions.map((impression) => {
+    const { item, at, log_id } = impression;
+    const law = decisions.get(log_id)?.reason_codes.map((code) => texts[`code.${code}`]).join(" ");
     const contest = async () => {
       contested = { item, log_id };
-      find("#contested").textContent = `About: ${titleOf(item)}`;
+      find("#contested").textContent = formatText("about", { title: titleOf(item) });
       find("#contest textarea").focus();
     };
-    return buildRow(titleOf(item), `${formatDay(at)}. ${why.join(" ")}`, buildButton("Contest", titleOf(item), contest));
+    const row = buildRow(titleOf(item), [formatDay(at), law].filter(Boolean).join(" · "), buildButton(formatText("contest"), titleOf(item), contest));
+    row.lastChild.before(build("p", "", describeReason(impression)));
+    return row;
   });
-  fill("#shown", rows, "Nothing is on record.");
+  fill("#shown", rows, formatText("none_shown"));
 }
 
 /** Adds a line about the entries that a list leaves out. */
 function countRest(selector, count) {
-  if (count > LISTED_MAX) find(selector).append(build("li", "muted", `${count - LISTED_MAX} more are in the download.`));
+  const rest = count - LISTED_MAX;
+  const text = texts[`data.more_${new Intl.PluralRules(language).select(rest)}`] ?? texts["data.more_other"];
+  if (rest > 0) find(selector).append(build("li", "muted", fillIn(text, { count: rest.toLocaleString(language) })));
 }
 
 function showChoices({ consent: { consent, sensitive, toggle }, blocked, guests }) {
-  const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => "Your choice holds from now on.");
+  const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => texts["row.saved"]);
   const isGiven = (answer) => ["granted", "parental"].includes(answer);
-  const withdraw = buildButton("Withdraw", "consent", choose({ consent: "withdrawn" }));
-  const grant = buildButton("Consent", "to a profile", choose({ consent: "granted" }));
+  const withdraw = buildButton(formatText("withdraw"), formatText("consent"), choose({ consent: "withdrawn" }));
+  const grant = buildButton(texts["row.allow"], formatText("consent"), choose({ consent: "granted" }));
   const buildConsentRow = () => {
-    if (isGiven(consent)) return buildRow("You consent to a profile.", "", withdraw);
-    if (consent !== "none") return buildRow("You refuse a profile.", "", grant);
+    if (isGiven(consent)) return buildRow(formatText("consented"), "", withdraw);
+    if (consent !== "none") return buildRow(formatText("refused"), texts["row.ask"], grant);
     if (guests.some((guest) => isGiven(guest.consent.consent))) {
-      return buildRow("You consented to a profile before you logged in.", "That holds for what you did on that device, and not for your account.", grant, withdraw);
+      return buildRow(formatText("guest_consented"), texts["row.ask"], grant, withdraw);
     }
-    return buildRow("You have given no consent.", "", grant, buildButton("Refuse", "a profile", choose({ consent: "refused" })));
+    return buildRow(formatText("undecided"), texts["row.ask"], grant, buildButton(formatText("refuse"), formatText("consent"), choose({ consent: "refused" })));
   };
   fill("#choices", [
     buildConsentRow(),
-    ...([sensitive, ...guests.map((guest) => guest.consent.sensitive)].includes("yes") ? [buildRow("You allow the use of sensitive traits.", "", buildButton("Withdraw", "sensitive traits", choose({ sensitive: "no" })))] : []),
+    ...([sensitive, ...guests.map((guest) => guest.consent.sensitive)].includes("yes") ? [buildRow(formatText("sensitive"), "", buildButton(formatText("withdraw"), formatText("sensitive"), choose({ sensitive: "no" })))] : []),
     toggle === "off"
-      ? buildRow("Personal lists are off.", "", buildButton("Switch on", "personal lists", choose({ toggle: "on" })))
-      : buildRow("You have not switched personal lists off.", "", buildButton("Switch off", "personal lists", choose({ toggle: "off" }))),
+      ? buildRow(formatText("is_off"), "", buildButton(formatText("switch_on"), texts["row.personalize"], choose({ toggle: "on" })))
+      : buildRow(formatText("is_on"), "", buildButton(formatText("switch_off"), texts["row.personalize"], choose({ toggle: "off" }))),
     ...blocked.slice(0, LISTED_MAX).map((item) =>
-      buildRow(titleOf(item), "You have hidden this.", buildButton("Show again", titleOf(item), () => send([{ item, kind: "unblock" }], "It may be shown again.")))),
+      buildRow(titleOf(item), formatText("hidden"), buildButton(formatText("show_again"), titleOf(item), () => send([{ item, kind: "unblock" }], texts["row.saved"])))),
   ]);
 }
 
 async function showPlace({ found, consent, visitor_slices, guests }) {
   const { edges } = await call("GET", "/v1/edges");
   const own = edges.find(({ url }) => new URL(url).origin === location.origin);
-  const home = own ? `Your data are stored in ${nameDomain(own.domain)}, encrypted.` : "Your data are stored in your home region, encrypted.";
+  const home = own ? formatText("stored_in", { place: nameDomain(own.domain) }) : formatText("stored_at_home");
   const slices = new Set([...visitor_slices, ...guests.flatMap((guest) => guest.visitor_slices)]);
-  const abroad = [...slices].map((domain) => ` What you did in ${nameDomain(domain)} is stored there, as its law demands.`);
-  const devices = guests.length ? " That includes what you did on a device before you logged in." : "";
+  const abroad = [...slices].map((domain) => formatText("stored_abroad", { place: nameDomain(domain) }));
+  const devices = guests.length ? [formatText("stored_as_guest")] : [];
   const refuses = consent.consent !== "none" || consent.toggle === "off" || consent.sensitive === "no";
-  const nothing = refuses ? "Nothing is stored about you, except what you have refused." : "Nothing is stored about you.";
-  find("#where").textContent = found ? home + devices + abroad.join("") : nothing;
+  const nothing = refuses ? formatText("only_refusals") : formatText("nothing");
+  find("#where").textContent = found ? [home, ...devices, ...abroad].join(" ") : nothing;
 }
 
 async function load() {
@@ -139,12 +164,14 @@ async function load() {
   const profile = [data, ...data.guests].flatMap((part) => part.profile).sort((one, other) => new Date(other.at ?? 0) - new Date(one.at ?? 0));
   const disliked = new Set(profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
   const isFirst = ({ item }, at, all) => all.findIndex((other) => other.item === item) === at;
-  const allLiked = profile.filter(({ item, kind }) => kind in DEEDS && !disliked.has(item)).filter(isFirst);
+  const allLiked = profile.filter(({ item, kind }) => DEEDS.includes(kind) && !disliked.has(item)).filter(isFirst);
   const events = [data, ...data.guests].flatMap((part) => part.events);
   const allShown = events.filter(({ kind }) => kind === "impression").sort((one, other) => new Date(other.at) - new Date(one.at));
   const [liked, impressions] = [allLiked, allShown].map((all) => all.slice(0, LISTED_MAX));
-  const named = new Set([...[...liked, ...impressions].map(({ item }) => item), ...data.blocked.slice(0, LISTED_MAX)]);
-  const fetchItem = (item) => call("GET", `/v1/items/${encodeURIComponent(item)}`).then((found) => items.set(item, found), () => {});
+  const seeds = impressions.flatMap(({ reason_item }) => reason_item ?? []);
+  const named = new Set([...[...liked, ...impressions].map(({ item }) => item), ...seeds, ...data.blocked.slice(0, LISTED_MAX)]);
+  const fetchItem = (item) =>
+    call("GET", `/v1/items/${encodeURIComponent(item)}`).then((found) => items.set(item, found), ({ cause }) => cause?.kind === "not_found" && items.set(item, null));
   await Promise.all([showPlace(data), ...[...named].filter((item) => !items.has(item)).map(fetchItem)]);
   showLikes(data, liked, [...events, ...profile]);
   showImpressions(data, impressions);
@@ -152,21 +179,21 @@ async function load() {
   countRest("#likes", allLiked.length);
   countRest("#shown", allShown.length);
   countRest("#choices", data.blocked.length);
-  fill("#complaints", [data, ...data.guests].flatMap((part) => part.complaints).map(({ text, answer, due_at }) => buildRow(text, answer ? `Answer: ${answer}` : `You get an answer by ${formatDay(due_at)}.`)));
+  fill("#complaints", [data, ...data.guests].flatMap((part) => part.complaints).map(({ text, answer, due_at }) => buildRow(text, answer ? formatText("answer", { answer }) : formatText("answer_due", { day: formatDay(due_at) }))));
   const claims = Uint8Array.from(atob(sessionStorage.getItem("token").split(".")[1].replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
   const { sub, child } = JSON.parse(new TextDecoder().decode(claims));
-  return `This page is about the user “${child ?? sub}”. If that is not you, close it. Don't pass its link on.`;
+  return formatText("lead", { user: child ?? sub });
 }
 
 function describeErasure({ id, found, not_asked }) {
-  const elsewhere = not_asked.length ? ` If you lived in ${not_asked.map(nameDomain).join(" or ")} before, ask for an erasure there too.` : "";
-  return (found === false ? "Nothing was stored about you." : `Your data are deleted. Your receipt is ${id}.`) + elsewhere;
+  const elsewhere = not_asked.length ? [formatText("erase_elsewhere", { places: formatList(not_asked.map(nameDomain)) })] : [];
+  return [found === false ? formatText("nothing") : formatText("erase_done", { id }), ...elsewhere].join(" ");
 }
 
 async function show() {
   const lead = await load().catch((error) => error);
   find("#sections").hidden = lead instanceof Error;
-  find("#lead").textContent = lead.message ?? lead;
+  find("#lead").textContent = lead instanceof Error ? describeError(lead) : lead;
 }
 
 find("#contest").onsubmit = (event) => {
@@ -175,13 +202,13 @@ find("#contest").onsubmit = (event) => {
     await call("POST", "/v1/me/complaints", { text: event.target.text.value, ...contested });
     event.target.reset();
     [contested, find("#contested").textContent] = [{}, ""];
-    return "Your complaint was sent.";
+    return formatText("sent");
   });
 };
 find("#download").onclick = () => act(async () => saveFile("my-data.json", JSON.stringify(await call("GET", "/v1/me/export"), null, 1)));
 find("#reset").onclick = () =>
-  confirm("Forget what you did and liked? This can't be undone.") && act(() => call("POST", "/v1/me/reset", {}).then(() => "You start afresh."));
+  confirm(formatText("reset_confirm")) && act(() => call("POST", "/v1/me/reset", {}).then(() => formatText("reset_done")));
 find("#erase").onclick = () =>
-  confirm("Erase all your data? This can't be undone.") && act(() => call("DELETE", "/v1/me").then(describeErasure));
+  confirm(formatText("erase_confirm")) && act(() => call("DELETE", "/v1/me").then(describeErasure));
 find("#notice").onclick = () => find("#notice").replaceChildren();
 show();

@@ -46,8 +46,9 @@ fn render_sections(texts: &TextCatalog) -> Markup {
 pub fn render_my_data(language: Language, shop: &v1::Shop) -> String {
     let texts = load_texts(language, shop);
     let title = texts.find_text("data.title");
-    let for_script =
-        texts.collect_sections(|section| ["code", "data", "reason", "unnamed"].contains(&section));
+    let for_script = texts.collect_sections(|section| {
+        ["code", "data", "reason", "row", "unnamed"].contains(&section)
+    });
     let for_script = serde_json::to_string(&for_script).unwrap_or_default();
     let page = html! {
         (DOCTYPE)

@@ -1,4 +1,4 @@
-//! The words for each variant, for staff and for users.
+//! The words for each variant, for staff. The language files have those for users.
 
 use crate::policy::AlgorithmVariant;
 
@@ -9,50 +9,28 @@ pub struct VariantWords {
     pub name: &'static str,
     /// The part of a sentence about a rule that allows at most this variant.
     pub in_rule: &'static str,
-    /// The sentence that tells a user how the list was made.
-    pub for_user: &'static str,
 }
 
 /// Returns the words for a variant.
 pub fn describe_variant(variant: AlgorithmVariant) -> VariantWords {
-    let (name, in_rule, for_user) = match variant {
-        AlgorithmVariant::ProfileFull => (
-            "Whole profile",
-            "a list may use the whole profile, sensitive attributes too",
-            "Ranked by what you liked and did.",
-        ),
-        AlgorithmVariant::ProfileStandard => (
-            "Profile",
-            "a list may use the profile, but no sensitive attributes",
-            "Ranked by what you liked and did.",
-        ),
-        AlgorithmVariant::ExplicitOnly => (
-            "Own choices",
-            "a list may use only the person's own choices",
-            "Ranked by your own choices, not by your behaviour.",
-        ),
-        AlgorithmVariant::Following => (
-            "Followed sources",
-            "a list may use only the followed sources",
-            "The newest from the creators you follow.",
-        ),
-        AlgorithmVariant::SessionOnly => {
-            ("Session only", "a list may use the session only", "Ranked by this visit alone.")
+    let (name, in_rule) = match variant {
+        AlgorithmVariant::ProfileFull => {
+            ("Whole profile", "a list may use the whole profile, sensitive attributes too")
         }
-        AlgorithmVariant::Contextual => {
-            ("Context only", "a list may use the context only", "Ranked without your profile.")
+        AlgorithmVariant::ProfileStandard => {
+            ("Profile", "a list may use the profile, but no sensitive attributes")
         }
-        AlgorithmVariant::PopularK => {
-            ("Popular items", "a list shows only popular items", "Ranked without your profile.")
+        AlgorithmVariant::ExplicitOnly => {
+            ("Own choices", "a list may use only the person's own choices")
         }
-        AlgorithmVariant::Editorial => (
-            "Editors' choice",
-            "a list shows only the editors' choice",
-            "The editors' choice, the same for everybody.",
-        ),
-        AlgorithmVariant::Silent => {
-            ("Nothing is sent", "nothing is sent", "The law allows no list now.")
+        AlgorithmVariant::Following => {
+            ("Followed sources", "a list may use only the followed sources")
         }
+        AlgorithmVariant::SessionOnly => ("Session only", "a list may use the session only"),
+        AlgorithmVariant::Contextual => ("Context only", "a list may use the context only"),
+        AlgorithmVariant::PopularK => ("Popular items", "a list shows only popular items"),
+        AlgorithmVariant::Editorial => ("Editors' choice", "a list shows only the editors' choice"),
+        AlgorithmVariant::Silent => ("Nothing is sent", "nothing is sent"),
     };
-    VariantWords { name, in_rule, for_user }
+    VariantWords { name, in_rule }
 }

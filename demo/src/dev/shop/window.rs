@@ -1,6 +1,6 @@
 //! Asks the cluster for the rows of a page, and compares them with those that the visitor saw before.
 
-use bailiwick_core::policy::describe_variant;
+use bailiwick_languages::Language;
 use bailiwick_pages::shop::{CardRow, ItemCard, LawStep, PageSubject, ShopView};
 use bailiwick_proto::v1;
 use serde_json::Value;
@@ -87,10 +87,9 @@ pub(super) async fn build_view(
             visit.person.name,
             wording::name_place(&visit.edge.location)
         ),
-        summary: decision
-            .variant
-            .parse()
-            .map_or("", |variant| describe_variant(variant).for_user)
+        summary: Language::ENGLISH
+            .find_text(&format!("variant.{}", decision.variant))
+            .unwrap_or_default()
             .into(),
         notice,
         liked: fetch_cards(visit, &list_newest_likes(&stored.events)).await,

@@ -47,7 +47,6 @@ pub(super) fn choose_key_without_title(source: &str) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::policy::ClosedEnum as _;
     use bailiwick_languages::{Language, is_reason_key, is_reason_with_title};
 
     use super::*;
@@ -65,7 +64,7 @@ mod tests {
         }
         for fit in FIT_KINDS {
             for kind in EventKind::ALL {
-                let key = choose_key_with_title(fit, Some(*kind));
+                let key = choose_key_with_title(fit, Some(kind));
                 assert!(is_reason_with_title(key), "{key}");
             }
         }
