@@ -71,6 +71,7 @@ pub struct RequestContext {
     pub item: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
     pub category: ::core::option::Option<::prost::alloc::string::String>,
+    /// The user's language, such as `de-AT`. Reasons come in it, and items in it are preferred.
     #[prost(string, optional, tag = "3")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
     /// The items in the cart, at most 50.
@@ -403,6 +404,9 @@ pub struct RecommendResponse {
     #[prost(message, optional, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub error: ::core::option::Option<BatchError>,
+    /// False if `PUT /v1/me/consent` would be refused, as for a home that no domain stores. Don't ask for consent then.
+    #[prost(bool, optional, tag = "14")]
+    pub can_store_consent: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -907,12 +911,17 @@ pub struct PackRef {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MainParameter {
+    /// The words for users, in the language of `context.language`.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub name: ::prost::alloc::string::String,
     #[prost(double, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub weight: f64,
+    /// The same in every language, such as `popular`.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub key: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
