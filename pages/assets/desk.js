@@ -1,30 +1,75 @@
 // The page of people's requests. A user's id goes only into the body of a request, never into an address.
 
 import { saveFile } from "./download.js";
+import { find } from "./elements.js";
 
-const FILE_NAMES = { export: "export.json", certificate: "certificate.html" };
+const FILE_NAMES = { letter: "letter.html", export: "export.json", certificate: "certificate.html" };
+
+const readForm = (form) => Object.fromEntries(new FormData(form));
+
+/** Copies the fields that name a request into another form. */
+function copyRequest({ home, received, reference }, form) {
+  if (![...form.home.options].some((option) => option.value === home)) form.home.add(new Option(home));
+  form.home.value = home;
+  form.received.value = received;
+  form.reference.value = reference;
+}
 
 export function startDesk({ callRouter, createLoader, showNotice }) {
-  const [form, result] = [document.querySelector("#find-user"), document.querySelector("#user")];
-  const [loadUser, loadCases] = [createLoader(result), createLoader(document.querySelector("#cases"), "#cases")];
+  const search = find("#find-user");
+  const intake = find("#new-request");
+  const result = find("#user");
+  const cases = find("#cases");
+  const loadUser = createLoader(result);
+  const loadCases = createLoader(cases, "#cases");
   // The buttons act on the user who is shown, whatever was typed since.
   let shown;
-  const show = (action) => loadUser(`/console/users/${action}`, shown).then(() => loadCases(location.href));
-  form.addEventListener("submit", (event) => {
+  const showUser = (action) => loadUser(`/console/users/${action}`, shown).then(() => loadCases(location.href));
+
+  search.addEventListener("submit", (event) => {
     event.preventDefault();
-    shown = Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, value.trim()]));
+    shown = readForm(search);
     result.replaceChildren();
-    show("find");
+    showUser("find");
   });
+
   result.onclick = async ({ target: { dataset: { action, question } } }) => {
     if (!action || (question && !confirm(question))) return;
-    if (!FILE_NAMES[action]) return show(action);
-    await callRouter(`/console/users/${action}`, shown).then((text) => saveFile(FILE_NAMES[action], text), showNotice);
-    return show("find");
+    if (action === "keep") {
+      copyRequest(readForm(search), intake);
+      intake.parentElement.open = true;
+      return intake.kind.focus();
+    }
+    // The day and the reference may be typed after the search.
+    if (search.user.value === shown.user) shown = { ...shown, received: search.received.value, reference: search.reference.value };
+    if (!FILE_NAMES[action]) return showUser(action);
+    const path = `/console/users/${action}?language=${find("#language").value}`;
+    await callRouter(path, shown).then((text) => saveFile(FILE_NAMES[action], text), showNotice);
+    return showUser("find");
   };
-  document.querySelector("#cases").addEventListener("submit", (event) => {
-    event.preventDefault();
-    const { dataset, answer } = event.target;
-    callRouter(`/console/requests/${dataset.case}`, answer.value).then(() => loadCases(location.href), showNotice);
-  });
+
+  async function saveCase(form) {
+    if (form.dataset.case) await callRouter(`/console/requests/${form.dataset.case}`, form.answer.value);
+    else await callRouter("/console/requests", readForm(form));
+    if (form === intake) {
+      intake.reset();
+      intake.parentElement.open = false;
+    }
+    await loadCases(location.href);
+  }
+
+  for (const part of [intake, cases]) {
+    part.addEventListener("submit", (event) => {
+      event.preventDefault();
+      saveCase(event.target).catch(showNotice);
+    });
+  }
+
+  cases.onclick = ({ target }) => {
+    if (target.name !== "resume") return;
+    search.reset();
+    result.replaceChildren();
+    copyRequest(readForm(target.form), search);
+    search.user.focus();
+  };
 }

@@ -8,6 +8,7 @@ mod assets;
 pub mod console;
 mod icon;
 mod layout;
+pub mod letters;
 mod my_data;
 pub mod reference;
 pub mod shop;

@@ -1,10 +1,11 @@
 //! Staff answer people's requests, and people contest a list or start afresh.
 
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bailiwick_cli_client::ApiClient;
 use bailiwick_cli_client::dev::TokenArgs;
+use bailiwick_core::time::DAY;
 use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
@@ -82,6 +83,80 @@ async fn staff_find_export_and_erase_a_person_and_each_step_is_recorded() {
     assert_eq!(erase(&dora).await.found, Some(false));
     let found = run_user(&["find", id, "--home", "US-CA"]).await;
     assert_eq!(found["erasure"]["found"], true, "the app's own erasure keeps the certificate");
+}
+
+#[tokio::test]
+async fn a_request_stays_open_until_its_person_is_found_and_has_one_deadline() {
+    let nora = TestUser::new(cluster().await, "nora-mail", "EU-DE");
+    settle(&nora, json!({"consent": "granted"})).await;
+    let officer = connect_officer("eu", "EU-DE").await;
+    let received = (SystemTime::now() - 10 * DAY).duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let mut intake = json!({"kind": "erasure", "home": "DE", "reference": "T-17 ", "received": received.to_string()});
+    let opened = expect(&officer, "POST /v1/requests", intake.clone()).await;
+    intake["note"] = "<b>nora@example.org".into();
+    intake["received"] = Value::Null;
+    expect(&officer, "POST /v1/requests", intake.clone()).await;
+    expect_refusal(
+        &connect_officer("us", "US").await,
+        "POST /v1/requests",
+        intake,
+        403,
+        "in domain eu",
+    )
+    .await;
+    let list_cases = async |state: &str| {
+        let all = expect(&officer, "GET /v1/requests", Value::Null).await;
+        let own = all[state].as_array().unwrap().iter().filter(|it| it["reference"] == "T-17");
+        Value::from_iter(own.map(|it| json!([it["id"], it["due_at"], it["note"]])))
+    };
+    let about = |id: &str| json!({"user": id, "home": "DE", "reference": "T-17"});
+
+    expect(&officer, "POST /v1/users/erase", about("nora@example.org")).await;
+    let miss = expect(&officer, FIND, about("nora@example.org")).await["cases"].to_string();
+    assert!(miss.contains("tombstone") && !miss.contains("erasure"), "{miss}");
+    assert_eq!(
+        list_cases("open").await,
+        json!([[opened["id"], opened["due_at"], "<b>nora@example.org"]])
+    );
+
+    let receipt =
+        run_user(&["erase", "\u{a0}nora-mail ", "--home", "DE", "--reference", "T-17"]).await;
+    assert_eq!(receipt["found"], true);
+    assert_eq!(list_cases("open").await, json!([]));
+    assert_eq!(list_cases("answered").await, json!([[opened["id"], opened["due_at"], null]]));
+    assert_eq!(
+        expect(&officer, FIND, about("nora-mail")).await["erasure"]["due_at"],
+        opened["due_at"]
+    );
+}
+
+#[tokio::test]
+async fn a_request_that_staff_close_keeps_its_reason_and_frees_its_reference() {
+    let officer = connect_officer("eu", "EU-DE").await;
+    let intake = json!({"kind": "access", "home": "DE", "reference": "T-18", "note": "By mail"});
+    for _ in 0..2 {
+        let id = expect(&officer, "POST /v1/requests", intake.clone()).await["id"].take();
+        let cases = expect(&officer, "GET /v1/requests", Value::Null).await;
+        assert!(cases["open"].as_array().unwrap().iter().any(|case| case["id"] == id));
+        let route = format!("POST /v1/requests/{}/answer", id.as_str().unwrap());
+        let closed = expect(&officer, &route, json!({"answer": "No customer"})).await;
+        assert_eq!(json!([closed["found"], closed["note"]]), json!([false, "No customer"]));
+    }
+}
+
+#[tokio::test]
+async fn an_id_that_really_ends_in_a_blank_erases_no_other_user() {
+    let cluster = cluster().await;
+    let [plain, padded] = ["padded", "padded "].map(|id| TestUser::new(cluster, id, "EU-DE"));
+    for user in [&plain, &padded] {
+        user.set_consent(json!({"consent": "granted"})).await;
+    }
+    let officer = connect_officer("eu", "EU-DE").await;
+    for is_found in [true, false] {
+        let about = json!({"user": "padded ", "home": "DE"});
+        assert_eq!(expect(&officer, "POST /v1/users/erase", about).await["found"], is_found);
+    }
+    assert_eq!(plain.export().await.unwrap().found, Some(true));
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ pub use change::log::render_log;
 pub use change::rule_form::render_new_rule;
 pub use change::suspensions::render_suspensions;
 pub use cluster::render_cluster;
-pub use desk::{describe_user, render_certificate, render_desk, render_user};
+pub use desk::{describe_user, render_desk, render_user};
 pub use entrance::{render_login, render_staff_choice};
 pub use law::pack::render_pack;
 pub use law::places::render_places;

@@ -100,17 +100,18 @@ fn the_check_names_a_version_that_would_end_the_change() {
 }
 
 #[test]
-fn ids_and_complaints_stay_text_on_the_desk_and_in_the_certificate() {
+fn ids_and_complaints_stay_text_on_the_desk() {
     let case =
         json!({"kind": "complaint", "by": MARKUP, "complaint": {"text": MARKUP, "item": MARKUP}});
-    let cases = serde_json::from_value(json!({"open": [case], "answered": [case]})).unwrap();
+    let asked = json!({"kind": "access", "reference": MARKUP, "note": MARKUP});
+    let cases =
+        serde_json::from_value(json!({"open": [case, asked], "answered": [case, asked]})).unwrap();
     let summary = serde_json::from_value(json!({"erasure": {}, "cases": [case]})).unwrap();
     let request = v1::DeskRequest { user: MARKUP.into(), ..Default::default() };
     let report = json!({"law": [{"summary": MARKUP}], "counterfactuals": [{"value": MARKUP}]});
     for page in [
-        render_desk(&build_view(), &cases),
+        render_desk(&build_view(), &cases, &v1::Shop::default()),
         render_user(&request, &summary),
-        render_certificate(&request, &summary),
         render_audit_file(&[serde_json::from_value(report).unwrap()]),
     ] {
         assert!(!page.contains("<marquee") && page.contains("&lt;marquee"), "{page}");

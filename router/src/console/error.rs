@@ -24,6 +24,10 @@ pub(super) enum ConsoleError {
     Enrolment,
     #[error("The cluster says: {1}.")]
     Api(StatusCode, String),
+    #[error(
+        "The export broke off, or is too large for the console. Try again, or run `bailiwick user export --letter`."
+    )]
+    IncompleteExport,
     #[error("The router can't make this page.")]
     Broken,
 }
@@ -42,7 +46,7 @@ impl IntoResponse for ConsoleError {
             Self::NotFound(_) => StatusCode::NOT_FOUND,
             Self::NoLease => StatusCode::SERVICE_UNAVAILABLE,
             Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
-            Self::Login(_) | Self::Enrolment => StatusCode::BAD_GATEWAY,
+            Self::Login(_) | Self::Enrolment | Self::IncompleteExport => StatusCode::BAD_GATEWAY,
             Self::Api(status, _) => status,
             Self::Broken => StatusCode::INTERNAL_SERVER_ERROR,
         };

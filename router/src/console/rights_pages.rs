@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
+use axum::body::{Body, to_bytes};
 use axum::extract::{Path, Query};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use bailiwick_pages::console::{self as pages, PageQuery};
+use bailiwick_pages::letters::{AccessLetter, LetterHead, choose_language, render_certificate};
 use bailiwick_proto::{v1, validate};
 use http::Request;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
@@ -17,9 +18,12 @@ use super::api::{TIMEOUT_HEADER, select_query};
 use super::staff_pages::LoggedIn;
 use super::{Console, ConsoleError, PageResult};
 
+/// A router holds a letter in memory. This many bytes of an export are about 200,000 events.
+const EXPORT_BYTES_MAX: usize = 64 << 20;
+
 pub(super) fn build_routes() -> Router<Arc<Console>> {
     Router::new()
-        .route("/console/requests", get(show_desk))
+        .route("/console/requests", get(show_desk).post(open_case))
         .route("/console/requests/{id}", post(answer_case))
         .route("/console/users/{action}", post(act_on_user))
         .route("/console/audit", get(show_audit).post(sign_report))
@@ -28,7 +32,18 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
 async fn show_desk(caller: LoggedIn) -> PageResult {
     let cases = caller.call(Request::get("/v1/requests"), Body::empty()).await?;
     let view = caller.fetch_view().await?;
-    caller.render(move || pages::render_desk(&view, &cases)).await
+    let shop = caller.fetch_shop().await?;
+    caller.render(move || pages::render_desk(&view, &cases, &shop)).await
+}
+
+async fn open_case(
+    caller: LoggedIn,
+    Json(request): Json<v1::OpenCaseRequest>,
+) -> Result<(), ConsoleError> {
+    caller
+        .open_call(Request::post("/v1/requests"), json!(request).to_string().into())
+        .await
+        .map(drop)
 }
 
 async fn answer_case(
@@ -41,28 +56,61 @@ async fn answer_case(
     caller.open_call(builder, json!({"answer": answer}).to_string().into()).await.map(drop)
 }
 
+async fn fetch_letter_head(
+    caller: &LoggedIn,
+    query: &PageQuery,
+    request: &v1::DeskRequest,
+) -> Result<LetterHead, ConsoleError> {
+    let language =
+        choose_language(query.get("language").map_or("", String::as_str), &request.home)?;
+    let today = caller.console.read_law()?.today;
+    Ok(LetterHead::new(caller.fetch_shop().await?, request.clone(), language, today))
+}
+
+async fn write_letter(caller: &LoggedIn, head: LetterHead, home: &str, export: Body) -> PageResult {
+    let json =
+        to_bytes(export, EXPORT_BYTES_MAX).await.map_err(|_| ConsoleError::IncompleteExport)?;
+    let parsed = tokio::task::spawn_blocking(move || AccessLetter::from_json(&json)).await;
+    let Ok(Ok(letter)) = parsed else { return Err(ConsoleError::Broken) };
+    let body = json!(letter.build_facts_request(home)).to_string();
+    let facts: v1::LetterFacts =
+        caller.call(Request::post("/v1/requests/facts"), body.into()).await?;
+    caller.render(move || letter.render_file(&head, &facts)).await
+}
+
 async fn act_on_user(
     caller: LoggedIn,
     Path(action): Path<String>,
+    query: Query<PageQuery>,
     Json(request): Json<v1::DeskRequest>,
 ) -> Result<Response, ConsoleError> {
     let builder = |name| Request::post(format!("/v1/users/{name}"));
     let body = || json!(request).to_string().into();
-    let render = match action.as_str() {
+    let page = match action.as_str() {
         "export" => {
             let export = caller.open_call(builder("export"), body()).await?;
             return Ok(([(CONTENT_TYPE, "application/json")], export).into_response());
         }
-        "erase" => caller
-            .open_call(builder("erase"), body())
-            .await
-            .map(|_| pages::render_user as fn(&_, &_) -> _)?,
-        "find" => pages::render_user,
-        "certificate" => pages::render_certificate,
+        "letter" => {
+            let head = fetch_letter_head(&caller, &query, &request).await?;
+            let export = caller.open_call(builder("export"), body()).await?;
+            write_letter(&caller, head, &request.home, export).await?
+        }
+        "certificate" => {
+            let head = fetch_letter_head(&caller, &query, &request).await?;
+            let summary: v1::UserSummary = caller.call(builder("find"), body()).await?;
+            Html(render_certificate(&head, &summary).ok_or(ConsoleError::NotFound("erasure"))?)
+        }
+        "erase" | "find" => {
+            if action == "erase" {
+                caller.open_call(builder("erase"), body()).await.map(drop)?;
+            }
+            let summary: v1::UserSummary = caller.call(builder("find"), body()).await?;
+            Html(pages::render_user(&request, &summary))
+        }
         _ => return Err(ConsoleError::NotFound("action")),
     };
-    let summary: v1::UserSummary = caller.call(builder("find"), body()).await?;
-    Ok(caller.render(move || render(&request, &summary)).await?.into_response())
+    Ok(page.into_response())
 }
 
 /// Shows the report, or with `as` hands it out as an unsigned file.

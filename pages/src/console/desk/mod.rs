@@ -1,16 +1,25 @@
 //! The desk: one user's data, and the cases with their deadlines.
 
-mod certificate;
 mod complaint;
+mod requests;
 
 use bailiwick_core::places::name_domain;
+use bailiwick_languages::Language;
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::trim_pasted_text;
 use maud::{Markup, html};
 
-pub use self::certificate::render_certificate;
 use super::StaffView;
 use super::parts::{render_home_options, render_intro, render_panel, render_state, render_table};
 use super::text::{capitalize, format_time, name_age, name_code, reveal_controls};
+
+fn describe_progress(erasure: &v1::Erasure) -> String {
+    if erasure.done {
+        "The erasure is complete.".to_owned()
+    } else {
+        format!("Copies in files remain for now. All must be gone by {:.10}.", erasure.due_at())
+    }
+}
 
 fn describe_choices(choices: &v1::Consent) -> String {
     let consent = match choices.consent.as_str() {
@@ -98,27 +107,37 @@ pub fn describe_user(summary: &v1::UserSummary) -> Vec<String> {
             .iter()
             .map(|node| format!("The decisions of {node} are out of reach.")),
     );
-    lines.extend(erasure.map(|it| {
-        format!("Erased on {}. {}", format_time(&it.erased_at), certificate::describe_progress(it))
-    }));
+    lines.extend(
+        erasure.map(|it| {
+            format!("Erased on {}. {}", format_time(&it.erased_at), describe_progress(it))
+        }),
+    );
     lines
 }
 
 fn render_case_table(title: &str, cases: &[v1::DeskCase]) -> Markup {
     let rows = html! { @for case in cases { tr {
-        th scope="row" { (capitalize(&case.kind)) @if !case.found { span.muted { ", no such person" } } }
+        @let has_deadline = !["lookup", "tombstone"].contains(&case.kind.as_str());
+        th.prose scope="row" {
+            (capitalize(&case.kind))
+            @if !case.found { span.muted { @match &case.note {
+                Some(reason) => { ", not carried out: " (reveal_controls(reason)) }
+                None => { ", no such person" }
+            } } }
+        }
+        td.prose { (reveal_controls(case.reference())) }
         td { (name_code(&case.place)) }
         td { (format!("{:.10}", case.received_at)) }
-        td { @if case.kind != "lookup" { (format!("{:.10}", case.due_at)) } }
-        td { (format_time(case.answered_at())) @if case.answered_at() > case.due_at.as_str() { " " (render_state("late")) } }
+        td { @if has_deadline { (format!("{:.10}", case.due_at)) } }
+        td { (format_time(case.answered_at())) @if has_deadline && case.answered_at() > case.due_at.as_str() { " " (render_state("late")) } }
         td { (reveal_controls(case.by())) }
     } } };
-    render_table(title, &["Case", "Place", "Arrived", "Due", "Answered", "By"], rows)
+    render_table(title, &["Case", "Reference", "Place", "Arrived", "Due", "Answered", "By"], rows)
 }
 
 /// Renders the part of the desk that shows one user.
 pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> String {
-    let user = reveal_controls(&request.user);
+    let user = reveal_controls(trim_pasted_text(&request.user));
     let more = if summary.has_more { "+" } else { "" };
     let figures = [
         (summary.events, more, "events"),
@@ -133,8 +152,13 @@ pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> Stri
         @for line in describe_user(summary) { p { (line) } }
         @if summary.found { .figures { @for (count, more, label) in figures { p { strong { (count) (more) } (label) } } } }
         .buttons {
-            button.button.primary[summary.found] data-action="export" { "Download the export" }
-            button.button data-action="erase" data-question={ "Erase “" (user) "”? This can't be undone." } { "Erase" }
+            button.button.primary[summary.found] data-action="letter" { "Download the letter" }
+            @if summary.found {
+                button.button data-action="export" { "Download the export" }
+                button.button data-action="erase" data-question={ "Erase “" (user) "”? This can't be undone." } { "Erase" }
+            } @else if !has_certificate {
+                button.button.primary data-action="keep" { "Keep the request open" }
+            }
             @if has_certificate { button.button.primary data-action="certificate" { "Download the certificate" } }
         }
         details { summary { "This person's cases" } (render_case_table("This person's cases", &summary.cases)) }
@@ -144,7 +168,7 @@ pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> Stri
 
 fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
     html! { li {
-        span { b { (capitalize(&case.kind)) } " from " (name_code(&case.place)) ", " (format_time(&case.received_at)) }
+        span { b { (capitalize(&case.kind)) " " (reveal_controls(case.reference())) } " from " (name_code(&case.place)) ", " (format_time(&case.received_at)) }
         span { "Due " (format!("{:.10}", case.due_at)) @if case.due_at < view.law.today.to_string() { " " (render_state("late")) } }
         @match &case.complaint {
             Some(complaint) => {
@@ -152,41 +176,55 @@ fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
                 (complaint::render_contested_card(complaint))
             }
             None if case.kind == "complaint" => { p.muted { "The text is gone: the person was erased." } }
-            None => { p.muted { "This did not finish. Find the person, and try again." } }
+            None => { (requests::render_open_request(case)) }
         }
-        form data-case=(case.id) {
-            label { "Answer" textarea name="answer" rows="2" maxlength="2000" required {} }
-            button.button { "Send and close" }
+        @if case.kind == "complaint" {
+            form data-case=(case.id) {
+                label { "Answer" textarea name="answer" rows="2" maxlength="2000" required {} }
+                button.button { "Send and close" }
+            }
         }
     } }
 }
 
 /// Renders the page.
-pub fn render_desk(view: &StaffView, cases: &v1::DeskCases) -> String {
+pub fn render_desk(view: &StaffView, cases: &v1::DeskCases, shop: &v1::Shop) -> String {
     let is_resident = |file: &&bailiwick_core::policy::PackFile| {
         let home = view.law.packs.resolve_place(file.pack(), view.law.today).domain;
         home.is_some_and(|home| home.as_str() == view.status.domain)
     };
     let homes = Vec::from_iter(view.law.list_places().into_iter().filter(is_resident));
+    let arrival_fields = html! {
+        label { "Home" select name="home" { (render_home_options(&view.law, &homes, view.law.location.as_str())) } }
+        label { "The request arrived on" input name="received" type="date" max=(view.law.today); }
+    };
     view.render_page("Requests", "Requests", &html! {
         (render_intro(
             html! { "Somebody asks " em { "about their data." } },
             "Check who asks before you act. Each look and each step is recorded with your name.",
         ))
         .stack {
+            @if shop.name.is_empty() {
+                p.alert { "Letters and certificates have no sender yet. " a href="/console/shop" { "Enter the shop's name" } "." }
+            }
             (render_panel("Find a person", html! {
                 form #find-user method="post" {
-                    label { "The person's id in the app" input name="user" maxlength="128" autocomplete="off" required; }
-                    label { "Home" select name="home" { (render_home_options(&view.law, &homes, view.law.location.as_str())) } }
-                    label { "The request arrived on" input name="received" type="date" max=(view.law.today); }
+                    label { "The person's id in the app" input name="user" autocomplete="off" required; }
+                    (arrival_fields)
+                    label { "Reference, if any" input name="reference" maxlength="100" autocomplete="off"; }
+                    label { "Language of the letter" select #language {
+                        option value="" { "That of the home" }
+                        @for language in Language::list_all() { option value=(language.tag()) lang=(language.tag()) { (language.native_name()) } }
+                    } }
                     label { "Issuer, if asked for" input name="issuer" autocomplete="off"; }
                     button.button.primary { "Find" }
                 }
                 #user aria-live="polite" {}
+                (requests::render_intake(&arrival_fields))
             }))
             #cases {
                 (render_panel(&format!("Open: {}", cases.open_count), html! {
-                    @if cases.open.is_empty() { p.muted { "No complaint waits." } }
+                    @if cases.open.is_empty() { p.muted { "No complaint waits, and no request." } }
                     ul.rows { @for case in &cases.open { (render_open_case(view, case)) } }
                 }))
                 (render_panel("Answered", render_case_table("Answered", &cases.answered)))

@@ -1,0 +1,94 @@
+//! The certificate of an erasure, on one page. It says no more than the signed report does.
+
+use bailiwick_proto::v1;
+use maud::{Markup, html};
+
+use super::{LetterHead, format_day};
+
+/// Returns the line of the table that has a store. A store of a later release counts among the copies.
+fn store_to_key(store: &str) -> &'static str {
+    match store {
+        "rows" | "keys" | "counters" => "certificate.data",
+        "backups" => "certificate.backups",
+        "marks" | "orders" => "certificate.hashes",
+        "tombstone" => "certificate.tombstone",
+        "requests" => "letter.cases",
+        "decisions" => "letter.decisions",
+        _ => "certificate.copies",
+    }
+}
+
+const LINE_KEYS: [&str; 7] = [
+    "certificate.data",
+    "certificate.copies",
+    "certificate.backups",
+    "certificate.hashes",
+    "certificate.tombstone",
+    "letter.cases",
+    "letter.decisions",
+];
+
+/// Renders a line as the member has it that is furthest behind.
+fn render_line(head: &LetterHead, erasure: &v1::Erasure, key: &str) -> Markup {
+    let texts = &head.texts;
+    let stores = erasure.members.iter().flat_map(|member| &member.stores);
+    let open = stores.filter(|store| store_to_key(&store.store) == key && !store.done);
+    html! { tr {
+        th scope="row" { (texts.find_text(key)) }
+        td { @match open.max_by_key(|store| store.until()) {
+            None => { b { (texts.find_text("certificate.erased")) } }
+            Some(store) if store.kept.is_some() => {
+                (texts.format_text("certificate.kept", &[("date", &format_day(store.until()))]))
+            }
+            Some(_) => { (texts.find_text("certificate.pending")) }
+        } }
+    } }
+}
+
+/// Returns the domains that the erasure does not cover, or may not.
+fn list_uncovered_domains(summary: &v1::UserSummary) -> Vec<String> {
+    let others = summary.former_homes.iter().filter(|home| !home.is_erasable);
+    let mut domains = Vec::from_iter(others.map(|home| home.domain.clone()));
+    domains.extend_from_slice(&summary.not_asked);
+    domains.extend_from_slice(&summary.unreachable);
+    domains
+}
+
+/// Renders the certificate as one HTML file. Returns `None` if no data of the user were erased.
+pub fn render_certificate(head: &LetterHead, summary: &v1::UserSummary) -> Option<String> {
+    let texts = &head.texts;
+    let erasure = summary.erasure.as_ref().filter(|it| it.found != Some(false))?;
+    let case = summary.cases.iter().find(|case| {
+        let is_same_day = case.answered_at().get(..10) == erasure.erased_at.get(..10);
+        case.kind == "erasure" && case.found && (case.due_at == erasure.due_at() || is_same_day)
+    });
+    let requested = case.map_or(&erasure.asked_at, |case| &case.received_at);
+    let progress = if erasure.done { "certificate.complete" } else { "certificate.deadline" };
+    let content = html! {
+        p.lead {
+            (texts.format_text("certificate.done", &[("date", &format_day(&erasure.erased_at))])) " "
+            (texts.format_text(progress, &[("date", &format_day(erasure.due_at()))])) " "
+            (texts.find_text("certificate.proof"))
+        }
+        @if summary.consent.is_some() { p { b { (texts.find_text("certificate.new_data")) } } }
+        dl {
+            (head.render_request_fields(case))
+            (head.render_field("certificate.requested", &format!("{requested:.10}")))
+            (head.render_field("certificate.by", case.map_or("", |case| case.by())))
+            (head.render_field("certificate.receipt", &erasure.id))
+        }
+        h2 { (texts.find_text("certificate.state_title")) }
+        table { tbody {
+            @for key in LINE_KEYS { (render_line(head, erasure, key)) }
+            @for slice in &erasure.slices { tr {
+                th scope="row" { (head.format_places("certificate.slice", std::slice::from_ref(&slice.domain)).unwrap_or_default()) }
+                td { @if slice.clean { b { (texts.find_text("certificate.erased")) } } @else { (texts.find_text("certificate.pending")) } }
+            } }
+        } }
+        p { (texts.find_text("letter.refusal_stays")) " " (texts.find_text("certificate.other_law")) }
+        @if let Some(others) = head.format_places("certificate.not_covered", &list_uncovered_domains(summary)) { p { (others) } }
+        details { summary { (texts.find_text("certificate.signature")) } pre dir="ltr" { (erasure.signature()) } }
+    };
+    let title = if erasure.done { "certificate.title" } else { "certificate.interim_title" };
+    Some(head.render_around(title, &content))
+}
