@@ -275,18 +275,50 @@ test("a person who has consented only as a guest is told so, and corrects what t
   await see(page, "#choices", "You refuse a profile");
 });
 
-test("an officer answers a request for access, erases, and gets the certificate", async () => {
-  for (const [id, words] of [["lena@example.org", "No such person"], [" lena ", "are stored in the European Union"]]) {
-    await ada.getByLabel("The person's id").fill(id);
-    await press(ada, "Find");
-    await see(ada, "#user", words);
-  }
-  await audit(ada, "person");
-  assert.equal(JSON.parse(await download(ada, "Download the export")).consent.consent, "granted");
+async function findPerson(id, words) {
+  await ada.getByLabel("The person's id").fill(id);
+  await press(ada, "Find");
+  await see(ada, "#user", words);
+}
+
+test("an officer gets the letter in four clicks, in the person's language", async (t) => {
+  await callAsUser("POST", "/v1/events", { events: ["dune", "sold-out"].map((item) => ({ id: `bought-${item}`, item, kind: "purchase" })) });
+  await follow(ada, "Requests");
+  await findPerson("\u00a0lena ", "are stored in the European Union");
+  const letter = await download(ada, "Download the letter");
   await see(ada, "#cases tbody", "Access");
+  await audit(ada, "person");
+  await auditFile(letter, "letter");
+  const page = await browser.newPage();
+  t.after(() => page.close());
+  await page.setContent(letter);
+  for (const words of ["Auskunftsersuchen", "Speicherort: Europäische Union", "180 Tage", "<i>dune", "(sold-out)"]) await see(page, "main", words);
+  const attached = JSON.parse(await download(page, "export.json"));
+  assert.equal(attached.consent.consent, "granted");
+  assert.deepEqual(JSON.parse(await download(ada, "Download the export")).events, attached.events);
+});
+
+test("a request by mail stays open until the officer finds the person, erases, and gets the certificate", async () => {
+  await follow(ada, "Requests");
+  await ada.locator("#find-user [name=received]").fill(new Date(Date.now() - 864_000_000).toISOString().slice(0, 10));
+  await findPerson("lena@example.org", "No such person");
+  assert.equal(await ada.locator("[data-action=erase]").count(), 0);
+  await press(ada, "Keep the request open");
+  await ada.getByLabel("The person asks for").selectOption("erasure");
+  await ada.getByLabel("Reference, such as").fill("T-17");
+  await ada.getByLabel("Note").fill("</textarea><b>By mail");
+  await press(ada, "Record the request");
+  await see(ada, "#cases textarea", "</textarea><b>By mail");
+  await audit(ada, "open-request");
+  const [, due] = (await ada.locator("#cases li").textContent()).match(/Due (\S{10})/);
+
+  await press(ada, "Look for the person");
+  await findPerson("lena", "are stored in the European Union");
   await press(ada, "Erase");
+  await see(ada, "#cases", "Open: 0");
+  await ada.getByLabel("Language of the letter").selectOption("en");
   const certificate = await download(ada, "Download the certificate");
-  assert.match(certificate, /Interim certificate of erasure.*lena.*ada/s);
+  assert.match(certificate, new RegExp(`Interim certificate of erasure.*gone by .${due}.*lena.*T-17.*ada`, "s"));
   assert.equal(await auditFile(certificate, "certificate"), 1, "it prints on one page");
 });
 
