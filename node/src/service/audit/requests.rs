@@ -44,10 +44,8 @@ impl<'a> RequestCell<'a> {
 
 /// Keeps one case for each request: staff may act on it several times. The first answer counts.
 fn keep_requests(cases: &mut Vec<StoredCase>) {
-    // An erasure that found no person has erased none.
-    cases.retain(|StoredCase { row, .. }| {
-        row.kind != CaseKind::Erasure.as_str() || row.found || row.answered_ms.is_none()
-    });
+    // Release 0.4 has recorded each miss as an answered request. One that staff have closed has their reason.
+    cases.retain(|StoredCase { row, .. }| row.found || row.remarks.is_some());
     let name_request = |StoredCase { user, id, row }: &StoredCase| {
         let complaint = (row.kind == CaseKind::Complaint.as_str()).then_some(*id);
         let user = complaint.is_none().then_some(*user.as_bytes());
