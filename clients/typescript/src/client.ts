@@ -1,6 +1,7 @@
 import createClient, { type Client } from "openapi-fetch";
 
 import { DeviceStore } from "./device.js";
+import { PublicDocuments } from "./documents.js";
 import { BailiwickError, hasKind, isTransient } from "./error.js";
 import { KeptItems, KeptLists } from "./kept.js";
 import { Outbox, type WaitingEvent } from "./outbox.js";
@@ -33,6 +34,7 @@ export class Bailiwick extends EventTarget {
   readonly #store: DeviceStore;
   readonly #outbox: Outbox;
   readonly #lists: KeptLists;
+  readonly #documents: PublicDocuments;
   readonly #history: KeptItems;
   /** The blocks that no home has stored. They go with each request, as `exclude`. */
   readonly #blocks: KeptItems;
@@ -56,6 +58,7 @@ export class Bailiwick extends EventTarget {
       (events) => this.#deliver(events),
       (error) => this.#report(error),
     );
+    this.#documents = new PublicDocuments(this.#store, options.fetch);
     this.#lists = new KeptLists(this.#store);
     this.#history = new KeptItems(this.#store, "history", SESSION_LENGTH_MAX);
     this.#blocks = new KeptItems(this.#store, "blocks", EXCLUDE_LENGTH_MAX);
@@ -165,6 +168,18 @@ export class Bailiwick extends EventTarget {
   /** Replaces the shop. It needs a server key with the scope `items:write`. */
   putShop(shop: Schemas["Shop"]): Promise<Schemas["Shop"]> {
     return this.#transport.call("PUT", "/v1/shop", shop);
+  }
+
+  /** Returns a fresh link to *My data*, if the user's tokens come with `data_page`. */
+  async findDataPage(): Promise<string | null | undefined> {
+    return (await this.#transport.tokens?.get())?.dataPage;
+  }
+
+  /** Returns public JSON for a row: from the user's home, from the nearest edge, or as the device has kept it. */
+  async loadDocument(path: string, source: "home" | "nearest" | "device"): Promise<unknown> {
+    const { edges } = this.#transport;
+    const edge = source === "device" ? undefined : await (source === "home" ? edges.findHome() : edges.findNearest());
+    return this.#documents.load(edge, path);
   }
 
   /** Stops watching the page, and sends the waiting events. */

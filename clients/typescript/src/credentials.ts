@@ -7,6 +7,7 @@ interface Token {
   jwt: string;
   expiresMs: number;
   homeEdge?: string | null;
+  dataPage?: string | null;
 }
 
 /** Returns the headers with which a server key names its user. */
@@ -50,13 +51,13 @@ export class TokenCache {
       if (cause instanceof BailiwickError) throw cause;
       throw new BailiwickError({ kind: "unavailable", message: `no token: ${String(cause)}` }, { cause });
     });
-    const { token: jwt, home_edge: homeEdge } = typeof answer === "string" ? { token: answer } : answer;
+    const { token: jwt, home_edge, data_page } = typeof answer === "string" ? { token: answer } : answer;
     const { sub, exp } = readClaims(jwt);
     // After a login in another tab, the source has the new user's tokens. They must not carry this user's events.
     if (sub !== (this.#subject ??= sub)) {
       throw new BailiwickError({ kind: "refused", message: "the token's sub is not this client's user" });
     }
-    return (this.#token = { jwt, expiresMs: exp * 1000, homeEdge });
+    return (this.#token = { jwt, expiresMs: exp * 1000, homeEdge: home_edge, dataPage: data_page });
   }
 }
 

@@ -26,7 +26,7 @@ export class Transport {
   readonly edges: EdgeDirectory;
   readonly #fetch: typeof fetch;
   readonly #keyHeaders?: [string, string][];
-  readonly #tokens?: TokenCache;
+  readonly tokens?: TokenCache;
   readonly #hasGpc: boolean;
 
   constructor({ edges, key, token, user, fetch: send = fetch }: ClientOptions) {
@@ -35,7 +35,7 @@ export class Transport {
     this.#fetch = (url, init) => send(url, init);
     this.edges = new EdgeDirectory(edges, this.#fetch, !key);
     if (key) this.#keyHeaders = buildKeyHeaders(key, user);
-    if (token) this.#tokens = new TokenCache(token, user?.id);
+    if (token) this.tokens = new TokenCache(token, user?.id);
     this.#hasGpc = user?.gpc === true;
   }
 
@@ -77,7 +77,7 @@ export class Transport {
 
   /** Makes one try. It renews a refused token, and follows a redirect with the token, each at most once. */
   async #sendAsUser(path: string, init: RequestInit, canRenew = true, canFollow = true): Promise<Answer> {
-    const token = await this.#tokens?.get();
+    const token = await this.tokens?.get();
     if (canFollow) await this.edges.adoptHome(token?.homeEdge);
     const edge = await (HOME_ROUTES.test(path) && !this.#keyHeaders ? this.edges.findHome() : this.edges.findNearest());
     const headers = new Headers(init.headers);
@@ -94,7 +94,7 @@ export class Transport {
       throw new BailiwickError({ kind: "unavailable", message: `can't follow a redirect to ${answer.body.home_edge}` });
     }
     if (answer.response.status !== 401 || !canRenew) return answer;
-    this.#tokens?.discard(token);
+    this.tokens?.discard(token);
     return this.#sendAsUser(path, init, false, canFollow);
   }
 

@@ -14,7 +14,7 @@ export class Arrows {
   }
 
   update(texts: RowTexts): void {
-    [this.previous.ariaLabel, this.next.ariaLabel] = [texts.get("previous"), texts.get("next")];
+    [this.previous.ariaLabel, this.next.ariaLabel] = [texts.get("row.previous"), texts.get("row.next")];
     this.#hideAtEnds();
   }
 

@@ -94,7 +94,7 @@ export function readPriceFormat(row: Element): Intl.NumberFormat {
 }
 
 /** `closest` stops at a shadow root, so the search goes on at its host. */
-function findLanguage(element: Element): string | undefined {
+export function findLanguage(element: Element): string | undefined {
   const root = element.getRootNode();
   const language = element.closest("[lang]")?.getAttribute("lang");
   return language ?? (root instanceof ShadowRoot ? findLanguage(root.host) : undefined);

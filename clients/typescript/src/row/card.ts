@@ -28,12 +28,8 @@ export function createCard(ranked: Schemas["RankedItem"], options: CardOptions):
   const { price } = ranked.attributes;
   const createButton = (name: "less" | "undo") => {
     const onclick = () => setBlocked(name === "less");
-    return createPart(
-      "button",
-      `button ${name}`,
-      { onclick, ariaLabel: `${texts.get(name)}: ${title}` },
-      texts.get(name),
-    );
+    const label = texts.get(`row.${name}`);
+    return createPart("button", `button ${name}`, { onclick, ariaLabel: `${label}: ${title}` }, label);
   };
   const [less, undo] = [createButton("less"), createButton("undo")];
   const slot = createSlot(ranked.item, options);
@@ -43,14 +39,14 @@ export function createCard(ranked: Schemas["RankedItem"], options: CardOptions):
   );
   const reason = createPart("span", "reason", { hidden: options.isReasonShared }, texts.explain(ranked.why));
   const front = [slot, reason, less];
-  const back = [createPart("span", "hidden", {}, texts.get("hidden", { title })), undo];
+  const back = [createPart("span", "hidden", {}, texts.get("row.hidden", { title })), undo];
   const card = createPart("li", "card", {}, ...front);
 
   function setBlocked(isBlocked: boolean) {
     card.replaceChildren(...(isBlocked ? back : front));
     card.part.toggle("blocked", isBlocked);
     (isBlocked ? undo : less).focus();
-    onBlock(isBlocked, texts.get(isBlocked ? "hidden" : "restored", { title }));
+    onBlock(isBlocked, texts.get(isBlocked ? "row.hidden" : "row.restored", { title }));
   }
   return card;
 }
@@ -78,6 +74,6 @@ function createLink(title: string, { href, src, hasPictures }: CardOptions): HTM
   const frame = createPart("span", "image");
   const picture = src && createPart("img", "image", { alt: "", loading: "lazy", src });
   if (picture) picture.onerror = () => picture.replaceWith(frame);
-  const content = [hasPictures && (picture ?? frame), createPart("span", "title", {}, title)];
+  const content = [hasPictures && (picture ?? frame), createPart("span", "title", { dir: "auto" }, title)];
   return href ? createPart("a", "link", { href }, ...content) : createPart("button", "link", {}, ...content);
 }

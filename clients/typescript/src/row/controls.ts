@@ -1,6 +1,7 @@
 import type { Bailiwick } from "../client.js";
-import type { Schemas } from "../types.js";
+import type { List, Schemas } from "../types.js";
 import { createPart } from "./dom.js";
+import { createPrivacyLink } from "./explanation.js";
 import type { RowTexts } from "./texts.js";
 
 /** The signals that the switch takes away. */
@@ -15,23 +16,25 @@ interface Controls {
   question: HTMLElement[];
 }
 
-/** Returns the controls that fit a decision. A control that would change nothing is left out. */
+/** Returns the controls that fit a list. A control that would change nothing is left out. */
 export function createControls(
   client: Bailiwick,
-  decision: Schemas["Decision"],
+  { decision, can_store_consent }: List,
   texts: RowTexts,
   choose: (choice: Choice) => void,
 ): Controls {
+  const none = { settings: [], question: [] };
+  if (!decision) return none;
   const has = (code: string) => decision.reason_codes.includes(code);
   const button = (name: "allow" | "refuse" | "reconsider" | "withdraw", choice: Choice) =>
-    createPart("button", `button ${name}`, { onclick: () => choose(choice) }, texts.get(name));
+    createPart("button", `button ${name}`, { onclick: () => choose(choice) }, texts.get(`row.${name}`));
   const createSwitch = (isOn: boolean) => {
     const onclick = () => choose({ toggle: isOn ? "off" : "on" });
     return createPart(
       "button",
       "switch",
       { role: "switch", ariaChecked: String(isOn), onclick },
-      texts.get("personalize"),
+      texts.get("row.personalize"),
     );
   };
 
@@ -40,6 +43,7 @@ export function createControls(
     const hasSession = client.hasDeviceHistory && decision.granted.includes("ses");
     return { settings: hasSession ? [createSwitch(!client.isOptedOut)] : [], question: [] };
   }
+  if (can_store_consent === false) return none;
   const isPersonal = decision.granted.some((signal) => PERSONAL_SIGNALS.includes(signal));
   const isBasisMet = decision.reason_codes.some((code) => code.startsWith("BASIS_"));
   const hasDeclined = has("CONSENT_REFUSED") || has("CONSENT_WITHDRAWN");
@@ -50,13 +54,17 @@ export function createControls(
   const settings: HTMLElement[] = hasSwitch ? [createSwitch(!isOff)] : [];
   if (has("BASIS_CONSENT")) settings.push(button("withdraw", { consent: "withdrawn" }));
   const question: HTMLElement[] = [];
+  // Releases before 0.5 have neither `can_store_consent` nor a shop.
+  if (has("HOME_UNREACHABLE") || (can_store_consent && !texts.isComplete)) return { settings, question };
   if (has("CONSENT_MISSING")) {
-    const words = createPart("span", "question", { id: "question" }, texts.get("ask"));
+    const asker = texts.shop?.name && createPart("bdi", "name", {}, texts.shop.name);
+    const content = [asker, asker && ": ", texts.get("row.ask"), " ", createPrivacyLink(texts)];
+    const words = createPart("span", "question", { id: "question" }, ...content);
     const answers = [button("allow", consent), button("refuse", { consent: "refused" })];
     for (const answer of answers) answer.setAttribute("aria-describedby", words.id);
     question.push(words, ...answers);
   }
   if (hasDeclined) question.push(button("reconsider", consent));
-  if (has("PARENTAL_REQUIRED")) question.push(createPart("span", "question", {}, texts.get("parental")));
+  if (has("PARENTAL_REQUIRED")) question.push(createPart("span", "question", {}, texts.get("row.parental")));
   return { settings, question };
 }

@@ -6,6 +6,7 @@ import { Arrows } from "./arrows.js";
 import {
   CLIENT_ATTRIBUTES,
   findClient,
+  findLanguage,
   readAddresses,
   readFlag,
   readJson,
@@ -15,11 +16,12 @@ import {
 import { createCard, itemToSlot } from "./card.js";
 import { createControls } from "./controls.js";
 import { createPart } from "./dom.js";
+import { createExplanation } from "./explanation.js";
 import { ImpressionWatcher } from "./impressions.js";
 import { noteView, placeQuestion, recordView } from "./page.js";
 import { loadStyle } from "./style.js";
 import { CardTemplate, type CardValues } from "./template.js";
-import { RowTexts } from "./texts.js";
+import { chooseReason, RowTexts } from "./texts.js";
 
 const RETRY_MS = 30_000;
 /** A server that renders the page loads this module without a DOM. */
@@ -47,6 +49,7 @@ export class BailiwickRow extends BaseElement {
     "image",
     "currency",
     "texts",
+    "lang",
   ];
 
   readonly #root = this.attachShadow({ mode: "open" });
@@ -56,6 +59,7 @@ export class BailiwickRow extends BaseElement {
   readonly #arrows = new Arrows(this.#cards);
   readonly #reason = createPart("p", "reason shared");
   readonly #note = createPart("p", "note");
+  readonly #footer = createPart("div", "footer");
   readonly #status = createPart("p", "status", { role: "status" });
   readonly #body = createPart("div", "body", { hidden: true });
   readonly #impressions = new ImpressionWatcher();
@@ -83,7 +87,8 @@ export class BailiwickRow extends BaseElement {
     title.append(this.#heading);
     this.#cards.setAttribute("aria-labelledby", title.id);
     const track = createPart("div", "track", {}, this.#cards, this.#arrows.previous, this.#arrows.next);
-    this.#body.append(createPart("div", "header", {}, title, this.#controls), this.#note, this.#reason, track);
+    const header = createPart("div", "header", {}, title, this.#controls);
+    this.#body.append(header, this.#note, this.#reason, track, this.#footer);
     this.#root.adoptedStyleSheets = [loadStyle()];
     this.#root.append(this.#body, this.#status);
     // A page may have set `client` before this script ran. That property would hide the setter.
@@ -142,7 +147,6 @@ export class BailiwickRow extends BaseElement {
     });
     if (load !== this.#loads) return;
     try {
-      this.#texts = new RowTexts(readJson(this, "texts"));
       this.#recordsView = readFlag(this, "record-view");
       this.#activate(this.client);
       await this.#showList(load, this.client);
@@ -159,9 +163,15 @@ export class BailiwickRow extends BaseElement {
   }
 
   async #showList(load: number, client: Bailiwick): Promise<void> {
+    const request = readRequest(this);
+    const language = request.context?.language || findLanguage(this) || navigator.language;
+    const texts = new RowTexts(readJson(this, "texts"), language);
+    void texts.loadFile(client);
     // With a kept list on screen, a slow answer is worth the wait.
-    const list = await client.recommend(readRequest(this), this.#list?.is_kept && RETRY_MS);
+    const list = await client.recommend(request, this.#list?.is_kept && RETRY_MS);
+    await texts.loadFor(client, list);
     if (load !== this.#loads) return;
+    this.#texts = texts;
     if (client === this.#activeClient) this.#recordView();
     this.#show(list, client);
   }
@@ -246,15 +256,18 @@ export class BailiwickRow extends BaseElement {
     this.#body.hidden = !list?.items.length;
     this.dataset.state = this.#body.hidden ? "empty" : list?.is_kept ? "kept" : "ready";
     this.#heading.textContent = this.#texts.chooseHeading(list);
-    this.#note.textContent = list?.is_kept ? this.#texts.get("kept") : "";
+    this.#note.textContent = list?.is_kept ? this.#texts.get("row.kept") : "";
     this.#cards.replaceChildren();
     this.#controls.replaceChildren();
+    this.#footer.replaceChildren();
+    this.#markLanguage(this.#texts.language);
     for (const card of this.#templateCards.splice(0)) card.remove();
     if (!list || !client || !decision) return;
 
     this.#cards.append(...this.#createCards(client, list, decision.log_id));
     this.#renderTemplate(list);
-    const controls = createControls(client, decision, this.#texts, (choice) => void this.#choose(client, choice));
+    this.#footer.append(createExplanation(client, list, this.#texts));
+    const controls = createControls(client, list, this.#texts, (choice) => void this.#choose(client, choice));
     this.#controls.append(...controls.settings, ...controls.question);
     this.#question = controls.question;
     placeQuestion(this, { question: this.#question, isLoading: false });
@@ -264,6 +277,15 @@ export class BailiwickRow extends BaseElement {
     const lifeMs = readExpiryMs(list) - Date.now();
     this.#timer = setTimeout(() => this.#expire(), lifeMs > 0 ? Math.min(lifeMs, 2 ** 31 - 1) : RETRY_MS);
     this.#emit("list", list);
+  }
+
+  /** Without a translation the row has the page's language, since the page may bring its own texts. */
+  #markLanguage(language: string | undefined): void {
+    for (const part of [this.#body, this.#status]) {
+      part.dir = language === "ar" ? "rtl" : "";
+      if (language) part.lang = language;
+      else part.removeAttribute("lang");
+    }
   }
 
   #createCards(client: Bailiwick, { items }: List, log_id: string): HTMLElement[] {
@@ -295,7 +317,10 @@ export class BailiwickRow extends BaseElement {
           this.#status.textContent = announcement;
         },
       });
-      this.#impressions.watch(card, () => client.track({ ...place, kind: "impression" }));
+      // A home without the route of the shop is of release 0.4, and refuses a reason.
+      const why = this.#texts.shop && !client.isGuest ? chooseReason(ranked.why) : undefined;
+      const impression = { ...place, kind: "impression", reason: why?.key, reason_item: why?.from };
+      this.#impressions.watch(card, () => client.track(impression));
       return card;
     });
   }
@@ -321,9 +346,9 @@ export class BailiwickRow extends BaseElement {
     [this.#controls.ariaBusy, this.#status.textContent] = ["true", ""];
     try {
       await client.setConsent(choice);
-      this.#status.textContent = this.#texts.get("saved");
+      this.#status.textContent = this.#texts.get("row.saved");
     } catch (error) {
-      this.#status.textContent = this.#note.textContent = this.#texts.get("unsaved");
+      this.#status.textContent = this.#note.textContent = this.#texts.get("row.unsaved");
       this.#reportError(error);
     }
     this.#controls.ariaBusy = null;

@@ -28,7 +28,7 @@ const STYLE = `
 :focus-visible { outline: 2px solid var(--accent); outline-offset: 2px }
 button { font: inherit; color: inherit; background: none; border: 0; padding: 0; cursor: pointer }
 
-[part=header], [part=controls] { display: flex; flex-wrap: wrap; align-items: center; gap: 0.5em 0.75em }
+[part=header], [part=controls], [part=shop] { display: flex; flex-wrap: wrap; align-items: center; gap: 0.5em 0.75em }
 [part=header] { justify-content: space-between; margin-bottom: 0.5em }
 [part=heading], ::slotted([slot=heading]) { margin: 0 }
 [part=heading] { font-size: 1.25em }
@@ -80,11 +80,19 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
   border-radius: calc(var(--radius) / 2);
   background: var(--tint);
 }
-[part=title] { font-weight: 600; line-height: 1.3 }
+[part=title] { font-weight: 600; line-height: 1.3; hyphens: auto }
 [part~=reason] { margin-bottom: 0.5em; line-height: 1.35; opacity: 0.85 }
 [part~=reason]::first-letter { text-transform: uppercase }
 [part~=less] { position: relative; z-index: 2; align-self: start; margin-top: auto }
 [part=price] { margin-bottom: 0.25em }
+
+[part=why] { font-size: 0.875em }
+[part=why] > :not(summary) { margin: 0.5em 0 }
+summary { width: fit-content; padding: 0.4em 0; cursor: pointer }
+a { color: inherit }
+[part=name] { font-weight: 600 }
+[part=logo] { max-width: 8em; height: 2em; object-fit: contain }
+[part=shop], [part=question] { overflow-wrap: anywhere }
 
 [part=track] { position: relative }
 [part~=arrow] {

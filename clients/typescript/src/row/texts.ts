@@ -1,71 +1,70 @@
+import type { Bailiwick } from "../client.js";
 import type { List, Schemas } from "../types.js";
+import { ENGLISH, LANGUAGES } from "./built-in.js";
 
-const HEADINGS = new Map([
-  ["similar", "Similar items"],
-  ["together", "Goes well with this"],
-  ["related", "You may also like"],
-  ["cart", "Goes well with your cart"],
-  ["popular", "Popular"],
-  ["trending", "Trending now"],
-  ["new", "New arrivals"],
-  ["again", "Take another look"],
-]);
 /** With these notices, the items are not what the row's name promises. */
 const SUBSTITUTE_NOTICES = ["signal_missing", "too_few_users"];
 
-const TEXTS = {
-  heading: "Recommended for you",
-  previous: "Previous items",
-  next: "More items",
-  completes: "of a kind that goes with this kind",
-  less: "Less of this",
-  hidden: "{title} is hidden.",
-  undo: "Undo",
-  restored: "{title} is back.",
-  personalize: "Personalize",
-  ask: "May we use what you view and buy to choose these for you?",
-  allow: "Allow",
-  refuse: "No, thanks",
-  reconsider: "Allow use of my history",
-  withdraw: "Withdraw consent",
-  parental: "A parent must agree before we use your history.",
-  saved: "Your choice is saved.",
-  unsaved: "Your choice could not be saved. Please try again.",
-  kept: "Poor connection. This list is from earlier.",
-};
+type Texts = Record<string, string>;
 
-/** The words of a row. A page replaces them by name, and a reason by its key. */
+/** The texts of a row: the page's own, else the shop's, else those of the language. */
 export class RowTexts {
-  readonly #replacements: Map<string, string>;
+  /** The language of the texts, unless they are English. */
+  language?: string;
+  /** The shop of the user's home. It is absent if home did not answer. */
+  shop?: Schemas["Shop"];
+  /** False if a stand-in may have taken the place of the shop's consent question. */
+  isComplete = false;
+  readonly #wanted: string;
+  readonly #ofPage: Texts;
+  #texts: Texts = ENGLISH;
 
-  constructor(replacements: Record<string, string>) {
-    this.#replacements = new Map(Object.entries(replacements));
+  constructor(ofPage: Texts, tag = "") {
+    this.#ofPage = ofPage;
+    this.#wanted = LANGUAGES.find((own) => own === tag.toLowerCase().split(/[-_]/)[0]) ?? "en";
   }
 
-  get(name: keyof typeof TEXTS, values: Record<string, string> = {}): string {
-    return fillIn(this.#replacements.get(name) ?? TEXTS[name], values);
+  /** Returns the language's file. The script has the English one. */
+  async loadFile(client: Bailiwick, isOffline = false): Promise<Texts | undefined> {
+    if (this.#wanted === "en") return ENGLISH;
+    return (await client.loadDocument(`/assets/row-texts/${this.#wanted}.json`, isOffline ? "device" : "nearest")) as Texts;
+  }
+
+  /** Loads the texts for a list. It waits for no edge that the list shows to be unreachable. */
+  async loadFor(client: Bailiwick, list: List): Promise<void> {
+    const isHomeAway = list.is_kept ?? list.decision?.reason_codes.includes("HOME_UNREACHABLE");
+    const shop = client.loadDocument(`/v1/shop?language=${this.#wanted}`, isHomeAway ? "device" : "home");
+    const file = await this.loadFile(client, list.is_kept);
+    this.shop = (await shop) as Schemas["Shop"] | undefined;
+    this.isComplete = !!file && !!this.shop;
+    if (file && file !== ENGLISH) this.language = this.#wanted;
+    this.#texts = { ...ENGLISH, ...file, ...this.shop?.texts?.[this.#wanted] };
+  }
+
+  get(key: keyof typeof ENGLISH, values?: Texts): string {
+    return this.find(key, values) ?? key;
+  }
+
+  /** A page may leave out `row.` and `reason.` in its keys. */
+  find(key: string, values: Texts = {}): string | undefined {
+    const text = this.#ofPage[key] ?? this.#ofPage[key.replace(/^(row|reason)\./, "")] ?? this.#texts[key];
+    return text?.replace(/\{(\w+)\}/g, (gap, name: string) => values[name] ?? gap);
   }
 
   chooseHeading(list: List | undefined): string {
     const isSubstitute = list?.notices.some(({ key }) => SUBSTITUTE_NOTICES.includes(key));
-    const ofRow = list && !isSubstitute ? HEADINGS.get(list.row) : undefined;
-    return this.#replacements.get("heading") ?? ofRow ?? TEXTS.heading;
+    const ofRow = list && !isSubstitute ? this.find(`row.heading_${list.row}`) : undefined;
+    return this.#ofPage.heading ?? ofRow ?? this.get("row.heading");
   }
 
-  /** Returns an item's first reason. A pair of items says more than a pair of kinds, so it goes before that. */
   explain(reasons: Schemas["Why"][]): string {
-    const [first] = reasons;
-    if (first?.key !== "completes") return first ? this.#translate(first) : "";
-    const pair = reasons.find(({ key }) => key.startsWith("bought_with"));
-    return pair ? this.#translate(pair) : this.get("completes", first.values);
-  }
-
-  #translate(why: Schemas["Why"]): string {
-    const template = this.#replacements.get(why.key);
-    return template === undefined ? why.text : fillIn(template, why.values);
+    const why = chooseReason(reasons);
+    return why ? (this.find(`reason.${why.key}`, why.values) ?? why.text) : "";
   }
 }
 
-function fillIn(template: string, values: Record<string, string>): string {
-  return template.replace(/\{(\w+)\}/g, (gap, name: string) => values[name] ?? gap);
+/** Returns an item's first reason. A pair of items says more than a pair of kinds, so it goes before that. */
+export function chooseReason(reasons: Schemas["Why"][]): Schemas["Why"] | undefined {
+  const [first] = reasons;
+  return (first?.key === "completes" && reasons.find(({ key }) => key.startsWith("bought_with"))) || first;
 }
