@@ -20,7 +20,7 @@ const STYLE = `
   --card-width: var(--bailiwick-card-width, 11.5em);
 }
 :host(:not([data-state])), :host([data-state=loading]) {
-  min-height: var(--bailiwick-height, calc(var(--card-width) + 11em));
+  min-height: var(--bailiwick-height, calc(var(--card-width) + 13em));
 }
 :host([hidden]), :host([data-state=empty]), [part=note]:empty, [part=price]:empty { display: none }
 [hidden], [part~=shared]:empty, [part=controls]:not(:has(> :not([hidden]))) { display: none !important }
