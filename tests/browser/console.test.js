@@ -235,8 +235,8 @@ test("a person sees their data, corrects them and contests a list, and an office
   const { data_page } = await (await fetch(`${cluster.edge}/v1/tokens`, { method: "POST", headers })).json();
   const page = await openPage(t, browser, data_page);
   page.on("dialog", (dialog) => dialog.accept());
-  await see(page, "#where", "the European Union");
-  await see(page, "#shown", "Yes, you consented");
+  await see(page, "#where", "Place: European Union");
+  await see(page, "#shown", "You consented to the use of your profile");
   assert.equal(page.url(), `${cluster.edge}/me`);
   await press(page, "Wrong: <i>emma");
   await see(page, "#notice", "no longer counts");

@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { auditPage, launchBrowser } from "./browser.js";
-import { createFolder, startCluster } from "./cluster.js";
+import { createFolder, runDev, startCluster } from "./cluster.js";
 
 const ANNA = { "X-User": "anna", "X-User-Home": "DE", "X-User-Age-Band": "18+" };
 const API = /\/v1\/|\/token$/;
@@ -425,4 +426,94 @@ test("an older browser shows the row, in the page's language inside a shadow roo
   assert.match(await page.locator("[part=price]").first().textContent(), /^\d+,\d\d\s€$/);
   assert.equal(await page.getByRole("link").count(), 12);
   assert.ok(await page.locator("bailiwick-row").evaluate(async (row) => (await row.client.api.GET("/v1/edges")).data));
+});
+
+const readTexts = (language) => JSON.parse(readFileSync(`../../languages/texts/${language}.json`, "utf8"));
+
+/** Fails if a page or its row has a part of an English text, also as a label. */
+async function assertNoEnglish(page) {
+  const shown = await page.locator("bailiwick-row, body:has(#my-data)").ariaSnapshot();
+  const parts = Object.values(readTexts("en")).flatMap((text) => text.split(/\{\w+\}/));
+  assert.deepEqual(parts.filter((part) => /\w \w/.test(part) && shown.includes(part)), []);
+}
+
+/** Opens a row in a language, for a user with this answer of the route for tokens. */
+async function openRowFor(t, minted, language) {
+  const page = await openShop(t, "/");
+  await page.route("**/token", (route) => route.fulfill({ json: minted }));
+  const attributes = `lang="${language}" token-url="/token" limit="3" image="${cluster.shop}/shop/covers/{item}"`;
+  await setRows(page, `<bailiwick-row ${attributes}></bailiwick-row>`);
+  return page;
+}
+
+for (const language of ["de", "ja", "ar"]) {
+  test(`in ${language}, the shop asks for consent, and My data repeats the card's reason`, async (t) => {
+    const texts = readTexts(language);
+    const own = { [language]: { "row.allow": `<b>${texts["row.allow"]}` } };
+    const company = { name: "<b>Velo", contact: "+49 30 1234", privacy_notice: `${shop}/privacy` };
+    await call("PUT", "/v1/shop", { ...company, logo: `${cluster.shop}/assets/logo.svg`, texts: own });
+    const user = { ...ANNA, "X-User": `reader-${language}` };
+    const page = await openRowFor(t, await call("POST", "/v1/tokens", {}, user), `${language}_XX`);
+    const question = `<b>Velo: ${texts["row.ask"]} ${texts["shop.privacy_notice"]}`;
+    assert.equal(await page.locator("[part=question]").textContent(), question);
+    await page.getByText(texts["row.why"]).click();
+    await page.locator("[part=parameter]").first().waitFor();
+    const checkPage = async (name, selector) => {
+      await assertNoEnglish(page);
+      assert.equal(await page.locator(selector).evaluate((part) => part.matches(":dir(rtl)")), language === "ar");
+      if (language === "ar" || process.env.SCREENSHOTS) await auditPage(page, `${name}-${language}`, true);
+    };
+    await checkPage("row", "[part=list]");
+    const files = (await page.requests()).flatMap((sent) => sent.url().match(/\w+\.json$/) ?? []);
+    assert.deepEqual(files, [`${language}.json`]);
+
+    await reloadBy(page, () => page.getByRole("button", { name: own[language]["row.allow"] }).click());
+    const [title] = await readTitles(page);
+    const reason = await page.locator("[part=reason]").first().textContent();
+    await page.locator("[part=link]").first().click();
+    await flush(page);
+    await page.getByText(texts["row.why"]).click();
+    await page.getByRole("link", { name: texts["row.my_data"] }).click();
+    assert.equal(await page.locator("#shown li", { hasText: title }).locator("p").first().textContent(), reason);
+    assert.equal(await page.title(), `${texts["data.title"]} · <b>Velo`);
+    assert.ok(await page.locator("header img").evaluate((logo) => logo.decode().then(() => true)));
+    await checkPage("my-data", "main");
+  });
+}
+
+test("a person whose consent can't be stored is not asked, and a malformed language is English", async (t) => {
+  const token = runDev(folder, "token", "--sub", "yuki", "--home", "JP").stdout.trim();
+  const page = await openRowFor(t, { token }, "../<b>");
+  assert.equal((await readList(page)).can_store_consent, false);
+  assert.equal(await page.getByRole("heading").textContent(), "Recommended for you");
+  assert.equal(await page.locator("[part=controls] *").count(), 0);
+  assert.deepEqual(await page.evaluate(() => window.errors), []);
+  await page.goto(`${cluster.edge}/me?lang=ja#${token}`);
+  await page.locator("#lead", { hasText: readTexts("ja")["data.nothing"] }).waitFor();
+  assert.equal(await page.getByRole("button").count(), 0);
+});
+
+test("a row whose texts don't load shows its cards, and asks nothing in another language", async (t) => {
+  const page = await openRowFor(t, await call("POST", "/v1/tokens", {}, { ...ANNA, "X-User": "fleur" }), "en");
+  assert.equal(await countQuestions(page), 1);
+  await page.route("**/fr.json", (route) => route.abort());
+  await reloadBy(page, () => page.locator("bailiwick-row").evaluate((row) => (row.lang = "fr")));
+  assert.equal((await readTitles(page)).length, 3);
+  assert.equal(await page.locator("[part=question]").count(), 0);
+});
+
+test("My data counts 100,000 impressions, and says what is missing of an item or a reason", async (t) => {
+  const texts = readTexts("pl");
+  const impression = { kind: "impression", item: "gone", at: "2026-01-01T12:00:00Z" };
+  const events = Array(100_000).fill(impression);
+  events.unshift(...["sea-3", "gone"].map((reason_item) => ({ ...impression, reason: "you_liked", reason_item })));
+  const json = { ...(await exportAnna()), events };
+  const { title } = await call("GET", "/v1/items/sea-3");
+  const page = await createPage(t, { locale: "pl-PL" });
+  await page.route("**/v1/me/export", (route) => route.fulfill({ json }));
+  await page.goto((await call("POST", "/v1/tokens", {}, ANNA)).data_page);
+  await page.getByText(texts["data.more_few"].replace("{count}", "99 982")).waitFor();
+  const reasons = [texts["reason.you_liked"].replace("{title}", title), texts["reason.your_history"], texts["data.no_reason"]];
+  assert.deepEqual((await page.locator("#shown p").allTextContents()).slice(0, 3), reasons);
+  assert.equal(await page.locator("#shown bdi").first().textContent(), `gone (${texts["data.deleted_item"]})`);
 });
