@@ -8,9 +8,6 @@ use crate::placeholders::list_placeholders;
 use crate::plural::strip_category;
 use crate::{Language, ReplacementError, TextCatalog, check_replacement, fill_placeholders};
 
-/// The texts that another language spells as English does. Many names of places are such too.
-const SAME_AS_ENGLISH: &[(&str, &str)] = &[];
-
 fn list_texts(language: Language) -> BTreeMap<String, String> {
     TextCatalog::new(language).collect_sections(|_| true)
 }
@@ -62,7 +59,6 @@ fn no_translation_is_left_in_english() {
             if Language::ENGLISH.find_text(&key) == Some(text.as_str())
                 && fill_placeholders(&text, &blanks).contains(char::is_alphabetic)
                 && !key.starts_with("place.")
-                && !SAME_AS_ENGLISH.contains(&(language.tag(), text.as_str()))
             {
                 untranslated.push((language, text));
             }

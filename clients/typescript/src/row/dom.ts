@@ -3,7 +3,7 @@ export function createPart<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
   part: string,
   properties: Partial<HTMLElementTagNameMap[Tag]> = {},
-  ...children: (Node | string | false | undefined)[]
+  ...children: (Node | string | false | null | undefined)[]
 ): HTMLElementTagNameMap[Tag] {
   const element = Object.assign(document.createElement(tag), properties);
   element.setAttribute("part", part);
