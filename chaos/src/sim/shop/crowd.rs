@@ -102,8 +102,11 @@ impl<H: ShopHost> Shop<H> {
         let list = self.offer(user, Route::Recommend, "", json!({"row": row, "limit": 3})).await?;
         let item = text_at(&list, "/items/0/item");
         let log_id = text_at(&list, "/decision/log_id");
+        let reason = list.pointer("/items/0/why/0/key");
+        let reason_item = list.pointer("/items/0/why/0/from");
         let events = ["impression", "view", "purchase"]
-            .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id, "price": 9.5, "currency": "EUR"}));
+            .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id,
+                "reason": reason, "reason_item": reason_item, "price": 9.5, "currency": "EUR"}));
         self.offer(user, Route::RecordEvents, "", json!({"events": events})).await
     }
 

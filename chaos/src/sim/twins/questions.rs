@@ -145,7 +145,7 @@ impl ObserverClues {
                 json!({"from": other_place, "erase_rest": self.step.is_multiple_of(2)})
             }
             Route::Merge => json!({"token": self.other_token}),
-            Route::Complain => json!({"text": "Why this?"}),
+            Route::Complain => json!({"text": "Why this?", "item": COMMON_ITEM}),
             Route::FindUser | Route::ExportUser | Route::EraseUser => {
                 json!({"user": PERSON_ID, "home": place, "reference": SCRATCH_NAME})
             }
