@@ -112,7 +112,7 @@ fn ids_and_complaints_stay_text_on_the_desk() {
     for page in [
         render_desk(&build_view(), &cases, &v1::Shop::default()),
         render_user(&request, &summary),
-        render_audit_file(&[serde_json::from_value(report).unwrap()]),
+        render_audit_file(&serde_json::from_value(report).unwrap()),
     ] {
         assert!(!page.contains("<marquee") && page.contains("&lt;marquee"), "{page}");
     }
