@@ -110,7 +110,7 @@ fn ids_and_complaints_stay_text_on_the_desk() {
     let request = v1::DeskRequest { user: MARKUP.into(), ..Default::default() };
     let report = json!({"law": [{"summary": MARKUP}], "counterfactuals": [{"value": MARKUP}]});
     for page in [
-        render_desk(&build_view(), &cases, &v1::Shop::default()),
+        render_desk(&build_view(), &cases, None),
         render_user(&request, &summary),
         render_audit_file(&serde_json::from_value(report).unwrap()),
     ] {

@@ -36,10 +36,13 @@ pub struct DeskQuery {
     pub reference: Option<String>,
 }
 
-/// A checked request whose user is not found yet. Its fields are those of [`DeskQuery`].
+/// A checked request whose user is not found yet.
 pub struct RequestIntake {
+    /// The place where the user lives.
     pub home: Jurisdiction,
+    /// The time at which the request arrived, if that was earlier.
     pub received: Option<UnixMillis>,
+    /// The request's number in the staff's own files.
     pub reference: String,
 }
 

@@ -32,8 +32,8 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
 async fn show_desk(caller: LoggedIn) -> PageResult {
     let cases = caller.call(Request::get("/v1/requests"), Body::empty()).await?;
     let view = caller.fetch_view().await?;
-    let shop = caller.fetch_shop().await?;
-    caller.render(move || pages::render_desk(&view, &cases, &shop)).await
+    let shop = caller.fetch_shop().await.ok();
+    caller.render(move || pages::render_desk(&view, &cases, shop.as_ref())).await
 }
 
 async fn open_case(

@@ -187,8 +187,8 @@ fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
     } }
 }
 
-/// Renders the page.
-pub fn render_desk(view: &StaffView, cases: &v1::DeskCases, shop: &v1::Shop) -> String {
+/// Renders the page. It also works while the shop can't be read.
+pub fn render_desk(view: &StaffView, cases: &v1::DeskCases, shop: Option<&v1::Shop>) -> String {
     let is_resident = |file: &&bailiwick_core::policy::PackFile| {
         let home = view.law.packs.resolve_place(file.pack(), view.law.today).domain;
         home.is_some_and(|home| home.as_str() == view.status.domain)
@@ -204,7 +204,7 @@ pub fn render_desk(view: &StaffView, cases: &v1::DeskCases, shop: &v1::Shop) -> 
             "Check who asks before you act. Each look and each step is recorded with your name.",
         ))
         .stack {
-            @if shop.name.is_empty() {
+            @if shop.is_some_and(|shop| shop.name.is_empty()) {
                 p.alert { "Letters and certificates have no sender yet. " a href="/console/shop" { "Enter the shop's name" } "." }
             }
             (render_panel("Find a person", html! {
