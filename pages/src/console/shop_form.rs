@@ -24,7 +24,7 @@ fn render_company(shop: &v1::Shop) -> Markup {
 
 fn name_group(key: &str) -> &'static str {
     match key.split('.').next().unwrap_or_default() {
-        "row" | "heading" => "Row and consent question",
+        "row" => "Row and consent question",
         "reason" | "unnamed" => "Reasons",
         "parameter" | "variant" | "code" => "Explanations of a list",
         "data" => "My data",
