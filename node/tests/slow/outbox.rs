@@ -188,6 +188,8 @@ async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
     })
     .await;
     assert!(has_warning(&world).await);
+    let foreign_view = world.services(US).cluster.local_status(&"in".parse().unwrap());
+    assert!(!format!("{foreign_view:?}").contains("outbox"));
 
     for node in EU {
         world.revive(node).await;
@@ -247,9 +249,19 @@ async fn check_forwarding(world: &TestCluster) {
         until("the new home has the refusal", || has_withdrawn(world, EU[0], account)).await;
     }
     assert!(read_record(world, EU[0], "old-phone").is_none());
+    for name in ["unseen", "unseen-and-erased"] {
+        let named = v1::MoveRequest { from: Some("US-CA".into()), ..Default::default() };
+        let call = request(world.caller(name, HOMES[0].1, "person"), named);
+        world.services(EU[0]).users.move_home(call).await.unwrap();
+    }
+    choose(world, "unseen", "withdrawn").await;
+    until("a home without rows has forwarded", || has_withdrawn(world, EU[0], "unseen")).await;
+    erase(world, "unseen-and-erased").await;
     move_to(world, "rita", ("us", "US-CA")).await;
-    let (key, shard) = locate(world, US, "rita");
-    assert_eq!(read::read_forwarding(shard.group.reader(), &key).unwrap(), None);
+    for name in ["rita", "unseen-and-erased"] {
+        let (key, shard) = locate(world, US, name);
+        assert_eq!(read::read_forwarding(shard.group.reader(), &key).unwrap(), None);
+    }
 }
 
 /// A guest's slice is no person, whether it is older than the login or not. The account's undo reaches it.

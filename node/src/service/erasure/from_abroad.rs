@@ -55,6 +55,7 @@ impl ErasureService {
         // After an earlier erasure or a move, the files may still hold the user.
         if target == ErasureTarget::FormerHome && !has_traces(user.shard.group.reader(), &user.key)?
         {
+            users.end_forwarding(&user).await?;
             return Ok(false);
         }
         if self.is_overtaken(&user, asked, target)? {

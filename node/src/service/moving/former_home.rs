@@ -1,4 +1,5 @@
-//! The part of a former home in a move: it hands over, and then erases. It writes nothing about a user that it lacks.
+//! The part of a former home in a move: it hands over, and then erases. Of a user that it lacks, it keeps at most a
+//! forwarding address.
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
@@ -71,6 +72,12 @@ impl UserService {
             self.users.share_word(&user).await?;
             if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
                 self.users.record_new_home(&user, from.domain()).await?;
+            }
+        } else if request.has_moved {
+            // A key could name any id, and so collect the refusals of a stranger who comes here later.
+            let token = self.context.verify_token(&request.token, self.context.now())?;
+            if !token.names_only_some_users() {
+                self.users.begin_forwarding(&user, from.domain(), request.address).await?;
             }
         }
         self.build_migration(&user, from.domain()).await

@@ -117,6 +117,12 @@ impl UserService {
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
         }
         self.users.share_word(&attempt.user).await?;
+        // A named home without rows has given out tokens all the same, which can still bring a refusal.
+        if request.from.is_some() && migrations.is_empty() {
+            for domain in &domains {
+                attempt.leave_address(domain).await.map_err(mark_half_done)?;
+            }
+        }
         for (domain, migration) in migrations {
             let former = attempt.leave_home(domain, migration).await;
             if !former.as_ref().is_ok_and(|former| former.erased) {
@@ -268,14 +274,19 @@ impl UserMove<'_> {
     /// Tells a former home that its rows stay behind, and notes that an erasure must reach them.
     async fn leave_rows_behind(&self, domain: &DomainId) -> Result<(), Failure> {
         self.service.record_slice(&self.user, domain).await?;
+        self.leave_address(domain).await
+    }
+
+    /// Tells a former home where to send later refusals.
+    async fn leave_address(&self, domain: &DomainId) -> Result<(), Failure> {
         let request = HandoverRequest {
             has_moved: true,
             address: Some(self.service.users.seal_address(&self.user)?),
             forgotten_ms: self.word.forgotten_at.map(|at| at.0),
             ..self.build_request(Vec::new())
         };
-        let told = self.client.call_domain::<rpc::UserHandover>(domain, &request);
-        told.await.map(drop).map_err(|_| unfinished_move(domain))
+        let answer = self.client.call_domain::<rpc::UserHandover>(domain, &request);
+        answer.await.map(drop).map_err(|_| unfinished_move(domain))
     }
 
     /// Fetches the history. The former home erases if nothing is left, or if the user gives up the rest.

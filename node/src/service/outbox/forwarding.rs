@@ -37,7 +37,7 @@ impl UserAccess {
         Box::pin(self.store_forwarding(user, Some(address))).await
     }
 
-    /// Deletes the address of a user who has moved back.
+    /// Deletes the address of a user who has moved back, or is erased.
     pub(in crate::service) async fn end_forwarding(&self, user: &LocalUser) -> Result<(), Failure> {
         if read_forwarding(user.shard.group.reader(), &user.key)?.is_some() {
             Box::pin(self.store_forwarding(user, None)).await?;
