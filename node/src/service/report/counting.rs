@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::TokenRole;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, TallyKind, day_to_month};
@@ -36,10 +37,17 @@ struct CountedCells {
 }
 
 impl CountedCells {
-    fn count_in_census(&mut self, day: u32, name: CensusName, person: u64) -> &mut CensusCell {
+    fn count_in_census(
+        &mut self,
+        day: u32,
+        name: CensusName,
+        person: Option<u64>,
+    ) -> &mut CensusCell {
         let cell = self.census.entry((day, name)).or_default();
         cell.count += 1;
-        cell.people.add_person(person);
+        if let Some(person) = person {
+            cell.people.add_person(person);
+        }
         cell
     }
 }
@@ -70,7 +78,7 @@ impl EventService {
         let mut unsent = self.unsent_counts.0.lock();
         if let Some(mut measured) = measured {
             let name = std::mem::take(&mut measured.name);
-            measured.add_to_cell(unsent.count_in_census(day, name, person));
+            measured.add_to_cell(unsent.count_in_census(day, name, Some(person)));
         }
         if let Some(person) = list.person {
             let (lists, people) = unsent.tallies.entry(label).or_default();
@@ -96,6 +104,9 @@ impl EventService {
         else {
             return;
         };
+        // One person may answer under many guests' ids, and the cell can't join them after a login.
+        let is_guest = caller.verified.as_ref().is_some_and(|token| token.role == TokenRole::Guest);
+        let person = (!is_guest).then_some(person);
         let is_off = after.toggle != before.toggle && after.toggle == PersonalizationToggle::Off;
         let consent = (after.consent != before.consent).then(|| after.consent.as_str());
         for consent in consent.into_iter().chain(is_off.then_some("switched_off")) {
