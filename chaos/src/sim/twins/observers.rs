@@ -257,6 +257,9 @@ impl ObserverTeam {
     ) {
         world.cluster.trace.add_line(format_args!("OBSERVER {observer:?}"));
         for &route in routes {
+            if route == Route::ClusterStatus && world.is_cut {
+                world.count_outboxes().await;
+            }
             let answer = world
                 .call(
                     caller,

@@ -31,6 +31,8 @@ const MORNING: Duration = Duration::from_secs(6 * 3600);
 const LISTS_DELAY: Duration = Duration::from_millis(1500);
 /// After this time a domain knows that it is alone.
 const ALONE_DELAY: Duration = Duration::from_secs(22);
+/// After this time no link leads to the former life of a node. Until then, chance decides which call fails on it.
+const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
 const LINK_LOOKS_MAX: usize = 150;
 const LINK_PAUSE: Duration = Duration::from_millis(100);
 
@@ -137,6 +139,13 @@ impl TwinWorld {
         sleep(LISTS_DELAY).await;
     }
 
+    /// Lets each node count its outbox. The status has the count of the last round, and chance sets its time.
+    pub(super) async fn count_outboxes(&self) {
+        for core in self.cluster.nodes.values().filter_map(|node| node.core()) {
+            core.services().operator.upkeep.flush_outbox().await;
+        }
+    }
+
     pub(super) fn cut_domains(&mut self) {
         cut_off_domain(&self.cluster.links, &self.cluster.list_processes(), GERMANY.domain);
         self.is_cut = true;
@@ -159,6 +168,7 @@ impl TwinWorld {
             }
         }
         self.cluster.start_node(&name, &self.groups).await?;
+        sleep(DEAD_LINK_DELAY).await;
         self.wait_until_ready().await
     }
 
