@@ -194,7 +194,7 @@ test("the reference runs requests", async (t) => {
   page.once("dialog", (dialog) => dialog.accept());
   assert.match(await run(findForm("DELETE", "/v1/me")), /^307/);
   await page.getByText("Errors", { exact: true }).first().click();
-  await auditPage(page, "reference");
+  await auditPage(page, "reference", true);
 });
 
 test("the shop answers no other site, and acts for nobody else", async () => {
