@@ -1,6 +1,6 @@
 //! `bailiwick cluster revive`: new certificates for a domain that was off until its own ended.
 //!
-//! The command certifies the keys that the nodes have, so it needs no quorum and copies no file. Nobody can call a
+//! The command certifies the keys that the nodes have, so it needs no quorum and copies no file. It cannot call a
 //! router. So the nodes accept its ended certificate for an hour, and it renews as usual.
 
 use std::collections::BTreeMap;
@@ -79,8 +79,8 @@ fn is_admitted<'a>(
     name: &str,
     key: &[u8],
 ) -> bool {
-    let told = Vec::from_iter(reports.filter_map(|report| report.admitted_keys.get(name)));
-    2 * told.iter().filter(|told| told.as_slice() == key).count() > told.len()
+    let known = Vec::from_iter(reports.filter_map(|report| report.admitted_keys.get(name)));
+    2 * known.iter().filter(|it| it.as_slice() == key).count() > known.len()
 }
 
 impl DomainRevival {

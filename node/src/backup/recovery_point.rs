@@ -30,7 +30,7 @@ pub(super) struct GroupReach {
 }
 
 impl GroupReach {
-    /// Nobody knows whether the wishes that an earlier restore lost were sent again. So its mark stays with its chain.
+    /// It is unknown whether the wishes that an earlier restore lost were sent again. So its mark stays with its chain.
     pub(super) fn new(manifest: &BackupManifest, end: UnixMillis) -> Self {
         let marks = manifest.chains.iter().filter_map(|chain| chain.restored_until_ms);
         Self { whole_until: UnixMillis(marks.fold(end.0, i64::min)), end }

@@ -27,7 +27,7 @@ use crate::upkeep::BackupState;
 
 /// While the backup fails, the log keeps this many times `snapshot_every` entries for it. Then a new chain is needed.
 const HELD_SNAPSHOTS_MAX: u64 = 50;
-/// A backup is late after this many rounds without success. A place that has never worked is told at once.
+/// A backup is late after this many rounds without success. A place that has never worked is reported at once.
 const LATE_ROUNDS: u32 = 4;
 
 /// While the backup fails, a rewrite waits this long for it.

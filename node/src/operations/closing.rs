@@ -13,7 +13,7 @@ use prost::Message as _;
 
 use super::operator::{OperatorService, to_content, to_failure};
 
-/// Refuses while an erasure or a choice has yet to reach its place. Nobody would send it afterwards.
+/// Refuses while an erasure or a choice has yet to reach its place. No node would send it afterwards.
 fn require_empty_outbox(rows: &RowReader) -> Result<(), Failure> {
     let mut page = read_outbox_page(rows, None)?;
     loop {

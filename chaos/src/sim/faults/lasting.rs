@@ -1,4 +1,4 @@
-//! Faults that nobody repairs. They hit the node that leads all groups of its domain, and the domain must serve
+//! Faults that are never repaired. They hit the node that leads all groups of its domain, and the domain must serve
 //! without it. The seed's remainder chooses the fault, so that seven seeds in a row have them all.
 
 use std::convert::Infallible;

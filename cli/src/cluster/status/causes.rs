@@ -87,7 +87,7 @@ pub(super) fn list_faults(
     faults
 }
 
-/// A folder of several domains needs to be told which one a command is for.
+/// In a folder of several domains, a command must name one.
 fn format_domain_flag(status: &v1::ClusterStatus, domain: &str) -> String {
     if status.domains.len() > 1 { format!(" --domain {domain}") } else { String::new() }
 }

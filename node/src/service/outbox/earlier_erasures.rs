@@ -54,7 +54,7 @@ impl ErasureService {
         join_all(attempts).await.into_iter().try_for_each(|sent| sent.map(drop))
     }
 
-    /// Goes on with an erasure whose report has the user's id.
+    /// Resumes an erasure whose report has the user's id.
     pub(crate) async fn resume_named_erasure(
         &self,
         progress: &ErasureProgress,
@@ -66,7 +66,7 @@ impl ErasureService {
         self.resume_open_parts(&user, name, progress.asked_at).await
     }
 
-    /// Goes on with the open erasure of a user who is back, since the request has the id. After a failure, the next
+    /// Resumes the open erasure of a user who is back, since the request has the id. After a failure, the next
     /// request tries again.
     pub(in crate::service) async fn resume_nameless_erasure(
         &self,

@@ -1,7 +1,7 @@
 //! The rows that another domain may reach, by its nodes or by the tokens of its keys.
 //!
 //! A domain writes the claims of its own tokens, so it can name any id. If it may not open that id's rows, the call
-//! goes on with a **stand-in**: another row key, which only that domain reaches. So a barred id gets the same answers
+//! uses a **stand-in**: another row key, which only that domain reaches. So a barred id gets the same answers
 //! as an unknown one, and the real user's rows stay unchanged.
 
 use bailiwick_auth::{TokenRefusal, VerifiedToken, check_access};
