@@ -54,6 +54,7 @@ pub async fn run_heartbeat(
     tokio::join!(
         switch_ticks(&group, beats()),
         confirm_state(&group, &statuses.own_speed, beats()),
+        watch_syncs(&group, &statuses.own_speed, beats()),
         inform_learners(&group, beats())
     );
 }
@@ -72,6 +73,24 @@ async fn inform_learners(group: &RaftGroup, mut beats: Interval) {
         }
         if has_learners() && group.is_leader() {
             group.send_heartbeat().await;
+        }
+    }
+}
+
+/// Notes each beat at which the disk still lacks an entry of the beat before.
+///
+/// Followers commit for a leader with a slow disk. But that leader stands still whenever openraft waits for its log.
+async fn watch_syncs(group: &RaftGroup, speed: &OwnSpeed, mut beats: Interval) {
+    let progress = group.raft().watch_log_progress();
+    loop {
+        let appended = group.raft().metrics().borrow_watched().last_log_index;
+        let appended_by = Instant::now();
+        beats.tick().await;
+        // The first beat, and the one after a stall, may come at once.
+        let had_time = appended_by.elapsed() > USERS_HEARTBEAT_INTERVAL / 2;
+        let synced = progress.get().and_then(|point| point.last_log_id);
+        if had_time && synced.is_some_and(|id| Some(id.index) < appended) {
+            speed.note_late_sync(Instant::now());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A node finds out that it is much slower than the rest of its domain, by its links or for want of processor time.
+//! A node finds out that it is much slower than the rest of its domain, by its links, its disk or its processor.
 //!
 //! After a late confirmation, the node times hellos to its domain, and tells the result in them. It compares its own
 //! time with those of its peers. So no node counts as slow where all are busy, and a healthy domain measures nothing.
@@ -14,6 +14,7 @@ use bailiwick_core::ids::NodeId;
 use bailiwick_net::Mesh;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -29,11 +30,17 @@ const SAMPLES: usize = 7;
 const WAITS_MS_MAX: u32 = 4000;
 const SAMPLE_PAUSE: Duration = Duration::from_millis(300);
 
+/// A late sync of the log adds this to each round trip that is measured within the same time.
+const LATE_SYNC: Duration = Duration::from_millis(500);
+/// A slow node gets fewer writes, so its late sync counts for this long.
+const LATE_SYNC_MEMORY: Duration = Duration::from_secs(15);
+
 /// The result of this node's measurements.
 #[derive(Default)]
 pub struct OwnSpeed {
     round_trip_ms: AtomicU32,
     is_slow: AtomicBool,
+    late_sync_at: Mutex<Option<Instant>>,
     doubt: Notify,
 }
 
@@ -54,6 +61,18 @@ impl OwnSpeed {
             || groups.users_groups().any(|group| {
                 group.staleness().is_some() && !group.is_healthy() && group.is_served()
             })
+    }
+
+    /// Starts to measure, since an entry has waited a whole heartbeat for the disk.
+    pub(super) fn note_late_sync(&self, now: Instant) {
+        *self.late_sync_at.lock() = Some(now);
+        self.doubt.notify_one();
+    }
+
+    fn estimate_sync_time(&self, now: Instant) -> Duration {
+        let memory = if self.is_slow() { LATE_SYNC_MEMORY } else { LATE_SYNC };
+        let is_late = self.late_sync_at.lock().is_some_and(|at| now < at + memory);
+        if is_late { LATE_SYNC } else { Duration::ZERO }
     }
 
     /// Starts to measure, if an answer inside the domain was late.
@@ -139,7 +158,8 @@ pub async fn watch_own_speed(
             .take(peers.len().div_ceil(2))
             .count()
             .await;
-        let sample_ms = u16::try_from(due_at.elapsed().as_millis()).unwrap_or(u16::MAX);
+        let sample = due_at.elapsed() + speed.estimate_sync_time(Instant::now());
+        let sample_ms = u16::try_from(sample.as_millis()).unwrap_or(u16::MAX);
         // The slower peers should hear the result too.
         let _ = tokio::time::timeout(Duration::from_millis(LATE_MS.into()), calls.count()).await;
         let read = |peer| statuses.read_hello(peer, |hello, _| hello.round_trip_ms).flatten();
@@ -169,6 +189,18 @@ mod tests {
         assert!(after(40).is_calm());
         assert!(measure(&[90; SAMPLES], &QUICK_PEERS).is_calm());
         assert!(measure(&[2000; 4], &QUICK_PEERS).is_slow, "long waits need fewer samples");
+    }
+
+    #[test]
+    fn only_a_slow_node_remembers_a_late_sync() {
+        let speed = OwnSpeed::default();
+        let now = Instant::now();
+        speed.note_late_sync(now);
+        assert_eq!(speed.estimate_sync_time(now + SAMPLE_PAUSE), LATE_SYNC);
+        assert_eq!(speed.estimate_sync_time(now + 2 * SAMPLE_PAUSE), Duration::ZERO);
+        speed.is_slow.store(true, Ordering::Relaxed);
+        assert_eq!(speed.estimate_sync_time(now + 2 * SAMPLE_PAUSE), LATE_SYNC);
+        assert_eq!(speed.estimate_sync_time(now + LATE_SYNC_MEMORY), Duration::ZERO);
     }
 
     #[test]

@@ -13,7 +13,7 @@ impl ClusterService {
         let speed = &self.peer_statuses.own_speed;
         speed.is_slow().then(|| {
             let text = format!(
-                "this node needs {} ms to reach its peers, so it leaves its work to them: check its network and its load",
+                "this node needs {} ms to reach its peers or its disk, so it leaves its work to them: check its network, disk and load",
                 speed.round_trip_ms()
             );
             NodeProblem::warning("slow", text)
