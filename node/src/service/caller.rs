@@ -1,6 +1,6 @@
 //! The caller of a request, with the token verified on this node.
 
-use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server_key};
+use bailiwick_auth::{KeyMode, TokenRole, TokenScope, VerifiedToken, check_access, is_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
@@ -87,6 +87,10 @@ impl VerifiedCaller {
     /// The issuer and subject of the token; `None` for an anonymous caller.
     pub(super) fn user_identity(&self) -> Option<(&Issuer, &Subject)> {
         self.verified.as_ref().map(|verified| (&verified.issuer, verified.user_subject()))
+    }
+
+    pub(super) fn is_guest(&self) -> bool {
+        self.verified.as_ref().is_some_and(|token| token.role == TokenRole::Guest)
     }
 
     /// Returns whether this is a made-up person. Reports and the desk leave those out.

@@ -163,6 +163,7 @@ impl EventService {
             shard,
             events: batch.events,
             sender: if batch.is_from_backend { EventSender::Backend } else { EventSender::Browser },
+            may_be_guest: !batch.is_from_backend,
             name: batch.name,
             facts: batch.request_facts,
             asked_at: batch.asked_at,

@@ -71,6 +71,7 @@ impl EventService {
             shard,
             events: Vec::new(),
             sender: EventSender::Browser,
+            may_be_guest: caller.is_guest(),
             facts: caller.facts_at_home(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),

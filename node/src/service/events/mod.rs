@@ -76,6 +76,8 @@ struct PendingEvents {
     shard: UserShard,
     events: Vec<UserEvent>,
     sender: EventSender,
+    /// True for a guest's token, and for a browser's batch from a buffer, which keeps no token.
+    may_be_guest: bool,
     /// The user's sealed id, if retractions are to reach other domains.
     name: Option<Sealed>,
     facts: StoredRequestFacts,
@@ -296,6 +298,7 @@ impl EventService {
             } else {
                 EventSender::Browser
             },
+            may_be_guest: caller.is_guest(),
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),

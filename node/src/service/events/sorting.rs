@@ -64,7 +64,7 @@ impl EventService {
                 EventSender::Import => true,
             };
             event.is_by_order = event.undo.is_some() && before == LineState::Linked;
-            self.describe_purchase(&mut event);
+            self.describe_event(&mut event);
             // An item that may not be linked, such as a sensitive one, must not even reach the log.
             if let Some(reason) = &mut event.reason {
                 reason.item.take_if(|item| {
@@ -130,15 +130,15 @@ impl EventService {
         }
     }
 
-    /// Adds the kind and the sensitivity of a purchase's item, and the day of its list, whose revenue gets it.
-    fn describe_purchase(&self, event: &mut UserEvent) {
+    /// Adds the item's sensitivity. A purchase also gets the item's kind, and the day of its list, whose revenue gets it.
+    fn describe_event(&self, event: &mut UserEvent) {
+        let catalog = self.item_catalog.view();
+        let Some(row) = catalog.find_row(&event.item) else { return };
+        event.is_sensitive = catalog.is_sensitive(row);
         if event.kind != EventKind::Purchase {
             return;
         }
-        let catalog = self.item_catalog.view();
-        let Some(row) = catalog.find_row(&event.item) else { return };
         event.item_kind = catalog.name_kind(row);
-        event.is_sensitive = catalog.is_sensitive(row);
         let label = event.log_id.as_deref().and_then(|log_id| self.open_list(log_id).ok());
         if let Some(sale) = &mut event.sale {
             sale.booked_day =

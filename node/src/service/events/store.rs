@@ -159,10 +159,14 @@ impl EventService {
             finish_in_time(pending, noted).await?;
         }
         let is_counted = counting == CountingPolicy::Counted;
+        // No login can take an aggregate event back. So the guests of one person could lift an item over its floor.
+        let (withheld, unconfirmed) =
+            unconfirmed.into_iter().partition(|event| event.is_sensitive && pending.may_be_guest);
         for (events, policy) in [
             (confirmed, CountingPolicy::Confirming),
             (counted, CountingPolicy::Counted),
             (unconfirmed, CountingPolicy::Unconfirmed),
+            (withheld, CountingPolicy::Uncounted),
         ] {
             let policy = if is_counted { policy } else { counting };
             let part = self.store_aggregate(pending, &events, policy).await?;

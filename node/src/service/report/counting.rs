@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::TokenRole;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, TallyKind, day_to_month};
@@ -105,8 +104,7 @@ impl EventService {
             return;
         };
         // One person may answer under many guests' ids, and the cell can't join them after a login.
-        let is_guest = caller.verified.as_ref().is_some_and(|token| token.role == TokenRole::Guest);
-        let person = (!is_guest).then_some(person);
+        let person = (!caller.is_guest()).then_some(person);
         let is_off = after.toggle != before.toggle && after.toggle == PersonalizationToggle::Off;
         let consent = (after.consent != before.consent).then(|| after.consent.as_str());
         for consent in consent.into_iter().chain(is_off.then_some("switched_off")) {
