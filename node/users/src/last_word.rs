@@ -277,6 +277,7 @@ impl KnownUser {
         let order = AnswerOrder {
             erased_at: self.erased_at.unwrap_or(UnixMillis(0)),
             has_chosen_since: own.asked_at > other.asked_at,
+            is_return: own.left_at.is_some(),
         };
         let own_at = &mut own.answered_at;
         let other_at = other.answered_at;
@@ -341,11 +342,13 @@ struct AnswerOrder {
     erased_at: UnixMillis,
     /// Whether the user's last choice of any kind was made at the new home.
     has_chosen_since: bool,
+    /// Whether the user had moved away from the new home. Its refusals went along, so a later permission answers them.
+    is_return: bool,
 }
 
 impl AnswerOrder {
-    /// A refusal comes along unless the user has permitted since. A permission only answers an open question. An
-    /// erasure ends all earlier permissions, and no refusal.
+    /// A refusal comes along unless the user has permitted since. A permission only answers an open question, unless
+    /// the user returns. An erasure ends all earlier permissions, and no refusal.
     fn merge<T: UserAnswer>(
         &self,
         own: &mut T,
@@ -358,6 +361,9 @@ impl AnswerOrder {
             (_, AnswerMeaning::Refuses) => former_at >= *own_at,
             (AnswerMeaning::Open, AnswerMeaning::Permits) => {
                 former_at >= *own_at && !self.has_chosen_since
+            }
+            (AnswerMeaning::Refuses, AnswerMeaning::Permits) => {
+                self.is_return && former_at > *own_at
             }
             (AnswerMeaning::Permits, _) | (AnswerMeaning::Open, AnswerMeaning::Open) => {
                 former_at > *own_at
@@ -421,6 +427,16 @@ mod tests {
             let former = KnownUser::default().merge(UserClaim::Arrival(&former)).unwrap();
             let merged = choose(&erased, new, 5).merge(UserClaim::Arrival(&former)).unwrap();
             assert_eq!(merged.choices.consent.to_string(), expected, "{old} {new} {erased_ms:?}");
+        }
+    }
+
+    #[test]
+    fn a_user_who_returns_brings_a_later_consent_along() {
+        let refused = choose(&KnownUser::default(), "refused", 5);
+        let left = refused.merge(UserClaim::Departure(UnixMillis(6))).unwrap();
+        for (granted_ms, expected) in [(5, Consent::Refused), (9, Consent::Granted)] {
+            let abroad = choose(&KnownUser::default(), "granted", granted_ms);
+            assert_eq!(left.merge(UserClaim::Arrival(&abroad)).unwrap().choices.consent, expected);
         }
     }
 

@@ -62,7 +62,7 @@ pub struct UserEvent {
     pub sale: Option<StoredSale>,
     /// The hash of the kind of a purchase's item. No row keeps it.
     pub item_kind: Option<u64>,
-    /// True for the purchase of a sensitive item, which makes no pair. No row keeps it.
+    /// True for a sensitive item, whose purchase makes no pair. No row keeps it.
     pub is_sensitive: bool,
     /// True for an undo whose purchase may have another id, since its order came by another way. No row keeps it.
     pub is_by_order: bool,
