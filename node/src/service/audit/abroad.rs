@@ -49,6 +49,23 @@ fn build_request<T>(caller: &edge::Caller, message: T) -> Request<T> {
     request
 }
 
+/// Succeeds if each named node has answered, and none has a trace.
+fn judge_answers(answers: Vec<(String, Option<ProbeSearchAnswer>)>) -> Result<(), CheckError> {
+    let mut missing = Vec::new();
+    for (node, answer) in answers {
+        match answer {
+            Some(ProbeSearchAnswer { has_trace: false }) => {}
+            Some(_) => {
+                return Err(CheckError::Failed(format!(
+                    "{node} has a trace of a made-up resident."
+                )));
+            }
+            None => missing.push(node),
+        }
+    }
+    if missing.is_empty() { Ok(()) } else { Err(CheckError::from_missing_nodes(&missing)) }
+}
+
 impl AuditService {
     /// Watches or searches this node for a made-up person of the domain that asks.
     pub(crate) async fn search_for_domain(
@@ -108,7 +125,6 @@ impl AuditService {
         ))
     }
 
-    /// Succeeds if each node answers, and none has a trace.
     async fn ask_nodes(
         &self,
         nodes: &[NodeId],
@@ -119,20 +135,8 @@ impl AuditService {
             .iter()
             .map(|node| self.parts.mesh.call::<rpc::ProbeSearch>(node, request, timeout));
         let answers = join_all(Vec::from_iter(calls)).await;
-        let mut missing = Vec::new();
-        for (node, answer) in nodes.iter().zip(answers) {
-            match answer {
-                Ok(ProbeSearchAnswer { has_trace: false }) => {}
-                Ok(_) => {
-                    return Err(CheckError::Failed(format!(
-                        "{} has a trace of a made-up resident.",
-                        node.name
-                    )));
-                }
-                Err(_) => missing.push(node.name.to_string()),
-            }
-        }
-        if missing.is_empty() { Ok(()) } else { Err(CheckError::from_missing_nodes(&missing)) }
+        let names = nodes.iter().map(|node| node.name.to_string());
+        judge_answers(names.zip(answers.into_iter().map(Result::ok)).collect())
     }
 
     /// Sends the marker to each method that takes a user's text.
@@ -174,6 +178,18 @@ impl AuditService {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_silent_node_proves_nothing_and_hides_no_trace_on_another() {
+        let answer = |has_trace| ("us-1".to_owned(), Some(ProbeSearchAnswer { has_trace }));
+        let silent = || ("us-2".to_owned(), None);
+        judge_answers(vec![answer(false)]).unwrap();
+        assert!(matches!(
+            judge_answers(vec![silent(), answer(false)]),
+            Err(CheckError::Incomplete(_))
+        ));
+        assert!(matches!(judge_answers(vec![silent(), answer(true)]), Err(CheckError::Failed(_))));
+    }
 
     #[test]
     fn a_domain_that_asks_too_often_waits_and_delays_no_other() {
