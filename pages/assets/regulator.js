@@ -5,6 +5,7 @@ import { saveFile } from "./download.js";
 export function startRegulator(button, { callRouter, parsePage }) {
   const { form } = button;
   const output = form.querySelector("output");
+  button.disabled = false;
   button.onclick = async () => {
     if (form.ariaBusy) return;
     form.ariaBusy = "true";

@@ -130,7 +130,8 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
         [&verdict["domains"][0]["missing_nodes"], &verdict["domains"][0]["findings"]],
         [&json!([node]), &json!([])]
     );
-    assert!(sign_report(&cluster, &[]).contains(&format!("could not be checked: {node}")));
+    let warnings = sign_report(&cluster, &[]);
+    assert!(warnings.contains(&format!("could not be checked: {node}")), "{warnings}");
     let report = run_audit(&cluster, &["report", "--place", "Germany"]);
     assert_eq!(
         [&report["domains"][0]["silent_nodes"], &report["domains"][0]["variants"]],

@@ -31,6 +31,10 @@ impl From<Failure> for CheckError {
 }
 
 impl CheckError {
+    pub(super) fn from_timeout() -> Self {
+        Self::Incomplete("The check ran out of time. Choose a shorter period.".into())
+    }
+
     pub(super) fn from_missing_nodes(nodes: &[String]) -> Self {
         Self::Incomplete(format!("These nodes could not be checked: {}.", nodes.join(", ")))
     }
@@ -97,9 +101,7 @@ impl AuditService {
             let replayer =
                 is_replay.then(|| DecisionReplayer::new(self.context.policy.read_ledger()));
             let Ok(page) = timeout_at(deadline, self.audit_logs(&request, replayer)).await else {
-                return Err(CheckError::Incomplete(
-                    "The check ran out of time. Choose a shorter period.".into(),
-                ));
+                return Err(CheckError::from_timeout());
             };
             let page = page?;
             judge_page(&page, if is_replay { "replay" } else { "verify" })?;

@@ -9,9 +9,10 @@ use bailiwick_pages::console::render_audit_file;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
 use futures::FutureExt as _;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::AuditService;
+use super::checks::CheckError;
 use crate::service::caller::VerifiedCaller;
 use crate::service::desk::name_staff;
 
@@ -27,12 +28,19 @@ impl AuditService {
         let deadline = Instant::now() + CHECK_TIME;
         let mut report = self.build_report(request).boxed().await?;
         report.author = name_staff(auditor);
-        report.guarantees = self.check_guarantees(&report).await?;
+        let guarantees = timeout_at(deadline, self.check_guarantees(&report)).boxed();
         let log = self.check_log(&report, deadline).boxed();
         let residency = self.check_residency(auditor, &report, deadline).boxed();
-        let (checks, residency) = futures::future::join(log, residency).await;
+        let (checks, residency, guarantees) =
+            futures::future::join3(log, residency, guarantees).await;
         report.checks = checks;
         report.checks.push(self.describe_check("residency", residency));
+        match guarantees {
+            Ok(guarantees) => report.guarantees = guarantees?,
+            Err(_) => report
+                .checks
+                .push(self.describe_check("guarantees", Err(CheckError::from_timeout()))),
+        }
         let mut file = render_audit_file(&report);
         // Only a simulated node lacks certificates. Their dates follow the system's clock.
         if let Some(own) = &self.parts.machine.certificates {

@@ -82,7 +82,11 @@ pub(super) fn render_first_page(report: &AuditReport) -> Markup {
         }))
         @if is_signed {
             (render_panel("Guarantees", html! {
-                @if report.guarantees.is_empty() { p { "No guarantee applies to this place and period." } } @else {
+                @if let Some(unfinished) = report.checks.iter().find(|check| check.name == "guarantees") {
+                    p { (render_state(&unfinished.result)) " " (unfinished.detail) }
+                } @else if report.guarantees.is_empty() {
+                    p { "No guarantee applies to this place and period." }
+                } @else {
                     p.muted {
                         "Each was checked for this report on every combination of inputs, under all rules of the period. "
                         "A user is in a place if they live there or ask from there."

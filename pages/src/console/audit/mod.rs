@@ -58,7 +58,7 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
                 label { "To " input name="to" type="date" value=(report.to); }
                 button.button { "Show" }
                 a.button href=(link(&last.first_of_month().to_string(), &last.to_string())) { "Last month" }
-                button.button.primary #sign-report type="button" { "Download the report" }
+                button.button.primary #sign-report type="button" disabled { "Download the report" }
                 a.button href={ (this) "&as=json" } { "As JSON" }
                 output {}
             }
