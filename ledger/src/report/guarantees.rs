@@ -52,10 +52,9 @@ impl Ledger {
                     && guarantee.is_owed_by(domain, packs, days)
             }));
         }
+        let laws = Vec::from_iter(laws.iter().map(|law| (&law.packs, &law.days)));
         let check = |guarantee: &Guarantee| {
-            let found =
-                laws.iter().find_map(|law| guarantee.find_counterexample(&law.packs, &law.days));
-            guarantee_to_proto(guarantee, found)
+            guarantee_to_proto(guarantee, guarantee.find_counterexample(&laws))
         };
         guarantees.iter().map(check).collect()
     }

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use jiff::civil::Date;
 
-use super::proof::DayChoice;
+use super::proof::{DayChoice, ProofProgress};
 use super::{CasePattern, ExpectedAnswer, FactGrid, list_guarantees};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::places::{name_domain, name_place_code};
@@ -169,14 +169,19 @@ impl Guarantee {
         std::iter::once(self.place.clone()).chain(claimed).collect()
     }
 
-    /// Describes a request that breaks the claim on one of the days. `None` proves the claim.
+    /// Describes a request that breaks the claim under one of the sets of packs, on its days. `None` proves the claim.
     pub fn find_counterexample(
         &self,
-        packs: &PackSet,
-        days: &RangeInclusive<Date>,
+        laws: &[(&PackSet, &RangeInclusive<Date>)],
     ) -> Option<String> {
-        let request = self.find_breach(packs, &self.list_codes(packs.list_codes()), days)?;
-        Some(describe_request(packs, &request))
+        let mut progress = ProofProgress::default();
+        for (packs, days) in laws {
+            let codes = self.list_codes(packs.list_codes());
+            if let Some(request) = self.find_breach(packs, &codes, days, &mut progress) {
+                return Some(describe_request(packs, &request));
+            }
+        }
+        None
     }
 
     /// Tries the residents at home, the residents anywhere, and all visitors.
@@ -185,6 +190,7 @@ impl Guarantee {
         packs: &PackSet,
         codes: &[Jurisdiction],
         days: &RangeInclusive<Date>,
+        progress: &mut ProofProgress,
     ) -> Option<DecisionInput> {
         let at_home = CasePattern {
             id: self.format_id(),
@@ -197,7 +203,7 @@ impl Guarantee {
         let travelers = CasePattern { locations: None, ..at_home.clone() };
         let visitors = CasePattern { homes: None, ..at_home.clone() };
         let patterns = [at_home, travelers, visitors];
-        patterns.iter().find_map(|pattern| Some(pattern.find_counter_example(packs)?.input))
+        patterns.iter().find_map(|pattern| Some(pattern.continue_proof(packs, progress)?.input))
     }
 }
 
@@ -219,13 +225,17 @@ pub fn list_ended_guarantees(
             continue;
         }
         let codes = guarantee.list_codes(&old.list_codes() | &new.list_codes());
-        if guarantee.find_breach(new, &codes, &future).is_none() {
+        if guarantee.find_breach(new, &codes, &future, &mut ProofProgress::default()).is_none() {
             continue;
         }
         let request = codes.chunks(1).find_map(|code| {
-            let request = guarantee.find_breach(new, code, &future)?;
+            let request =
+                guarantee.find_breach(new, code, &future, &mut ProofProgress::default())?;
             let same_day = request.date..=request.date;
-            guarantee.find_breach(old, code, &same_day).is_none().then_some(request)
+            guarantee
+                .find_breach(old, code, &same_day, &mut ProofProgress::default())
+                .is_none()
+                .then_some(request)
         });
         ended.extend(request.map(|request| (guarantee, describe_request(new, &request))));
     }

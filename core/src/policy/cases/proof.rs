@@ -50,6 +50,14 @@ type LawClass = ([Option<DomainId>; 2], [bool; 6], SignalSet);
 /// The terms of a request, and whether its user is an adult, if that is known.
 type SituationClass = (CombinedTerms, Option<bool>);
 
+/// The laws and classes that are proven for one grid of facts and one expected answer, under any packs.
+#[derive(Default)]
+pub(super) struct ProofProgress {
+    laws: Vec<JurisdictionRules>,
+    seen_pairs: BTreeSet<(usize, usize)>,
+    proven: BTreeMap<LawClass, BTreeSet<SituationClass>>,
+}
+
 impl CasePattern {
     pub(super) fn into_first_case(self) -> Option<PolicyCase> {
         let (DayChoice::Single(date) | DayChoice::Since(date)) = *self.days.first()?;
@@ -66,6 +74,15 @@ impl CasePattern {
 
     /// Returns a request of the row whose answer is not the expected one. `None` proves the row.
     pub fn find_counter_example(&self, packs: &PackSet) -> Option<CounterExample> {
+        self.continue_proof(packs, &mut ProofProgress::default())
+    }
+
+    /// Does the same, and skips what `progress` has proven. A counterexample makes `progress` invalid.
+    pub(super) fn continue_proof(
+        &self,
+        packs: &PackSet,
+        progress: &mut ProofProgress,
+    ) -> Option<CounterExample> {
         let every_place = || packs.list_codes().into_iter().chain(STRICT_ID.parse()).collect();
         let places =
             [&self.homes, &self.locations].map(|named| named.clone().unwrap_or_else(every_place));
@@ -73,15 +90,13 @@ impl CasePattern {
             DayChoice::Single(day) => BTreeSet::from([day]),
             DayChoice::Since(day) => packs.list_turning_days(day),
         });
-        let mut laws = Vec::new();
-        let mut seen_pairs = BTreeSet::new();
-        let mut proven = BTreeMap::new();
+        let ProofProgress { laws, seen_pairs, proven } = progress;
         for date in days {
             let [homes, locations] = places.each_ref().map(|places| {
                 let numbered = places
                     .iter()
                     .rev()
-                    .map(|place| (number_law(&mut laws, packs.resolve_place(place, date)), place));
+                    .map(|place| (number_law(laws, packs.resolve_place(place, date)), place));
                 numbered.collect::<BTreeMap<_, _>>()
             });
             let pairs = homes

@@ -15,7 +15,7 @@ fn the_default_packs_keep_every_guarantee() {
     let future = TODAY..=Date::MAX;
     for guarantee in list_guarantees(&packs) {
         assert!(packs.find_pack(&guarantee.place, None).is_some(), "{guarantee:?}");
-        assert_eq!(guarantee.find_counterexample(&packs, &future), None, "{guarantee:?}");
+        assert_eq!(guarantee.find_counterexample(&[(&packs, &future)]), None, "{guarantee:?}");
     }
 }
 
