@@ -442,7 +442,7 @@ async function openRowFor(t, minted, language) {
   const page = await openShop(t, "/");
   await page.route("**/token", (route) => route.fulfill({ json: minted }));
   const attributes = `lang="${language}" token-url="/token" limit="3" image="${cluster.shop}/shop/covers/{item}"`;
-  await setRows(page, `<bailiwick-row ${attributes}></bailiwick-row>`);
+  await setRows(page, `<h1>Velo</h1><bailiwick-row ${attributes}></bailiwick-row>`);
   return page;
 }
 
@@ -485,7 +485,7 @@ test("a person whose consent can't be stored is not asked, and a malformed langu
   const token = runDev(folder, "token", "--sub", "yuki", "--home", "JP").stdout.trim();
   const page = await openRowFor(t, { token }, "../<b>");
   assert.equal((await readList(page)).can_store_consent, false);
-  assert.equal(await page.getByRole("heading").textContent(), "Recommended for you");
+  assert.equal(await page.locator("[part=heading]").textContent(), "Recommended for you");
   assert.equal(await page.locator("[part=controls] *").count(), 0);
   assert.deepEqual(await page.evaluate(() => window.errors), []);
   await page.goto(`${cluster.edge}/me?lang=ja#${token}`);
