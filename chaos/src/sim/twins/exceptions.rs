@@ -40,10 +40,10 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     },
     // Learned weights, which rest on released counts.
     FieldException { routes: &[], fields: &["score", "main_parameters", "weights"] },
-    // The regulator's sums: over many people, and a random sample of lists. Its cells must be the same.
+    // The regulator's sums: over many people, a random sample of lists, and the desk's work. Its cells must be the same.
     FieldException {
         routes: &["audit_report", "sign_report"],
-        fields: &["count", "values", "histories", "mean", "low", "high"],
+        fields: &["count", "values", "histories", "mean", "low", "high", "requests"],
     },
 ];
 

@@ -16,7 +16,8 @@ use prost::Message as _;
 
 use super::AuditService;
 use super::figures::ReleasedCells;
-use super::requests::count_requests;
+use super::requests::{cases_to_requests, count_cases};
+use crate::service::desk::CaseKind;
 use crate::service::report::{format_day, name_counted_place};
 use crate::service::user_controls::time_to_rfc3339;
 
@@ -70,8 +71,9 @@ impl AuditService {
         let scope = ReportScope { days: first..=last, place: place.map(|it| self.widen_place(it)) };
         let figures = self.sum_census(&scope).await?;
         let now = self.context.now();
-        let mut cases = self.users.read_all_cases().await?;
-        cases.retain(|case| scope.has_place(&case.row.place));
+        let mut cases = cases_to_requests(self.users.read_all_cases().await?);
+        cases.retain(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms));
+        let kinds = [CaseKind::Access, CaseKind::Erasure, CaseKind::Complaint];
         let shop = self.parts.users.shards.read_shop().await?;
         let is_silent = |node: &&_| {
             **node != self.context.identity.node_id() && !self.parts.mesh.is_connected(node)
@@ -84,7 +86,7 @@ impl AuditService {
             made_at: time_to_rfc3339(now).unwrap_or_default(),
             company: Some(shop.name.clone()).filter(|name| !name.is_empty()),
             contact: shop.contact.clone(),
-            requests: count_requests(cases, &scope.days, figures.k_min, now),
+            requests: kinds.map(|kind| count_cases(kind, &cases, now.0)).into(),
             counterfactuals: self.compare_histories(figures.k_min).await?,
             residents: self.list_residents(),
             holdings: self.list_holdings(),

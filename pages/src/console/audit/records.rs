@@ -10,18 +10,14 @@ use crate::console::text::{capitalize, format_time, name_suspension, reveal_cont
 fn render_requests(report: &AuditReport) -> Markup {
     let rows = html! { @for it in &report.requests { tr {
         th scope="row" { (capitalize(&it.kind)) }
-        @for count in [it.received, it.answered, it.late] { td { @if count == 0 { "–" } @else { "at least " (count) } } }
-        @for days in [it.days_median, it.days_max] { td { @if let Some(days) = days { (days) } @else { "–" } } }
+        @for count in [it.received, it.answered, it.late] { td { (count) } }
+        @for days in [it.days_median, it.days_max] { td { @if let Some(days) = days { (format!("{days:.1}")) } } }
     } } };
     render_panel(
         "Requests and complaints",
         html! {
             p.muted { "These reached the staff. People who export or erase their data themselves are not among them." }
-            p.muted {
-                "Only whole groups of " (report.k_min) " people count, with the same place, outcome and day, or whole month. "
-                "A dash means none or too few, so it does not rule out late answers."
-            }
-            (render_table("Requests", &["Kind", "Arrived", "Answered", "Late", "Days, median group", "Days, slowest group"], rows))
+            (render_table("Requests", &["Kind", "Arrived", "Answered", "Late", "Days, median", "Days, longest"], rows))
         },
     )
 }
