@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bailiwick_cli_client::RetryBackoff;
 use bailiwick_proto::v1;
 
 use crate::cluster::Cluster;
@@ -87,7 +88,15 @@ pub async fn load(cluster: &Cluster) {
 /// # Panics
 /// If an item is refused, or if the items do not arrive.
 pub async fn add_items(cluster: &Cluster, items: &[v1::Item]) {
-    let answer = cluster.operator_client("eu").put_items(items).await.unwrap();
+    let operator = cluster.operator_client("eu");
+    // On a busy machine, the catalog of a ready cluster may elect again.
+    let mut backoff = RetryBackoff::new(Duration::from_secs(60));
+    let answer = loop {
+        match operator.put_items(items).await {
+            Ok(answer) => break answer,
+            Err(error) => backoff.wait_for_retry(error).await.unwrap(),
+        }
+    };
     assert_eq!(answer.errors, [], "every item of the test catalog is valid");
     cluster.await_revision(&cluster.node_names(), answer.revision.as_ref().unwrap()).await;
     for domain in ["eu", "us", "in"] {
