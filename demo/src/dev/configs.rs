@@ -5,7 +5,7 @@ use std::path::Path;
 use bailiwick_auth::{RawTokens, TokenSettings};
 use bailiwick_cli_client::dev::{AUDIENCE, CLIENTS, ISSUER, StateLayout};
 
-use super::plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan, STATE_CACHE_BYTES};
+use super::plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan};
 use super::{DevError, RunArgs};
 
 /// Writes a path as a TOML string. Rust's own escapes, such as `\u{a0}`, are not valid in TOML.
@@ -59,7 +59,7 @@ pub(super) fn format_node_config(
     format!(
         "data_dir = {data}\nkeys_dir = {keys}\ncluster_key = {cluster}\n\
          credentials_dir = {identity}\ntrust_dir = {trust}\npolicies_dir = {policies}\n\
-         users_groups = {users_groups}\nstate_cache_bytes = {STATE_CACHE_BYTES}\nedge = {edge:?}\n\n\
+         users_groups = {users_groups}\nedge = {edge:?}\n\n\
          [listen]\npeers = \"{peers}\"\nedge = \"{listen}\"\nadmin = \"{admin}\"\n\n\
          [cluster]\nfinalize_upgrades = true\n\n{tokens}\n{seeds}",
         data = quote_path(&node.dir.join("data")),

@@ -20,8 +20,6 @@ use crate::dev::netns::Netns;
 
 const CLUSTER_NAME: &str = "dev";
 
-pub(super) const STATE_CACHE_BYTES: u64 = 2 << 20;
-
 /// The domains, each with the location of its router and the regions of its nodes.
 pub(super) const DOMAINS: [(&str, &str, [&str; 3]); 3] = [
     ("eu", "EU-DE", ["eu-west", "eu-north", "eu-west"]),
