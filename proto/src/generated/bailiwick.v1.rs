@@ -10861,8 +10861,7 @@ pub struct MeanInterval {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub high: f64,
 }
-/// The requests of one kind that arrived in the period. Each number is a lower bound: it counts whole groups of `k_min`
-/// people with the same place and outcome. `GET /v1/requests` has the single cases.
+/// The requests of one kind that arrived in the period. They are counted exactly, each once, whoever acted on them.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10880,7 +10879,7 @@ pub struct CaseFigures {
     #[prost(uint32, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub late: u32,
-    /// The median and the largest of the groups' mean times to an answer, in whole days.
+    /// The median and the longest time to an answer.
     #[prost(double, optional, tag = "5")]
     pub days_median: ::core::option::Option<f64>,
     #[prost(double, optional, tag = "6")]
