@@ -10488,10 +10488,9 @@ pub struct DeskCase {
     /// The note of an open request, or the reason why staff closed it without an export or erasure.
     #[prost(string, optional, tag = "11")]
     pub note: ::core::option::Option<::prost::alloc::string::String>,
-    /// The user's country, or state.
-    #[prost(string, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
-    pub home: ::prost::alloc::string::String,
+    /// The user's country, or state. A case of release 0.4 has none.
+    #[prost(string, optional, tag = "12")]
+    pub home: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

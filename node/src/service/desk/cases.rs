@@ -329,7 +329,7 @@ impl UserService {
             answered_at: case.row.answered_ms.map(format_ms),
             by: case.row.by,
             found: case.row.found,
-            home: case.row.home,
+            home: (!case.row.home.is_empty()).then_some(case.row.home),
             reference,
             note,
         }

@@ -24,7 +24,7 @@ pub(super) fn render_open_request(case: &v1::DeskCase) -> Markup {
         @if let Some(reference) = &case.reference {
             form method="post" {
                 input type="hidden" name="kind" value=(case.kind);
-                input type="hidden" name="home" value=(case.home);
+                input type="hidden" name="home" value=(case.home());
                 input type="hidden" name="received" value=(format!("{:.10}", case.received_at));
                 input type="hidden" name="reference" value=(reference);
                 label { "Note" textarea name="note" rows="2" maxlength="2000" { (case.note()) } }
