@@ -9,6 +9,7 @@ pub mod caller;
 pub mod envelope;
 pub mod export;
 pub mod failure;
+pub mod holder_hint;
 mod import_report;
 mod json_field;
 pub mod request_check;

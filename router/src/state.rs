@@ -33,6 +33,7 @@ use crate::admission::peer_limit::PeerLimit;
 use crate::config::RoutingConfig;
 use crate::metrics::RouterMetrics;
 use crate::topology::{ClusterView, ClusterViewCell, NodeConnector};
+use crate::upstream::hints::HintCache;
 use crate::upstream::lease::renew_lease;
 
 /// The retry delay after a rejection because of overload.
@@ -73,6 +74,7 @@ pub(crate) struct RouterState {
     pub(crate) local_domain: DomainId,
     pub(crate) tokens: Arc<TokenVerifier>,
     pub(crate) cluster_view: ClusterViewCell,
+    pub(crate) hints: HintCache,
     pub(crate) metrics: RouterMetrics,
     /// The places at the nodes. A request takes one only while it calls nodes.
     pub(crate) request_permits: Semaphore,
@@ -140,6 +142,7 @@ impl RouterState {
             unread_bytes: PeerLimit::new(UNREAD_BYTES_MAX, UNREAD_BYTES_MAX / 4, clients.clone()),
             clients,
             key_quotas: KeyQuotas::default(),
+            hints: HintCache::default(),
             metrics: RouterMetrics::new(&local_domain),
             draining: AtomicBool::new(false),
             config: routing,

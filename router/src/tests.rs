@@ -6,6 +6,7 @@ mod config;
 mod connections;
 mod fake_node;
 mod grpc;
+mod hints;
 mod http;
 mod load;
 mod old_nodes;

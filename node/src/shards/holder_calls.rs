@@ -11,6 +11,7 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::read::copy_rows;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::holder_hint::HolderHint;
 use bailiwick_proto::peer::{RowsAnswer, RowsRequest};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -83,6 +84,23 @@ impl HolderClient {
             (!is_healthy, !self.mesh.has_link(peer), is_far, peer.name < own.name)
         });
         holders
+    }
+
+    /// Returns the holders that a router should call. Only a replica knows the leader, and names it first.
+    pub(crate) fn build_hint(&self) -> HolderHint {
+        let Some(group) = self.groups.get_served(&self.group) else {
+            let holders = self.list_holders(&self.group.to_string()).into_iter();
+            let names = holders.filter(|it| it.is_healthy).map(|it| it.node.name);
+            return HolderHint::from_names(&Vec::from_iter(names));
+        };
+        let metrics = group.raft().metrics();
+        let now = metrics.borrow_watched();
+        let members = now.membership_config.membership();
+        let followers = members.voter_ids().filter(|id| Some(*id) != now.current_leader);
+        let voters = now.current_leader.into_iter().chain(followers);
+        let names =
+            Vec::from_iter(voters.filter_map(|id| Some(members.get_node(&id)?.name.clone())));
+        HolderHint::from_names(&names)
     }
 
     /// Returns the first answer that is as new as the request says.

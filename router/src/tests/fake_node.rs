@@ -16,6 +16,7 @@ use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge::node_server::{Node, NodeServer};
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::holder_hint::HolderHint;
 use bailiwick_proto::validate::validate_item;
 use bailiwick_proto::{edge, v1};
 use bytes::Bytes;
@@ -63,6 +64,7 @@ pub(super) struct FakeNode {
     pub(super) at: NodeAddress,
     script: Arc<Mutex<Script>>,
     seen: Arc<Mutex<Vec<Seen>>>,
+    pub(super) hint: Arc<Mutex<Option<HolderHint>>>,
     /// True for a node of release 0.1, which knows only envelopes.
     is_old: Arc<AtomicBool>,
     /// The number of calls that an old node did not know.
@@ -248,7 +250,13 @@ impl ClientStreamingService<Bytes> for AnyMethod {
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Self::Future {
         let node = self.node.clone();
         let path = self.path.clone();
-        Box::pin(async move { node.answer(&path, request).await.map(Response::new) })
+        Box::pin(async move {
+            let mut response = Response::new(node.answer(&path, request).await?);
+            if let Some(hint) = &*node.hint.lock() {
+                hint.write_metadata(response.metadata_mut());
+            }
+            Ok(response)
+        })
     }
 }
 
@@ -369,6 +377,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
             at: NodeAddress { site, address: listener.local_addr().unwrap().into() },
             script: Arc::new(Mutex::new(Script::Answer)),
             seen: Arc::default(),
+            hint: Arc::default(),
             is_old: Arc::default(),
             unknown_calls: Arc::default(),
             topology: Arc::clone(&topology),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bailiwick_core::policy::HomeStatus;
 use bailiwick_core::routing::RouteTarget;
+use bailiwick_proto::routes::CallEffect;
 
 use crate::admission::fairness::ClientStanding;
 use crate::http::early_refusal::EarlyRefusal;
@@ -46,7 +47,7 @@ async fn a_node_that_is_awake_is_called_before_a_faster_one() {
     }
     drop(nodes[0].health.track_request());
     for _ in 0..20 {
-        let picked = pick_nodes(&view, &target, 2);
+        let picked = pick_nodes(&view, &target, 2, None, CallEffect::Read);
         assert_eq!((picked.len(), &picked[0].endpoint), (2, &nodes[0].endpoint));
     }
     tokio::time::resume();

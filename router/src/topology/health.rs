@@ -37,6 +37,11 @@ impl NodeHealth {
         self.0.lock().failures < FAILURES_MAX
     }
 
+    /// Returns true if the last call or probe got no answer.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.0.lock().failures > 0
+    }
+
     /// Returns true if the node should get requests only after all others.
     pub(crate) fn is_last_choice(&self) -> bool {
         let state = self.0.lock();

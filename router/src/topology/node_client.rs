@@ -17,7 +17,7 @@ use prost::Message;
 use tokio::time::Instant;
 use tonic::client::Grpc;
 use tonic::transport::Channel;
-use tonic::{Code, ConnectError, Request, Status};
+use tonic::{Code, ConnectError, Request, Response, Status};
 
 /// Bytes of the longest message.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -42,7 +42,11 @@ impl NodeClient {
     }
 
     /// Calls a public method of the node on behalf of a caller.
-    pub(crate) async fn call(&self, call: PublicCall, timeout: Duration) -> Result<Bytes, Status> {
+    pub(crate) async fn call(
+        &self,
+        call: PublicCall,
+        timeout: Duration,
+    ) -> Result<Response<Bytes>, Status> {
         let lacked_at = *self.lacked_method_at.lock();
         if lacked_at.is_some_and(|at| at.elapsed() < UPGRADE_CHECK_INTERVAL) {
             match self.send_envelope(&call, timeout).await {
@@ -68,7 +72,11 @@ impl NodeClient {
     }
 
     /// Calls a node of release 0.1.
-    async fn send_envelope(&self, call: &PublicCall, timeout: Duration) -> Result<Bytes, Status> {
+    async fn send_envelope(
+        &self,
+        call: &PublicCall,
+        timeout: Duration,
+    ) -> Result<Response<Bytes>, Status> {
         let unknown = || Status::unimplemented("this node does not know the method yet");
         let (path, envelope) = call.to_envelope().ok_or_else(unknown)?;
         self.send(&path, Request::new(vec![envelope]), timeout).await
@@ -82,7 +90,8 @@ impl NodeClient {
     ) -> Result<edge::Topology, Status> {
         let request = Request::new(vec![request.encode_to_vec().into()]);
         let answer = self.send("/bailiwick.edge.v1.Node/GetTopology", request, timeout).await?;
-        edge::Topology::decode(answer).map_err(|error| Status::internal(error.to_string()))
+        edge::Topology::decode(answer.into_inner())
+            .map_err(|error| Status::internal(error.to_string()))
     }
 
     /// Checks that the node answers.
@@ -96,7 +105,7 @@ impl NodeClient {
         path: &str,
         request: Request<Vec<Bytes>>,
         timeout: Duration,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Response<Bytes>, Status> {
         let path = PathAndQuery::try_from(path).map_err(|e| Status::internal(e.to_string()))?;
         let mut request = request.map(stream::iter);
         request.set_timeout(timeout);
@@ -104,8 +113,7 @@ impl NodeClient {
         let mut grpc = self.grpc.clone();
         let closed = |error| Status::from_error(Box::new(ConnectError(Box::new(error))));
         grpc.ready().await.map_err(closed)?;
-        let answer = grpc.client_streaming(request, path, BytesCodec).await?;
-        Ok(answer.into_inner())
+        grpc.client_streaming(request, path, BytesCodec).await
     }
 }
 

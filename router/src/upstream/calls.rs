@@ -10,12 +10,14 @@ use bailiwick_core::routing::{RequestRoute, RouteTarget};
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
-use bailiwick_proto::routes::{AnyAnswer, CallEffect, Operation};
+use bailiwick_proto::holder_hint::HolderHint;
+use bailiwick_proto::routes::{AnyAnswer, CallEffect, Operation, RouteClass};
 use bytes::Bytes;
 use rand::Rng as _;
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
+use super::hints::{HintKey, choose_holder};
 use crate::admission::admitted_request::AdmittedRequest;
 use crate::metrics::{CallLabels, CallOutcome};
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY, unreachable_failure};
@@ -35,6 +37,8 @@ struct UpstreamAttempt {
     node: Arc<UpstreamNode>,
     home_status: HomeStatus,
     rank: AttemptRank,
+    /// `None` without a user, and for a node of another domain.
+    hint_key: Option<HintKey>,
 }
 
 /// The rank of a node in the route.
@@ -67,7 +71,10 @@ impl RouterState {
         let version = version.max(admitted.version_needed());
         let _permit = self.acquire_permit(admitted, deadline).await?;
         let effect = admitted.operation.effect();
-        let attempts = plan_attempts(&self.cluster_view.current(), &admitted.route, version);
+        let is_personal = admitted.operation.route_class() != RouteClass::Shared;
+        let user = admitted.verified.as_deref().filter(|_| is_personal);
+        let hint_key = user.map(|token| self.hints.hash_user(token));
+        let attempts = self.plan_attempts(admitted, hint_key, version);
         let mut last = unreachable_failure().into();
         for (at, attempt) in attempts.iter().enumerate() {
             let started_at = Instant::now();
@@ -84,7 +91,7 @@ impl RouterState {
                 caller: admitted.to_caller(attempt.home_status),
                 messages: messages.clone(),
             };
-            match self.attempt_call(&attempt.node, admitted.operation, call, timeout).await {
+            match self.attempt_call(attempt, admitted.operation, call, timeout).await {
                 AttemptResult::Settled(result) => {
                     if result.is_ok() {
                         self.record_latency(admitted.operation, started_at.elapsed());
@@ -97,18 +104,57 @@ impl RouterState {
         Err(last)
     }
 
+    /// Chooses up to two nodes of each domain, in the order of the route. A call that older nodes don't take may try all
+    /// nodes.
+    fn plan_attempts(
+        &self,
+        admitted: &AdmittedRequest,
+        hint_key: Option<HintKey>,
+        version: CallVersion,
+    ) -> Vec<UpstreamAttempt> {
+        let view = self.cluster_view.current();
+        let wanted =
+            if version == CallVersion::FIRST { NODES_PER_TARGET } else { view.nodes.len() };
+        let RequestRoute::Forward(targets) = &admitted.route else { return Vec::new() };
+        let mut attempts = Vec::new();
+        for (at, target) in targets.iter().enumerate() {
+            let rank = if at == 0 && targets.len() > 1 {
+                AttemptRank::FirstOfSeveral
+            } else {
+                AttemptRank::Other
+            };
+            // INVARIANT: a router keeps no hint about a user of another domain.
+            let hint_key = hint_key.filter(|_| target.domain == self.local_domain);
+            let hint = hint_key.and_then(|key| self.hints.find_hint(key));
+            let effect = admitted.operation.effect();
+            let home_status = target.home_status;
+            for node in pick_nodes(&view, target, wanted, hint.as_ref(), effect) {
+                attempts.push(UpstreamAttempt { node, home_status, rank, hint_key });
+            }
+        }
+        attempts
+    }
+
     async fn attempt_call(
         &self,
-        node: &UpstreamNode,
+        attempt: &UpstreamAttempt,
         operation: Operation,
         call: PublicCall,
         timeout: Duration,
     ) -> AttemptResult {
+        let node = &attempt.node;
         let started_at = Instant::now();
         let in_flight = node.health.track_request();
         let answer = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
         drop(in_flight);
-        let decode = |message| {
+        if let Ok(Ok(response)) = &answer
+            && let Some(key) = attempt.hint_key
+            && let Some(hint) = HolderHint::from_metadata(response.metadata())
+        {
+            self.hints.store_hint(key, hint);
+        }
+        let decode = |response: Response<Bytes>| {
+            let message = response.into_inner();
             operation.decode_answer(message).map_err(|error| Status::internal(error.to_string()))
         };
         let effect = operation.effect();
@@ -187,44 +233,22 @@ fn attempt_timeout(
     }
 }
 
-/// Chooses up to two nodes of each domain: first one that is awake, otherwise by the power of two choices. The domains
-/// keep the order of the route. A call that older nodes don't take may try all nodes.
-fn plan_attempts(
-    view: &ClusterView,
-    route: &RequestRoute,
-    version: CallVersion,
-) -> Vec<UpstreamAttempt> {
-    let wanted = if version == CallVersion::FIRST { NODES_PER_TARGET } else { view.nodes.len() };
-    let RequestRoute::Forward(targets) = route else { return Vec::new() };
-    let mut attempts = Vec::new();
-    for (at, target) in targets.iter().enumerate() {
-        let rank = if at == 0 && targets.len() > 1 {
-            AttemptRank::FirstOfSeveral
-        } else {
-            AttemptRank::Other
-        };
-        let nodes = pick_nodes(view, target, wanted).into_iter();
-        attempts.extend(nodes.map(|node| UpstreamAttempt {
-            node,
-            home_status: target.home_status,
-            rank,
-        }));
-    }
-    attempts
-}
-
+/// Chooses nodes of one domain: first a holder or one that is awake, then by the power of two choices.
 pub(crate) fn pick_nodes(
     view: &ClusterView,
     target: &RouteTarget,
     wanted: usize,
+    hint: Option<&HolderHint>,
+    effect: CallEffect,
 ) -> Vec<Arc<UpstreamNode>> {
     let up =
         view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
     let (last_choices, mut living): (Vec<_>, Vec<_>) =
         up.partition(|node| node.health.is_last_choice());
     let mut picked = Vec::with_capacity(wanted);
-    let awake = living.iter().position(|node| node.health.is_awake_with_room());
-    picked.extend(awake.map(|at| Arc::clone(living.swap_remove(at))));
+    let holder = hint.and_then(|hint| choose_holder(&living, hint, effect));
+    let first = holder.or_else(|| living.iter().position(|node| node.health.is_awake_with_room()));
+    picked.extend(first.map(|at| Arc::clone(living.swap_remove(at))));
     while picked.len() < wanted && !living.is_empty() {
         let mut rng = rand::rng();
         let one = rng.random_range(0..living.len());

@@ -26,7 +26,7 @@ const IDLE_TIME: Duration = Duration::from_secs(6);
 /// The number of nodes that each round probes in another domain. In its own domain the router probes all.
 const FOREIGN_PROBES: usize = 3;
 
-/// Starts lease renewal, probes, and the following of providers' keys and of the MMDB file.
+/// Starts lease renewal, probes, the expiry of hints, and the following of providers' keys and of the MMDB file.
 pub(crate) fn start_background_tasks(state: &Arc<RouterState>, tasks: &TaskSupervisor) {
     state.tokens.follow_providers(tasks);
     if let Some(places) = state.config.address_places.clone() {
@@ -37,6 +37,8 @@ pub(crate) fn start_background_tasks(state: &Arc<RouterState>, tasks: &TaskSuper
         tasks.spawn_cancellable("nodes file", maintain_nodes_file(Arc::clone(state), file));
     }
     tasks.spawn_cancellable("cross-checks", run_cross_checks(Arc::clone(state)));
+    let expiring = Arc::clone(state);
+    tasks.spawn_cancellable("hints", async move { expiring.hints.run_expiry().await });
     let leasing = Arc::clone(state);
     tasks.spawn_cancellable("lease", async move { run_lease_renewal(&leasing).await });
     // A silent node abroad must not hold up the probes at home.

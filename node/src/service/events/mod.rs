@@ -162,26 +162,24 @@ grpc_service!(
             request: Request<v1::RecordEventsRequest>,
         ) -> RpcResult<v1::RecordEventsResponse> {
             let stated = read_caller(request.metadata())?;
-            let request = request.into_inner();
+            let (_, connection, request) = request.into_parts();
             let caller =
                 self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
             if caller.verified.is_none() {
                 return Ok(Response::new(self.record_guest_events(&caller, request).await?));
             }
             let within = self.context.time_limits.events_timeout;
-            Ok(Response::new(
-                match self.users.forward_call(&caller, stated, &request, within).await {
-                    ForwardOutcome::Answered(answer) => answer,
-                    ForwardOutcome::Declined => {
-                        self.record_for(&caller, request, EventsWay::Group).await?
-                    }
-                    ForwardOutcome::Uncertain => {
-                        let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
-                        buffered
-                            .map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
-                    }
-                },
-            ))
+            let answer = match self.users.forward_call(&caller, stated, &request, within).await {
+                ForwardOutcome::Answered(answer) => answer,
+                ForwardOutcome::Declined => {
+                    self.record_for(&caller, request, EventsWay::Group).await?
+                }
+                ForwardOutcome::Uncertain => {
+                    let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
+                    buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+                }
+            };
+            Ok(self.users.attach_hint(&caller, &connection, answer))
         }
     }
 );

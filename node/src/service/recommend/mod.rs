@@ -115,16 +115,15 @@ grpc_service!(
             request: Request<v1::RecommendRequest>,
         ) -> RpcResult<v1::RecommendResponse> {
             let stated = read_caller(request.metadata())?;
-            let request = request.into_inner();
+            let (_, connection, request) = request.into_parts();
             let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
             let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
             let within = self.context.time_limits.read_timeout;
-            Ok(Response::new(
-                match self.users.forward_call(&caller, stated, &request, within).await {
-                    ForwardOutcome::Answered(answer) => answer,
-                    _ => self.recommend_for(&caller, request).await?,
-                },
-            ))
+            let answer = match self.users.forward_call(&caller, stated, &request, within).await {
+                ForwardOutcome::Answered(answer) => answer,
+                _ => self.recommend_for(&caller, request).await?,
+            };
+            Ok(self.users.attach_hint(&caller, &connection, answer))
         }
 
         async fn recommend_batch(

@@ -9,6 +9,7 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::SharedTrust;
+use bailiwick_net::grpc::PeerInfo;
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
@@ -24,10 +25,11 @@ use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
+use tonic::{Extensions, Response};
 
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
-use crate::shards::ForwardOutcome;
+use crate::shards::{ForwardOutcome, HolderClient};
 
 /// A command is built again at most this often. Each time, the user was erased while it was built.
 pub(in crate::service) const BUILD_ATTEMPTS_MAX: usize = 5;
@@ -195,15 +197,32 @@ impl UserAccess {
         request: &T,
         within: Duration,
     ) -> ForwardOutcome<A> {
-        let (Some((issuer, subject)), true) = (caller.user_identity(), self.shards.lacks_groups())
-        else {
-            return ForwardOutcome::Declined;
-        };
-        if self.require_local_home(caller).is_err() {
-            return ForwardOutcome::Declined;
-        }
-        let holders = self.shards.holders_of(&self.shards.user_key(issuer, subject));
+        let Some(holders) = self.find_holders(caller) else { return ForwardOutcome::Declined };
         Box::pin(holders.forward_call(stated, request, within)).await
+    }
+
+    /// Adds the holders of the caller's group to an answer, unless the call came from a router of another domain.
+    pub(in crate::service) fn attach_hint<A>(
+        &self,
+        caller: &VerifiedCaller,
+        connection: &Extensions,
+        answer: A,
+    ) -> Response<A> {
+        let mut response = Response::new(answer);
+        let router = connection.get::<PeerInfo>();
+        if router.is_none_or(|router| router.identity.domain == *self.context.domain())
+            && let Some(holders) = self.find_holders(caller)
+        {
+            holders.build_hint().write_metadata(response.metadata_mut());
+        }
+        response
+    }
+
+    /// Returns the way to the group of a user who is at home here. `None` on a node that has all groups.
+    fn find_holders(&self, caller: &VerifiedCaller) -> Option<&HolderClient> {
+        let (issuer, subject) = caller.user_identity()?;
+        (self.shards.lacks_groups() && self.require_local_home(caller).is_ok())
+            .then(|| self.shards.holders_of(&self.shards.user_key(issuer, subject)))
     }
 
     /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
