@@ -3,21 +3,17 @@
 //! A replica drops a user as it applies a change of their rows, before anybody who waits for that change wakes up. So an
 //! open user is as fresh as the replica, and an erasure leaves nothing here.
 //!
-//! Nothing tells of a change in a group that other nodes hold. Each request fetches such a user's sealed rows, and the
-//! open user counts only if it was made of the same bytes. It stays for a minute at most.
+//! A node sees no changes of a group that it lacks, so it keeps no user whose rows it has fetched.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::SignalSet;
 use bailiwick_node_ranking::recommend::{KeptHistory, KeptValue};
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::read_sealed_rows;
 use bailiwick_node_users::{UserCache, UserRecord};
 use bailiwick_proto::failure::Failure;
-use bytes::Bytes;
 use lru::LruCache;
 use parking_lot::Mutex;
 
@@ -28,24 +24,6 @@ const OPEN_BYTES_MAX: usize = 64 << 20;
 /// An upper bound of the bytes of a user who has no items, and of those of each item besides its id.
 const USER_BYTES: usize = 2048;
 const ITEM_BYTES: usize = 192;
-/// An erased user of another node's group stays in memory for this long at most.
-const FETCHED_LIFE_MAX: Duration = Duration::from_secs(60);
-
-/// The rows of which an open user was made.
-#[derive(PartialEq)]
-enum RowOrigin {
-    Replica,
-    Fetched(Vec<Bytes>),
-}
-
-impl RowOrigin {
-    fn count_bytes(&self) -> usize {
-        match self {
-            Self::Replica => 0,
-            Self::Fetched(rows) => rows.iter().map(Bytes::len).sum(),
-        }
-    }
-}
 
 /// A user's record, and the history that the last ranking read.
 pub(crate) struct OpenUser {
@@ -53,8 +31,6 @@ pub(crate) struct OpenUser {
     pub(crate) record: Pinned<UserRecord>,
     /// The history by the granted signals and the blocks from home.
     pub(crate) history: KeptValue<(SignalSet, Vec<ItemId>), KeptHistory>,
-    /// `None` if the user is not kept.
-    origin: Option<RowOrigin>,
     /// The bytes of the record and of the history, which has its texts again.
     stored_bytes: usize,
 }
@@ -139,59 +115,34 @@ impl OpenUsers {
         key: &UserKey,
         local: &LocalDomain,
     ) -> Result<Arc<OpenUser>, Failure> {
-        let find_origin = || match (shard.group.replica(), shard.group.reader()) {
-            (Some(_), _) => Some(RowOrigin::Replica),
-            (None, rows) if rows.is_replica() => None,
-            (None, rows) => read_sealed_rows(rows, key).ok().flatten().map(RowOrigin::Fetched),
-        };
-        self.find_or_read(key, local, find_origin, || shard.read_user(key))
+        self.find_or_read(key, local, || shard.group.replica().is_some(), || shard.read_user(key))
     }
 
     fn find_or_read(
         &self,
         key: &UserKey,
         local: &LocalDomain,
-        find_origin: impl Fn() -> Option<RowOrigin>,
+        has_replica: impl Fn() -> bool,
         read: impl FnOnce() -> Result<Pinned<UserRecord>, Failure>,
     ) -> Result<Arc<OpenUser>, Failure> {
-        let origin = find_origin();
+        let had_replica = has_replica();
         let changes_before = {
             let mut state = self.state.lock();
-            if let Some((user, _)) = state.users.get(key).filter(|(user, _)| user.origin == origin)
-            {
+            if had_replica && let Some((user, _)) = state.users.get(key) {
                 return Ok(Arc::clone(user));
             }
             *state.change_count_of(key)
         };
         let record = read()?;
-        let origin = origin.filter(|before| find_origin().as_ref() == Some(before));
-        let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes)
-            + origin.as_ref().map_or(0, RowOrigin::count_bytes);
+        let can_keep = had_replica && has_replica();
+        let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes);
         let history = KeptValue::default();
-        let user = Arc::new(OpenUser { key: *key, record, history, origin, stored_bytes });
+        let user = Arc::new(OpenUser { key: *key, record, history, stored_bytes });
         let mut state = self.state.lock();
-        if user.origin.is_some() && changes_before == *state.change_count_of(key) {
+        if can_keep && changes_before == *state.change_count_of(key) {
             state.put_user(&user, stored_bytes, self.bytes_max);
         }
         Ok(user)
-    }
-
-    /// Drops the users of groups that other nodes hold.
-    pub(crate) fn forget_fetched(&self) {
-        let mut state = self.state.lock();
-        let fetched =
-            state.users.iter().filter(|(_, (it, _))| it.origin != Some(RowOrigin::Replica));
-        for key in Vec::from_iter(fetched.map(|(key, _)| *key)) {
-            state.remove_user(&key);
-        }
-    }
-
-    /// Does that again and again. Runs until it is cancelled.
-    pub(crate) async fn expire_fetched(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(FETCHED_LIFE_MAX).await;
-            self.forget_fetched();
-        }
     }
 
     /// Counts the bytes that a ranking has added to a user.
@@ -237,7 +188,7 @@ mod tests {
     fn reads_rows(
         cache: &OpenUsers,
         number: u8,
-        fetched: Option<&'static str>,
+        has_replica: bool,
         meanwhile: impl FnOnce(),
     ) -> bool {
         let local = LocalDomain::from_certificate("eu".parse().unwrap());
@@ -247,40 +198,36 @@ mod tests {
             has_read = true;
             Ok(Pinned::new(local.domain().clone(), UserRecord::default()))
         };
-        let to_origin = |row: &'static str| RowOrigin::Fetched(vec![row.into()]);
-        let find_origin = || Some(fetched.map_or(RowOrigin::Replica, to_origin));
-        cache.find_or_read(&key(number), &local, find_origin, read).unwrap();
+        cache.find_or_read(&key(number), &local, || has_replica, read).unwrap();
         has_read
     }
 
     #[test]
     fn a_user_is_read_again_after_a_change_even_if_it_came_during_the_read() {
         let cache = OpenUsers::default();
-        assert!(reads_rows(&cache, 1, None, || cache.forget_user(&key(1))));
-        assert!(reads_rows(&cache, 1, None, || cache.forget_all()));
-        assert!(reads_rows(&cache, 1, None, || cache.forget_user(&key(2))));
-        assert!(!reads_rows(&cache, 1, None, || ()));
+        assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(1))));
+        assert!(reads_rows(&cache, 1, true, || cache.forget_all()));
+        assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(2))));
+        assert!(!reads_rows(&cache, 1, true, || ()));
         cache.forget_user(&key(1));
         assert_eq!(cache.count_bytes(), 0);
-        assert!(reads_rows(&cache, 1, None, || ()));
+        assert!(reads_rows(&cache, 1, true, || ()));
     }
 
     #[test]
-    fn a_user_of_another_node_is_kept_only_for_the_same_rows_and_not_for_long() {
+    fn a_node_without_the_group_neither_keeps_a_user_nor_uses_a_kept_one() {
         let cache = OpenUsers::default();
-        let origins = [Some("granted"), Some("granted"), Some("refused"), None, Some("refused")];
-        let reads = origins.map(|fetched| reads_rows(&cache, 1, fetched, || ()));
-        assert_eq!(reads, [true, false, true, true, true]);
-        reads_rows(&cache, 2, None, || ());
-        cache.forget_fetched();
-        assert_eq!(cache.count_bytes(), USER_BYTES);
-        assert!(!reads_rows(&cache, 2, None, || ()));
+        assert!(reads_rows(&cache, 1, false, || ()));
+        assert_eq!(cache.count_bytes(), 0);
+        let reads =
+            [true, true, false].map(|has_replica| reads_rows(&cache, 1, has_replica, || ()));
+        assert_eq!(reads, [true, false, true]);
     }
 
     #[test]
     fn beyond_the_bound_the_user_who_asked_longest_ago_goes() {
         let cache = OpenUsers { bytes_max: 2 * USER_BYTES, ..OpenUsers::default() };
-        let reads = [1, 2, 1, 3, 1, 2].map(|number| reads_rows(&cache, number, None, || ()));
+        let reads = [1, 2, 1, 3, 1, 2].map(|number| reads_rows(&cache, number, true, || ()));
         assert_eq!(reads, [true, true, false, true, false, true]);
         assert_eq!(cache.count_bytes(), 2 * USER_BYTES);
     }

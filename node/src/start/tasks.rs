@@ -152,8 +152,6 @@ impl NodeCore {
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
         let users = Arc::clone(&services.users);
         tasks.spawn_cancellable("heads", async move { users.decisions.maintain_heads().await });
-        let open_users = Arc::clone(&parts.users.shards().open_users);
-        tasks.spawn_cancellable("open users", open_users.expire_fetched());
         let access = Arc::clone(&parts.users);
         tasks.spawn_cancellable("shop", async move { access.shards().follow_shop().await });
         tasks.spawn_cancellable("bounds", Arc::clone(&services.audit).watch_bounds());

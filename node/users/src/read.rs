@@ -318,23 +318,6 @@ pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
     let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
 }
 
-/// Returns the sealed rows of which [`read_user`] makes its record. Equal rows give an equal record. `None` for a user
-/// from before log version 10, whose record has further rows.
-pub fn read_sealed_rows(
-    reader: &RowReader,
-    user: &UserKey,
-) -> Result<Option<Vec<Bytes>>, UserReadError> {
-    let get = |kind: UsersRowKind| reader.get(&kind.user_row_key(user));
-    let mut rows = Vec::from_iter(get(UsersRowKind::Key)?);
-    if rows.iter().any(|row| has_no_record(row)) {
-        return Ok(None);
-    }
-    rows.extend(get(UsersRowKind::Interests)?.into_iter().chain(get(UsersRowKind::Slices)?));
-    let blocks = scan_all(reader, &UsersRowKind::Blocks.user_row_key(user))?;
-    rows.extend(blocks.into_iter().map(|(_, value)| value));
-    Ok(Some(rows))
-}
-
 fn has_no_record(key_row: &[u8]) -> bool {
     decode_row(key_row).is_ok_and(|row: KeyRow| row.head.is_none())
 }

@@ -398,7 +398,6 @@ impl ErasureService {
             .ok_or_else(|| Failure::new(ErrorKind::NotFound, "this domain has no such group"))?;
         let id = shard.group.id();
         let erased = UnixMillis(request.erased_ms);
-        self.users.shards.open_users.forget_fetched();
         let rows =
             self.users.shards.groups.get(id).map(|group| RowReader::from(group.reader().clone()));
         Ok(ErasureAnswer {
