@@ -74,7 +74,7 @@ impl Language {
     }
 
     /// Returns the language of `tag`, else the best one of an `Accept-Language` header, else English.
-    pub fn negotiate(tag: Option<&str>, accept_language: Option<&str>) -> Self {
+    pub fn from_preferences(tag: Option<&str>, accept_language: Option<&str>) -> Self {
         let mut best = Self::ENGLISH;
         let mut best_quality = 0.0;
         for range in accept_language.unwrap_or_default().split(',') {
@@ -92,17 +92,17 @@ impl Language {
 
     /// Returns the value of HTML's `lang`, such as `de`.
     pub fn tag(self) -> &'static str {
-        self.file().tag
+        self.text_file().tag
     }
 
     /// Returns the language's name for itself, such as `Deutsch`.
     pub fn native_name(self) -> &'static str {
-        self.file().native_name
+        self.text_file().native_name
     }
 
     /// Returns the value of HTML's `dir`: `ltr` or `rtl`.
     pub fn direction(self) -> &'static str {
-        self.file().direction
+        self.text_file().direction
     }
 
     /// Returns the built-in text of a key such as `row.ask`.
@@ -116,14 +116,14 @@ impl Language {
     }
 
     pub(crate) fn plural_rule(self) -> PluralRule {
-        self.file().plural_rule
+        self.text_file().plural_rule
     }
 
     pub(crate) fn load_sections(self) -> &'static TextSections {
-        self.file().sections.get_or_init(|| {
+        self.text_file().sections.get_or_init(|| {
             // The tests fail on a file that does not parse.
             let texts: BTreeMap<String, String> =
-                serde_json::from_str(self.file().json).unwrap_or_default();
+                serde_json::from_str(self.text_file().json).unwrap_or_default();
             let mut sections = TextSections::new();
             for (key, text) in texts {
                 if let Some((section, name)) = key.split_once('.') {
@@ -134,7 +134,7 @@ impl Language {
         })
     }
 
-    fn file(self) -> &'static LanguageFile {
+    fn text_file(self) -> &'static LanguageFile {
         self.translation.unwrap_or(&ENGLISH)
     }
 }

@@ -86,7 +86,7 @@ fn a_reader_gets_the_named_language_then_the_browsers_then_english() {
         (None, Some(";,de;q=NaN,fr;q=,,é"), "en"),
         (None, None, "en"),
     ] {
-        assert_eq!(Language::negotiate(tag, header).tag(), expected, "{tag:?} {header:?}");
+        assert_eq!(Language::from_preferences(tag, header).tag(), expected, "{tag:?} {header:?}");
     }
 }
 

@@ -29,8 +29,8 @@ mod tests;
 mod wording;
 
 pub use cases::{
-    ANSWER_COLUMNS, CaseColumns, CasePattern, CounterExample, ExpectedAnswer, Guarantee,
-    PolicyCase, decision_to_cells, list_ended_guarantees, list_guarantees, shipped_cases,
+    ANSWER_COLUMNS, CaseColumns, CasePattern, CounterExample, ExpectedAnswer, PolicyCase,
+    PolicyGuarantee, decision_to_cells, list_ended_guarantees, list_guarantees, shipped_cases,
 };
 pub use closed_enum::{ClosedEnum, EnumSet, ParseEnumError};
 pub use decide::{decide, decide_with, find_possible_profile_read};

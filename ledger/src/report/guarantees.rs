@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{Guarantee, PackSet, list_guarantees};
+use bailiwick_core::policy::{PackSet, PolicyGuarantee, list_guarantees};
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
@@ -23,7 +23,7 @@ struct LawPeriod {
 
 /// Returns the message of a guarantee that was checked.
 pub fn guarantee_to_proto(
-    guarantee: &Guarantee,
+    guarantee: &PolicyGuarantee,
     counterexample: Option<String>,
 ) -> v1::GuaranteeCheck {
     v1::GuaranteeCheck {
@@ -53,7 +53,7 @@ impl Ledger {
             }));
         }
         let laws = Vec::from_iter(laws.iter().map(|law| (&law.packs, &law.days)));
-        let check = |guarantee: &Guarantee| {
+        let check = |guarantee: &PolicyGuarantee| {
             guarantee_to_proto(guarantee, guarantee.find_counterexample(&laws))
         };
         guarantees.iter().map(check).collect()

@@ -62,7 +62,7 @@ fn render_texts(shop: &v1::Shop, language: Language) -> Markup {
 
 /// Renders the page. The parameter `language` chooses the texts.
 pub fn render_shop_form(view: &StaffView, shop: &v1::Shop, query: &PageQuery) -> String {
-    let language = Language::negotiate(query.get("language").map(String::as_str), None);
+    let language = Language::from_preferences(query.get("language").map(String::as_str), None);
     let lead = format!(
         "Rows, My data, letters and reports in {} show these details. Each domain has its own.",
         name_domain(&view.status.domain)

@@ -31,7 +31,7 @@ pub fn choose_language(tag: &str, home: &str) -> Result<Language, Failure> {
     if tag.is_empty() {
         let home = parse_place("home", home)?.to_canonical();
         let tag = home.prefixes().find_map(place_to_tag);
-        return Ok(Language::negotiate(tag, None));
+        return Ok(Language::from_preferences(tag, None));
     }
     Language::from_tag(tag).ok_or_else(|| {
         let known = Vec::from_iter(Language::list_all().map(Language::tag)).join(", ");

@@ -65,7 +65,7 @@ fn choose_language(parts: &Parts) -> Language {
     let mut query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let named = query.find(|(name, _)| name == "lang").map(|(_, tag)| tag);
     let accepted = parts.headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-    Language::negotiate(named.as_deref(), accepted)
+    Language::from_preferences(named.as_deref(), accepted)
 }
 
 /// Calls `GET /v1/shop` from the reader's address, so that the call counts against the reader's limits.

@@ -78,7 +78,7 @@ impl GuaranteeKind {
 
 /// A claim about all users who live in a place or send a request from it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Guarantee {
+pub struct PolicyGuarantee {
     /// The place, with all its parts and spellings.
     pub place: Jurisdiction,
     pub(super) kind: GuaranteeKind,
@@ -88,7 +88,7 @@ pub struct Guarantee {
     pub(super) since: Option<Date>,
 }
 
-impl Guarantee {
+impl PolicyGuarantee {
     /// Returns a name that stays when the wording changes, such as `EU-DE/parent`.
     pub fn format_id(&self) -> String {
         let kind = match self.kind {
@@ -213,7 +213,7 @@ pub fn list_ended_guarantees(
     old: &PackSet,
     new: &PackSet,
     today: Date,
-) -> Vec<(Guarantee, String)> {
+) -> Vec<(PolicyGuarantee, String)> {
     let mut loosened = diff_sets(old, new, today);
     loosened
         .retain(|change| FieldChange::combine_all(&change.fields) != StrictnessChange::Tightening);

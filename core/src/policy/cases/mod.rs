@@ -10,7 +10,7 @@ mod proof;
 pub use answer::{ANSWER_COLUMNS, ExpectedAnswer, decision_to_cells};
 pub use columns::CaseColumns;
 pub(crate) use grid::FactGrid;
-pub use guarantee::{Guarantee, list_ended_guarantees};
+pub use guarantee::{PolicyGuarantee, list_ended_guarantees};
 pub use guarantee_table::list_guarantees;
 pub use proof::{CasePattern, CounterExample};
 
