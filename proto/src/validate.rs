@@ -51,7 +51,7 @@ pub use rights::{
 pub use row::{
     NamedRow, RowBoost, RowExperiment, RowKind, RowPin, RowSchedule, parse_row_name, validate_row,
 };
-pub use shop::validate_shop;
+pub use shop::{AttributeAccess, validate_shop};
 pub use text::normalize_text;
 
 use text::{validate_label, validate_opaque};
@@ -91,6 +91,8 @@ pub struct RecommendQuery {
     pub fill: Option<bool>,
     /// The attributes that the answer brings along.
     pub include: BTreeSet<String>,
+    /// The attributes that exist for the caller. Only a node that has verified the caller widens it.
+    pub attribute_access: AttributeAccess,
     /// The token of the page.
     pub page: Option<String>,
     /// The use of the list.
@@ -146,6 +148,7 @@ pub fn validate_recommend_request(
         row: validate_optional(request.row, |text| parse_row_name("row", text))?
             .unwrap_or_else(|| default_row.as_str().to_owned()),
         is_control: false,
+        attribute_access: AttributeAccess::Public,
         limit: validate_limit(
             request.limit.or(candidates.as_ref().map(|ids| ids.len().max(1) as u32)),
         )?,

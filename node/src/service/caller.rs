@@ -11,6 +11,7 @@ use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{AccessRule, PublicRequest};
+use bailiwick_proto::validate::AttributeAccess;
 use tonic::Request;
 
 use super::ServiceContext;
@@ -87,6 +88,19 @@ impl VerifiedCaller {
     /// The issuer and subject of the token; `None` for an anonymous caller.
     pub(super) fn user_identity(&self) -> Option<(&Issuer, &Subject)> {
         self.verified.as_ref().map(|verified| (&verified.issuer, verified.user_subject()))
+    }
+
+    /// Returns `Full` for a server key and for staff. A token that a key has minted has only a user's scopes.
+    pub(super) fn attribute_access(&self) -> AttributeAccess {
+        let mut scopes = self.verified.iter().flat_map(|token| &token.scopes);
+        let is_staff = scopes.any(|scope| {
+            scope.is_for_staff() || matches!(scope, TokenScope::ItemsWrite | TokenScope::Import)
+        });
+        if is_staff || self.server_key.is_some() {
+            AttributeAccess::Full
+        } else {
+            AttributeAccess::Public
+        }
     }
 
     pub(super) fn is_guest(&self) -> bool {

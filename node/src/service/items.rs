@@ -59,7 +59,8 @@ grpc_service!(
             let (caller, request) = self.context.accept(request)?;
             caller.require_token()?;
             let id = item_id(&request.item)?;
-            let item = self.read_latest(|reader| read::read_item(reader, &id)).await?;
+            let access = caller.attribute_access();
+            let item = self.read_latest(|reader| read::read_item(reader, &id, access)).await?;
             Ok(Response::new(item.ok_or_else(no_such_item)?))
         }
 

@@ -1,33 +1,38 @@
 //! The company that users see on pages and in letters. The domain's first users group stores it.
+//! The catalog stores the private attributes, so no copy of a shop has them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_languages::{Language, check_replacement};
+use bailiwick_node_ranking::catalog::{FORMAT, read};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{PrivateAttributesRow, catalog_command};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::shops_server::Shops;
-use bailiwick_proto::validate::validate_shop;
+use bailiwick_proto::validate::{AttributeAccess, validate_shop};
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
-use super::UserService;
 use super::grpc::RpcResult;
+use super::{CatalogService, UserService};
 use crate::service::grpc_service::grpc_service;
+
+/// The shop stays readable in a domain that is cut off from the catalog's leader.
+const BARRIER_TIMEOUT: Duration = Duration::from_millis(300);
 
 grpc_service!(
     /// Answers `/v1/shop`.
     impl Shops for UserService {
         async fn get(&self, request: Request<v1::GetShopRequest>) -> RpcResult<v1::Shop> {
-            let (_, request) = self.context.accept(request)?;
-            let shards = &self.users.shards;
-            if request.language().is_empty() {
-                return Ok(Response::new(shards.read_shop().await?.as_ref().clone()));
-            }
-            // Each page with a row asks this, so it does not involve the leader.
-            let shop = shards.refresh_shop(&shards.first()).await?;
-            let wanted = Language::from_tag(request.language()).unwrap_or_default();
-            Ok(Response::new(shop.select_languages(&|tag| tag == wanted.tag())))
+            let (caller, request) = self.context.accept(request)?;
+            let (shop, private_attributes) = tokio::try_join!(
+                self.read_shop(request.language()),
+                self.items.list_private_attributes(caller.attribute_access()),
+            )?;
+            Ok(Response::new(v1::Shop { private_attributes, ..shop }))
         }
 
         async fn put(&self, request: Request<v1::Shop>) -> RpcResult<v1::Shop> {
@@ -36,19 +41,64 @@ grpc_service!(
             self.context.require_own_staff(caller.require_token()?)?;
             let mut shop = validate_shop(shop)?;
             shop.texts = validate_replacements(shop.texts)?;
-            self.store_shop(shop.clone()).await?;
+            let first = self.users.shards.first();
+            first.group.open().await?;
+            first.group.require_log_version(LogVersion::SHOP)?;
+            // The catalog needs other domains. If it refuses, nothing has changed.
+            if let Some(names) = shop.take_private_attributes() {
+                let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+                self.items.put_private_attributes(names, &allowed_by).await?;
+            }
+            self.users.commit_plain(&first, Change::Shop(shop.clone())).await?;
+            self.users.shards.refresh_shop(&first).await?;
+            shop.private_attributes =
+                self.items.list_private_attributes(caller.attribute_access()).await?;
             Ok(Response::new(shop))
         }
     }
 );
 
 impl UserService {
-    async fn store_shop(&self, shop: v1::Shop) -> Result<(), Failure> {
-        let first = self.users.shards.first();
-        first.group.open().await?;
-        first.group.require_log_version(LogVersion::SHOP)?;
-        self.users.commit_plain(&first, Change::Shop(shop)).await?;
-        self.users.shards.refresh_shop(&first).await.map(drop)
+    async fn read_shop(&self, language: &str) -> Result<v1::Shop, Failure> {
+        let shards = &self.users.shards;
+        if language.is_empty() {
+            return Ok(shards.read_shop().await?.as_ref().clone());
+        }
+        // Each page with a row asks this, so it does not involve the leader.
+        let shop = shards.refresh_shop(&shards.first()).await?;
+        let wanted = Language::from_tag(language).unwrap_or_default();
+        Ok(shop.select_languages(&|tag| tag == wanted.tag()))
+    }
+}
+
+impl CatalogService {
+    async fn list_private_attributes(
+        &self,
+        access: AttributeAccess,
+    ) -> Result<Vec<String>, Failure> {
+        if access == AttributeAccess::Public {
+            return Ok(Vec::new());
+        }
+        let group = self.catalog_group()?;
+        if let Err(error) = group.read_barrier(BARRIER_TIMEOUT).await {
+            tracing::debug!(%error, "no leader confirms the private attributes");
+        }
+        read::read_private_attributes(group.reader())
+            .map_err(|error| Failure::new(error.kind(), error.to_string()))
+    }
+
+    async fn put_private_attributes(
+        &self,
+        names: Vec<String>,
+        allowed_by: &str,
+    ) -> Result<(), Failure> {
+        let group = self.catalog_group()?;
+        group.require_log_version(LogVersion::PRIVATE_ATTRIBUTES)?;
+        let row = PrivateAttributesRow { format: FORMAT, names };
+        let change = catalog_command::Change::PutPrivateAttributes(row);
+        let (committed, _) = self.change_catalog(change, allowed_by).await?;
+        group.wait_applied(committed.log_index, self.context.time_limits.write_timeout).await?;
+        Ok(())
     }
 }
 

@@ -19,8 +19,8 @@ use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::{
-    DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue, ServiceContext,
-    UserAccess,
+    CatalogService, DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue,
+    ServiceContext, UserAccess,
 };
 use crate::service::grpc_service::grpc_service;
 
@@ -31,6 +31,7 @@ pub struct UserService {
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) erasures: Arc<ErasureService>,
     pub(crate) events: Arc<EventService>,
+    pub(crate) items: Arc<CatalogService>,
     pub(crate) control: Arc<ControlState>,
     pub(crate) decisions: DecisionFinder,
     pub(crate) event_scans: ScanQueue,
@@ -204,6 +205,7 @@ impl UserService {
         v1::Consent {
             revision: self.revisions.mint(group.id(), index),
             receipt: self.users.issue_local_receipt(caller, user),
+            refusals_only: matches!(self.users.find_home_domain(caller), Ok(None)).then_some(true),
             ..choices_to_proto(consent)
         }
     }

@@ -81,6 +81,7 @@ impl NodeComponents {
             erasures: Arc::clone(&erasures),
             events: Arc::clone(&events),
             control: Arc::clone(&self.control),
+            items: Arc::clone(&items),
             decisions: self.build_decision_finder(config, offload),
             event_scans: ScanQueue::new(offload),
         });

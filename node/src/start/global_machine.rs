@@ -50,7 +50,7 @@ mod tests {
     use bailiwick_proto::store::catalog_command::Change;
     use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PutItems};
     use bailiwick_proto::v1;
-    use bailiwick_proto::validate::validate_item;
+    use bailiwick_proto::validate::{AttributeAccess, validate_item};
     use bailiwick_raft::types::LogVersion;
     use bailiwick_testkit::replica::BareReplica;
     use prost::Message as _;
@@ -88,7 +88,9 @@ mod tests {
         }
 
         fn find_item(&self, sku: &str) -> Option<String> {
-            read_item(&self.rows.reader(), &sku.parse().unwrap()).unwrap().map(|found| found.item)
+            read_item(&self.rows.reader(), &sku.parse().unwrap(), AttributeAccess::Full)
+                .unwrap()
+                .map(|found| found.item)
         }
 
         fn is_obeyed(&mut self, domain: &str, key_byte: u8) -> bool {

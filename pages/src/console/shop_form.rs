@@ -22,6 +22,17 @@ fn render_company(shop: &v1::Shop) -> Markup {
     }
 }
 
+fn render_private_attributes(shop: &v1::Shop) -> Markup {
+    html! {
+        label {
+            "Attributes that visitors must not see, one a line"
+            textarea name="private_attributes" rows="3" spellcheck="false" { (shop.private_attributes.join("\n")) }
+        }
+        small #public-attributes aria-live="polite" {}
+        small { "Staff, server keys and the filters of your rows still use them. All domains share this list." }
+    }
+}
+
 fn name_group(key: &str) -> &'static str {
     match key.split('.').next().unwrap_or_default() {
         "row" => "Row and consent question",
@@ -71,7 +82,10 @@ pub fn render_shop_form(view: &StaffView, shop: &v1::Shop, query: &PageQuery) ->
         (render_intro(html! { "Your shop, " em { "as people see it." } }, &lead))
         form #shop-form method="post" data-language=(language.tag()) {
             .columns.mirrored {
-                (render_panel("Company", render_company(shop)))
+                div {
+                    (render_panel("Company", render_company(shop)))
+                    (render_panel("Private attributes", render_private_attributes(shop)))
+                }
                 (render_panel("Your own texts", render_texts(shop, language)))
             }
             .save-bar { button.button.primary { "Save" } output {} }

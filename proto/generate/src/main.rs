@@ -115,7 +115,7 @@ fn choose_serde_attribute(message: &str, field: &str, reader: &str) -> String {
         ("Item", "typed_attributes") => (reader, r#", rename = "attributes""#),
         ("Filter", "attributes") | (_, "sku_details") => ("read_message_map", ""),
         ("AttributeCondition", "any" | "all" | "not") => ("read_texts_or_numbers", ""),
-        (_, "hide" | "candidates")
+        (_, "hide" | "candidates" | "private_attributes")
         | ("PatchItemRequest", "category" | "barred_in" | "sensitive" | "skus") => {
             ("read_present_list", r#", serialize_with = "crate::json_field::write_present_list""#)
         }

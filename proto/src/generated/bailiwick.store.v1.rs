@@ -861,7 +861,7 @@ pub struct CatalogCommand {
     pub format: u32,
     #[prost(int64, tag = "2")]
     pub at_ms: i64,
-    #[prost(oneof = "catalog_command::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "catalog_command::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub change: ::core::option::Option<catalog_command::Change>,
 }
 /// Nested message and enum types in `CatalogCommand`.
@@ -887,7 +887,17 @@ pub mod catalog_command {
         PutNamedRow(super::NamedRowRow),
         #[prost(string, tag = "10")]
         DeleteNamedRow(::prost::alloc::string::String),
+        /// From log version 14 on.
+        #[prost(message, tag = "11")]
+        PutPrivateAttributes(super::PrivateAttributesRow),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PrivateAttributesRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PatchItems {

@@ -307,7 +307,7 @@ pub struct ListRowsResponse {
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub rows: ::prost::alloc::vec::Vec<Row>,
 }
-/// The company that is responsible for a domain's recommendations. All fields are public.
+/// The company that is responsible for a domain's recommendations. All fields but the last are public.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -338,6 +338,14 @@ pub struct Shop {
         ::prost::alloc::string::String,
         ShopTexts,
     >,
+    /// The attributes of items that only server keys, staff and the filters of named rows can use. All domains share this
+    /// list, and only server keys and staff get it. Without it, a change keeps it. In protobuf, one empty text clears it.
+    #[prost(string, repeated, tag = "8")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub private_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The shop's texts in one language, by their keys. JSON writes the map itself.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1216,6 +1224,9 @@ pub struct Consent {
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if no domain stores the user's home any more. The user can then refuse, but permit nothing.
+    #[prost(bool, optional, tag = "6")]
+    pub refusals_only: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_core::limits::ATTRIBUTES_MAX;
 use prost::Message as _;
 
 use super::text::{shorten_for_message, validate_prose, validate_text};
-use super::{ValidationResult, validate_optional};
+use super::{ValidationResult, mark_present, read_present, validate_labels, validate_optional};
 use crate::failure::Failure;
 use crate::v1;
 
@@ -18,7 +19,25 @@ const TEXT_BYTES_MAX: usize = 4096;
 const LANGUAGE_BYTES_MAX: usize = 56 << 10;
 const ALL_TEXTS_BYTES_MAX: usize = 256 << 10;
 
+/// The fields of an item that could be mistaken for attributes. They are always public.
+const PUBLIC_FIELDS: [&str; 8] =
+    ["item", "title", "description", "category", "creator", "language", "origin", "skus"];
+
+/// The attributes of items that exist for a caller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum AttributeAccess {
+    /// All but the private ones.
+    Public,
+    /// All, for server keys and staff.
+    Full,
+}
+
 impl v1::Shop {
+    /// Removes the private attributes, which the catalog stores. `None` if the message has no such list.
+    pub fn take_private_attributes(&mut self) -> Option<Vec<String>> {
+        read_present(std::mem::take(&mut self.private_attributes))
+    }
+
     /// Returns a copy that has only the texts of the languages that `is_wanted` accepts.
     #[must_use]
     pub fn select_languages(&self, is_wanted: &dyn Fn(&str) -> bool) -> Self {
@@ -32,6 +51,7 @@ impl v1::Shop {
             privacy_notice: self.privacy_notice.clone(),
             contact: self.contact.clone(),
             authority: self.authority.clone(),
+            private_attributes: self.private_attributes.clone(),
             texts,
         }
     }
@@ -55,8 +75,21 @@ pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
         privacy_notice: validate_url("privacy_notice", shop.privacy_notice())?,
         contact: validate_address("contact", shop.contact())?,
         authority: validate_address("authority", shop.authority())?,
+        private_attributes: validate_private_attributes(&shop.private_attributes)?,
         texts: shop.texts,
     })
+}
+
+fn validate_private_attributes(sent: &[String]) -> ValidationResult<Vec<String>> {
+    let field = "private_attributes";
+    let names = validate_labels(field, sent, ATTRIBUTES_MAX)?;
+    if let Some(name) = PUBLIC_FIELDS.iter().find(|name| names.contains(**name)) {
+        let words = format!(
+            "{field} has `{name}`, a public field of each item; store the value as an attribute with another name"
+        );
+        return Err(Failure::invalid_field(field, words));
+    }
+    Ok(if sent.is_empty() { Vec::new() } else { mark_present(Vec::from_iter(names)) })
 }
 
 fn validate_address(field: &str, text: &str) -> ValidationResult<Option<String>> {
@@ -138,6 +171,20 @@ mod tests {
             read_shop(&json!({"name": "Velo", field: "https://räder.example:8443/a@2x?b#c"}))
                 .unwrap();
         }
+    }
+
+    #[test]
+    fn an_empty_list_of_private_attributes_differs_from_none() {
+        let to_shop = |names: Value| json!({"name": "Velo", "private_attributes": names});
+        let read_names = |names| read_shop(&to_shop(names)).unwrap().take_private_attributes();
+        assert_eq!(read_names(Value::Null), None);
+        assert_eq!(read_names(json!([])), Some(Vec::new()));
+        assert_eq!(
+            read_names(json!(["ha\u{308}ndler", "cost", "cost"])).unwrap(),
+            ["cost", "händler"]
+        );
+        assert_eq!(find_bad_field(&to_shop(json!(["creator"]))), "private_attributes");
+        assert_eq!(find_bad_field(&to_shop(json!(["a\nb"]))), "private_attributes[0]");
     }
 
     #[test]

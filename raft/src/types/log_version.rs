@@ -111,6 +111,8 @@ impl LogVersion {
     pub const OUTBOX: Self = Self(14);
     /// A domain's shop.
     pub const SHOP: Self = Self(14);
+    /// The catalog's private attributes. A node of an earlier version would show them.
+    pub const PRIVATE_ATTRIBUTES: Self = Self(14);
     /// An impression keeps the reason of its card.
     pub const CARD_REASONS: Self = Self(14);
     /// A pack takes a code from its ancestor.

@@ -15,6 +15,7 @@ use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_ranking::catalog::read_item;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{ControlRow, LedgerEntry};
+use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::{
     EncodedCommand, Entry, GroupMember, LogId, LogVersion, TypeConfig, Vote,
@@ -128,7 +129,11 @@ impl RogueAttack<'_> {
     fn describe_victim(&self) -> Result<String, SimError> {
         let view = self.victim.control.view();
         let catalog = self.cluster.find_group(VICTIM, &GroupId::Catalog(0))?;
-        let item = read_item(catalog.reader(), &FORGED_ITEM.parse().map_err(SimError::from_error)?);
+        let item = read_item(
+            catalog.reader(),
+            &FORGED_ITEM.parse().map_err(SimError::from_error)?,
+            AttributeAccess::Full,
+        );
         let law = (view.ledger.pack_sources(u32::MAX), view.ledger.report_suspensions());
         Ok(format!(
             "{:?}",

@@ -43,7 +43,8 @@ impl<H: ShopHost> Shop<H> {
         self.demand(&self.staff(pick_home(dice)), Route::PatchItems, "", patches).await?;
         let row = json!({"kind": "for_you", "pins": [{"item": pick_name(dice)}], "experiment": {"kind": "new", "fill": false}});
         self.demand(&staff, Route::PutRow, pick_name(dice), row).await?;
-        let shop = json!({"name": format!("Shop {round}"), "texts": {"de": {"reason.popular": round.to_string()}}});
+        let shop = json!({"name": format!("Shop {round}"), "texts": {"de": {"reason.popular": round.to_string()}},
+            "private_attributes": [format!("margin-{round}")]});
         self.demand(&staff, Route::PutShop, "", shop).await?;
         let dimensions = if dice.random_ratio(1, 4) { DIMENSIONS * 2 } else { DIMENSIONS };
         self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;

@@ -6,7 +6,7 @@ use bailiwick_proto::routes::Operation as Route;
 use serde_json::Value;
 
 use super::catalog::COMMON_ITEM;
-use super::exceptions::{EXCEPTIONS, LEASE_WARNING};
+use super::exceptions::{EXCEPTIONS, LEASE_WARNING, STAFF_FIELDS};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
@@ -52,6 +52,11 @@ pub(super) fn compare_worlds(
             search.compare_values("", &one, &other);
         } else {
             search.compare_values("status", &one.status.into(), &other.status.into());
+        }
+        if matches!(observer, Observer::Shop | Observer::OtherDomain) {
+            search
+                .differences
+                .retain(|path, _| !path.split('/').any(|field| STAFF_FIELDS.contains(&field)));
         }
         for (path, words) in search.differences {
             if reported.insert((observer, source, path.clone())) {

@@ -47,6 +47,9 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     },
 ];
 
+/// The fields in which server keys and staff see private attributes. For all other observers they must be equal.
+pub(super) const STAFF_FIELDS: [&str; 2] = ["attributes", "private_attributes"];
+
 /// The routes that no observer calls during a cut. Only the side of the catalog's leader answers them, and chance elects it.
 pub(super) const CATALOG_READS: [Route; 4] =
     [Route::GetItem, Route::ListItems, Route::GetRow, Route::ListRows];

@@ -1,4 +1,4 @@
-//! The twin worlds: two clusters from one seed, which differ in one secret person.
+//! The twin worlds: two clusters from one seed, which differ in one secret person and in the items' private attributes.
 //!
 //! ```text
 //!          ┌─> world without the person ──> observers' answers ─┐
@@ -14,6 +14,7 @@ mod exceptions;
 mod model;
 mod observers;
 mod person;
+mod private_attributes;
 mod questions;
 mod script;
 mod statements;
@@ -117,6 +118,7 @@ async fn play_steps(
     mut person: Option<SecretPerson>,
 ) -> Result<(), SimError> {
     catalog::open_shop(world, script).await?;
+    private_attributes::store_private_attributes(world, person.is_some()).await?;
     observers.take_positions(world).await?;
     for (number, step) in script.steps.iter().enumerate() {
         world.step = number;

@@ -11,6 +11,7 @@ use super::catalog::{COMMON_ITEM, list_items};
 use super::comparison::ObservedAnswer;
 use super::exceptions::CATALOG_READS;
 use super::person::PERSON_ID;
+use super::private_attributes::list_attribute_requests;
 use super::questions::{ObserverClues, is_shared_write, list_open_routes, list_row_requests};
 use super::script::{PersonAct, TwinScript, TwinStep, find_other_home};
 use super::thief::search_disks;
@@ -177,7 +178,7 @@ impl ObserverTeam {
     async fn observe_as_visitor(&mut self, world: &TwinWorld) -> Result<(), SimError> {
         let home = self.home;
         let anonymous = token_to_caller("", home);
-        for request in list_row_requests(world.step) {
+        for request in list_row_requests(world.step).into_iter().chain(list_attribute_requests()) {
             let answer = world.call(&anonymous, Route::Recommend, "", &request).await;
             self.observations.push(ObservedAnswer::from_answer(
                 world.step,

@@ -9,17 +9,19 @@ use bailiwick_ann::{IndexOptions, LiveIndex};
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::ranking::{ItemMetadata, RowId};
 use bailiwick_learning::TextIndex;
-use bailiwick_proto::store::{GenerationManifest, ItemRow, NamedRowRow, SpaceRow};
-use bailiwick_proto::validate::{NamedRow, validate_row};
+use bailiwick_proto::store::{
+    GenerationManifest, ItemRow, NamedRowRow, PrivateAttributesRow, SpaceRow,
+};
+use bailiwick_proto::validate::{AttributeAccess, NamedRow, validate_row};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::RowBinding;
 use super::columns::ItemColumns;
 use super::key::CatalogKey;
 use super::recency::UploadTimes;
 use super::rows;
 use super::vector_mean::VectorSum;
+use super::{AttributeMask, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
 pub(super) const NEVER_OPEN: UnixMillis = UnixMillis(i64::MAX);
@@ -37,6 +39,7 @@ pub(super) struct CatalogState {
     pub(super) upload_times: UploadTimes,
     /// The rows of recommendations that the operator has defined.
     pub(super) named_rows: BTreeMap<String, NamedRow>,
+    pub(super) private_attributes: Vec<String>,
     pub(super) editorial_rows: BTreeMap<(u32, ItemId), RowId>,
     pub(super) newest_rows: BTreeSet<DatedRow>,
     pub(super) rows_by_category: HashMap<String, BTreeSet<DatedRow>>,
@@ -112,7 +115,29 @@ impl CatalogState {
                     None => self.named_rows.remove(name),
                 };
             }
+            (Some(CatalogKey::PrivateAttributes), Some(value)) => {
+                match PrivateAttributesRow::decode(value.clone()) {
+                    Ok(row) => self.set_private_attributes(row.names),
+                    Err(error) => tracing::error!(%error, "the private attributes can't be read"),
+                }
+            }
             _ => {}
+        }
+    }
+
+    fn set_private_attributes(&mut self, names: Vec<String>) {
+        let old_names = std::mem::replace(&mut self.private_attributes, names);
+        let old_mask = AttributeMask::new(&old_names, AttributeAccess::Public);
+        let mask = AttributeMask::new(&self.private_attributes, AttributeAccess::Public);
+        if TextIndex::ATTRIBUTES
+            .iter()
+            .all(|name| mask.is_visible(name) == old_mask.is_visible(name))
+        {
+            return;
+        }
+        for (at, entry) in (0..).zip(&self.entries) {
+            let Some(entry) = entry else { continue };
+            self.texts.set_item(at, Some(&mask.mask_texts(&entry.metadata)));
         }
     }
 
@@ -183,7 +208,8 @@ impl CatalogState {
         }
         old.into_iter().for_each(|old| self.unindex_item(at, old));
         new.into_iter().for_each(|new| self.index_item(at, new));
-        self.texts.set_item(at, new);
+        let mask = AttributeMask::new(&self.private_attributes, AttributeAccess::Public);
+        self.texts.set_item(at, new.map(|item| mask.mask_texts(item)).as_deref());
     }
 
     fn update_skus(&mut self, at: RowId, old: &[ItemId], new: &[ItemId]) {

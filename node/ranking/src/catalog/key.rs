@@ -18,6 +18,8 @@ pub(super) enum CatalogKey<'a> {
     Space,
     /// `g` -> `GenerationManifest`: the latest generation of the index.
     Generation,
+    /// `p` -> `PrivateAttributesRow`
+    PrivateAttributes,
 }
 
 impl<'a> CatalogKey<'a> {
@@ -30,6 +32,7 @@ impl<'a> CatalogKey<'a> {
             Self::DomainKey(domain) => (b"d", domain),
             Self::Space => (b"s", ""),
             Self::Generation => (b"g", ""),
+            Self::PrivateAttributes => (b"p", ""),
         };
         [kind, name.as_bytes()].concat()
     }
@@ -44,6 +47,7 @@ impl<'a> CatalogKey<'a> {
             (b'd', domain) => Some(Self::DomainKey(domain)),
             (b's', "") => Some(Self::Space),
             (b'g', "") => Some(Self::Generation),
+            (b'p', "") => Some(Self::PrivateAttributes),
             _ => None,
         }
     }
@@ -63,7 +67,8 @@ mod tests {
             CatalogKey::NamedRow(_) => Some(CatalogKey::DomainKey(name)),
             CatalogKey::DomainKey(_) => Some(CatalogKey::Space),
             CatalogKey::Space => Some(CatalogKey::Generation),
-            CatalogKey::Generation => None,
+            CatalogKey::Generation => Some(CatalogKey::PrivateAttributes),
+            CatalogKey::PrivateAttributes => None,
         }
     }
 

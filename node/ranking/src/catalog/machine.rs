@@ -1,4 +1,4 @@
-//! The state machine of the catalog: it changes items, named rows and the vector space.
+//! The state machine of the catalog: it changes items, named rows, private attributes and the vector space.
 
 use std::sync::Arc;
 
@@ -137,6 +137,12 @@ impl StateMachine for CatalogMachine {
                 None => refused_outcome("the row has no definition"),
             },
             Ok((Command::DeleteNamedRow(name), _)) => set_named_row(&name, None, view),
+            Ok((Command::PutPrivateAttributes(row), _)) => {
+                match view.put(&CatalogKey::PrivateAttributes.to_bytes(), row.encode_to_vec()) {
+                    Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
+                    Err(refusal) => refused_outcome(&refusal.to_string()),
+                }
+            }
             Ok((Command::HideItem(hide), _)) => hide_item(&hide, view),
             Ok((Command::ResizeVectors(dimensions), _)) => resize_vectors(dimensions, view),
             Ok((Command::DeleteItem(delete), _)) => delete_item(&delete.item, view),

@@ -1,5 +1,6 @@
 //! The item catalog: its replicated rows, and its copy in each node's memory.
 
+mod attribute_mask;
 mod binding;
 mod columns;
 pub mod domain_keys;
@@ -17,6 +18,7 @@ mod skus;
 mod vector_mean;
 mod view;
 
+pub use attribute_mask::AttributeMask;
 pub use binding::RowBinding;
 pub use columns::{AttributeCounts, PassingRows};
 pub use index_manifest::check_catalog_proposal;

@@ -2,12 +2,14 @@
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::BODY_BYTES_MAX;
-use bailiwick_proto::store::{ItemRow, NamedRowRow};
+use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow};
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use prost::Message;
 
+use super::AttributeMask;
 use super::domain_keys::decode_sku_owner;
 use super::key::CatalogKey;
 use super::rows::row_to_item;
@@ -25,15 +27,28 @@ fn read_row<M: Message + Default>(
 ///
 /// # Errors
 /// A [`StoreError`] if the rows can't be read.
-pub fn read_item(reader: &StateReader, id: &ItemId) -> Result<Option<v1::Item>, StoreError> {
+pub fn read_item(
+    reader: &StateReader,
+    id: &ItemId,
+    access: AttributeAccess,
+) -> Result<Option<v1::Item>, StoreError> {
     let owner = reader
         .get(&CatalogKey::SkuOwner(id.as_str()).to_bytes())?
         .and_then(|row| decode_sku_owner(&row));
     let id = owner.as_deref().unwrap_or(id.as_str());
-    Ok(read_row(reader, &CatalogKey::Item(id).to_bytes())?.map(row_to_item))
+    let row = read_row(reader, &CatalogKey::Item(id).to_bytes())?;
+    // The list is read second, so it covers a value that was uploaded right after its name became private.
+    let private = read_private_attributes(reader)?;
+    Ok(row.map(|row| row_to_item(AttributeMask::new(&private, access).mask_row(row))))
 }
 
-/// Reads the next items in the order of their ids, without their vectors.
+/// Reads the names of the private attributes.
+pub fn read_private_attributes(reader: &StateReader) -> Result<Vec<String>, StoreError> {
+    let row = read_row::<PrivateAttributesRow>(reader, &CatalogKey::PrivateAttributes.to_bytes())?;
+    Ok(row.unwrap_or_default().names)
+}
+
+/// Reads the next items in the order of their ids, with their private attributes and without their vectors.
 pub fn list_items(reader: &StateReader, after: &str) -> Result<v1::ListItemsResponse, StoreError> {
     let rows = reader.scan_prefix(
         &CatalogKey::Item("").to_bytes(),

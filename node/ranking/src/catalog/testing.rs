@@ -7,7 +7,7 @@ use bailiwick_core::ranking::{ItemLookup as _, RowId};
 use bailiwick_proto::store::catalog_command::Change as Command;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PatchItems, PutItems};
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::{validate_item, validate_patch};
+use bailiwick_proto::validate::{AttributeAccess, validate_item, validate_patch};
 use bailiwick_raft::store::machine::{StateChange, StateMachine as _};
 use bailiwick_testkit::replica::BareReplica;
 use prost::Message as _;
@@ -60,7 +60,12 @@ impl CatalogReplica {
 
     pub(crate) fn read_item(&self, id: &str) -> serde_json::Value {
         serde_json::json!(
-            super::read::read_item(&self.group.reader(), &id.parse().unwrap()).unwrap()
+            super::read::read_item(
+                &self.group.reader(),
+                &id.parse().unwrap(),
+                AttributeAccess::Public
+            )
+            .unwrap()
         )
     }
 

@@ -11,7 +11,7 @@ use bailiwick_core::ranking::{AttributeFilter, ItemLookup, ItemMetadata, RowId};
 use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::GenerationManifest;
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::{NamedRow, validate_item};
+use bailiwick_proto::validate::{AttributeAccess, NamedRow, validate_item};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bailiwick_raft::store::priority::assert_foreground;
@@ -22,7 +22,7 @@ use super::inner::{CatalogState, NEVER_OPEN, date_row};
 use super::key::CatalogKey;
 use super::recency::date_for_recency;
 use super::rows;
-use super::{AttributeCounts, PassingRows, RowBinding};
+use super::{AttributeCounts, AttributeMask, PassingRows, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
 /// The number of rows read at a time when the catalog is loaded.
@@ -116,6 +116,7 @@ impl ItemCatalog {
         let kinds = [
             CatalogKey::Space,
             CatalogKey::Generation,
+            CatalogKey::PrivateAttributes,
             CatalogKey::Item(""),
             CatalogKey::NamedRow(""),
         ];
@@ -220,14 +221,24 @@ impl CatalogView<'_> {
         (!self.is_sensitive(row)).then_some(kind)
     }
 
-    /// Returns how many items have an attribute.
-    pub fn count_values(&self, attribute: &str) -> AttributeCounts {
-        self.0.columns.count_values(attribute)
+    /// Returns the mask through which a caller reads attributes.
+    pub fn attribute_mask(&self, access: AttributeAccess) -> AttributeMask<'_> {
+        AttributeMask::new(&self.0.private_attributes, access)
     }
 
-    /// Returns the names that a filter can use.
-    pub fn attribute_names(&self) -> impl Iterator<Item = &str> {
-        self.0.columns.list_names()
+    /// Returns how many items have an attribute, as a caller sees them.
+    pub fn count_values(&self, attribute: &str, access: AttributeAccess) -> AttributeCounts {
+        if self.attribute_mask(access).is_visible(attribute) {
+            self.0.columns.count_values(attribute)
+        } else {
+            AttributeCounts::default()
+        }
+    }
+
+    /// Returns the names that a caller's filter can use.
+    pub fn attribute_names(&self, access: AttributeAccess) -> impl Iterator<Item = &str> {
+        let mask = self.attribute_mask(access);
+        self.0.columns.list_names().filter(move |name| mask.is_visible(name))
     }
 
     /// Returns the rows of recommendations that the operator has defined.
@@ -353,6 +364,9 @@ mod tests {
         let reader = BareReplica::new(&GroupId::Catalog(0)).into_broken_reader();
         assert!(catalog.reload(&reader, 2).is_err());
         assert_eq!(catalog.view().len(), 1);
-        assert!(crate::catalog::read::read_item(&reader, &"a".parse().unwrap()).is_err());
+        assert!(
+            crate::catalog::read::read_item(&reader, &"a".parse().unwrap(), AttributeAccess::Full)
+                .is_err()
+        );
     }
 }

@@ -1,7 +1,5 @@
 //! Explanations of a slate: the items in the answer, and for each item the signals that brought it.
 
-use std::collections::BTreeSet;
-
 use bailiwick_core::policy::{ClosedEnum as _, Signal};
 use bailiwick_core::ranking::{
     AttributeRef, BlendPart, ExplorationOptions, ExploredRow, ItemLookup, ItemMetadata, Occasion,
@@ -10,10 +8,12 @@ use bailiwick_core::ranking::{
 use bailiwick_languages::TextCatalog;
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::RecommendQuery;
 
 use super::UserHistory;
 use super::reasons::{SIMILAR_TO, choose_key_with_title, choose_key_without_title};
 use super::source_table::{self, FitKind};
+use crate::catalog::CatalogView;
 
 /// The choice whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,14 +27,16 @@ pub enum HistoryDisclosure {
 /// Converts the items of a slate to protobuf, for the answer. `history` is the one that they were ranked by.
 pub fn items_to_proto(
     ranking: &RankingResult,
-    catalog: &dyn ItemLookup,
+    catalog: &CatalogView<'_>,
     history: &UserHistory,
     disclosure: HistoryDisclosure,
-    include: &BTreeSet<String>,
+    query: &RecommendQuery,
     texts: &TextCatalog,
 ) -> Vec<v1::RankedItem> {
+    let mask = catalog.attribute_mask(query.attribute_access);
+    let include = Vec::from_iter(query.include.iter().filter(|name| mask.is_visible(name)));
     let explainer = SlateExplainer { catalog, history, disclosure, texts };
-    ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, include)).collect()
+    ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, &include)).collect()
 }
 
 /// A reason before its text is written.
@@ -71,11 +73,7 @@ struct SlateExplainer<'a> {
 }
 
 impl SlateExplainer<'_> {
-    fn item_to_proto(
-        &self,
-        item: &ScoredItem,
-        include: &BTreeSet<String>,
-    ) -> Option<v1::RankedItem> {
+    fn item_to_proto(&self, item: &ScoredItem, include: &[&String]) -> Option<v1::RankedItem> {
         let metadata = self.catalog.metadata(item.row)?;
         let is_reason = |(score, share): &&(SourceScore, f32)| {
             ScoredItem::is_reason(*share, item.score)
@@ -94,7 +92,7 @@ impl SlateExplainer<'_> {
         let title = metadata.title.clone();
         let attributes = include
             .iter()
-            .filter_map(|name| Some((name.clone(), find_included(metadata, name)?.into())));
+            .filter_map(|&name| Some((name.clone(), find_included(metadata, name)?.into())));
         Some(v1::RankedItem {
             item: metadata.id.as_str().into(),
             score,

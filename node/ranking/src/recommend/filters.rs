@@ -26,8 +26,9 @@ pub(super) fn find_passing_rows(
     let category = if is_narrowed { query.category.as_ref() } else { None };
     let category =
         category.map(|name| AttributeCondition::from_any("category", vec![name.clone()]));
-    let conditions =
-        query.filter.conditions().chain(row.definition.filter.conditions.iter().cloned());
+    let mask = catalog.attribute_mask(query.attribute_access);
+    let asked = query.filter.conditions().map(|condition| mask.mask_condition(condition));
+    let conditions = asked.chain(row.definition.filter.conditions.iter().cloned());
     let filter = AttributeFilter { conditions: conditions.chain(category).collect() };
     let passing = (!filter.conditions.is_empty()).then(|| catalog.find_passing(filter));
     let Some(candidates) = &query.candidates else { return passing };

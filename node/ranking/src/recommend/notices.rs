@@ -40,10 +40,6 @@ pub fn check_against_catalog(
     Ok(())
 }
 
-fn is_unknown(name: &str, catalog: &CatalogView<'_>) -> bool {
-    !ItemMetadata::FIELD_NAMES.contains(&name) && catalog.count_values(name).items == 0
-}
-
 /// Returns whether a row that rests on other people has no item from them. A filter may be the cause, so `for_you` says
 /// so only without one.
 fn lacks_users(request: &RecommendationInput<'_>, kind: RowKind, ranking: &RankingResult) -> bool {
@@ -134,19 +130,24 @@ pub fn list_notices(
             "too few orders have any of these items together with those in view".into(),
         );
     }
-    let conditions = || query.filter.attributes.iter().chain(&row.definition.filter.conditions);
+    let access = query.attribute_access;
+    let mask = catalog.attribute_mask(access);
+    let of_row = row.definition.filter.conditions.iter().filter(|own| mask.is_visible(&own.name));
+    let conditions = || query.filter.attributes.iter().chain(of_row.clone());
+    let is_unknown = |name: &str| {
+        !ItemMetadata::FIELD_NAMES.contains(&name) && catalog.count_values(name, access).items == 0
+    };
     let included = query.include.iter().filter(|name| *name != "description");
-    for name in
-        included.chain(conditions().map(|own| &own.name)).filter(|name| is_unknown(name, catalog))
-    {
-        let known = Vec::from_iter(catalog.attribute_names().take(LISTED_NAMES_MAX)).join(", ");
+    for name in included.chain(conditions().map(|own| &own.name)).filter(|name| is_unknown(name)) {
+        let known =
+            Vec::from_iter(catalog.attribute_names(access).take(LISTED_NAMES_MAX)).join(", ");
         add(
             "unknown_attribute",
             format!("no item has the attribute `{name}`; the catalog has: {known}"),
         );
     }
     for name in conditions().filter(|own| own.range.is_some()).map(|own| &own.name) {
-        let counts = catalog.count_values(name);
+        let counts = catalog.count_values(name, access);
         if counts.items > counts.numbers {
             let texts = counts.items - counts.numbers;
             add(

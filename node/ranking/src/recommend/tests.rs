@@ -41,6 +41,7 @@ mod filters;
 mod kept;
 mod next_item;
 mod orders;
+mod private_attributes;
 mod rare_items;
 mod rows;
 mod sources;
@@ -250,7 +251,7 @@ fn an_item_without_vectors_is_in_the_lists() {
             &catalog,
             &history,
             disclosure,
-            &BTreeSet::new(),
+            &validate::validate_recommend_request(Default::default()).unwrap(),
             &TextCatalog::default(),
         )[0];
         assert_eq!((shown.item.as_str(), shown.why[0].from.as_deref()), ("0005", from));

@@ -150,6 +150,7 @@ impl RecommendService {
         }
         let asked = self.is_exploration_enabled().then(|| request.clone());
         let mut query = validate::validate_recommend_request(request)?;
+        query.attribute_access = caller.attribute_access();
         if self.context.require_policy_lease().is_ok() {
             self.revisions.wait_for(query.revision.as_deref()).await?;
         } else {
@@ -305,8 +306,7 @@ impl RecommendService {
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
         let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
         let texts = self.load_list_texts(query);
-        let explain =
-            || items_to_proto(&ranking, &catalog, &history, disclosure, &query.include, &texts);
+        let explain = || items_to_proto(&ranking, &catalog, &history, disclosure, query, &texts);
         let answer = v1::RecommendResponse {
             expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
             items: meter.run_stage(RequestStage::Explain, explain),

@@ -151,7 +151,7 @@ impl UserAccess {
     }
 
     /// Returns the domain of the caller's home, if the law names one and the cluster has it.
-    pub(super) fn find_home_domain(
+    pub(in crate::service) fn find_home_domain(
         &self,
         caller: &VerifiedCaller,
     ) -> Result<Option<DomainId>, Failure> {

@@ -76,7 +76,7 @@ fn on_the_first_day_an_item_finds_its_kin_and_a_guest_gets_no_alphabet() {
         &view,
         &history,
         HistoryDisclosure::Named,
-        &BTreeSet::new(),
+        &validate::validate_recommend_request(Default::default()).unwrap(),
         &TextCatalog::default(),
     );
     assert!(shown.iter().all(|item| item.why[0].key == "catalog"), "no editor chose them");

@@ -69,14 +69,8 @@ fn ask(disclosure: HistoryDisclosure, asked: Value) -> Vec<String> {
         ..request(&decision, &query, &location, &history, &[], 0)
     };
     let ranking = recommend_items(&request, &catalog);
-    let items = items_to_proto(
-        &ranking,
-        &catalog,
-        &history,
-        disclosure,
-        &query.include,
-        &TextCatalog::default(),
-    );
+    let items =
+        items_to_proto(&ranking, &catalog, &history, disclosure, &query, &TextCatalog::default());
     let notices = list_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key);
     items.iter().map(|item| format!("{}:{}", item.item, item.why[0].key)).chain(notices).collect()
 }

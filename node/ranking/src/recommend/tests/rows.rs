@@ -55,7 +55,7 @@ fn ask_as(
         &catalog,
         history,
         request.disclosure,
-        &query.include,
+        &query,
         &TextCatalog::default(),
     );
     (

@@ -67,7 +67,7 @@ fn what_chance_brings_passes_every_filter() {
             &catalog,
             &history,
             HistoryDisclosure::Named,
-            &query.include,
+            &query,
             &TextCatalog::default(),
         );
         for known in &logged {
