@@ -1,7 +1,7 @@
 //! Erases a user, and reports the progress of the erasure on every node of the domain.
 //!
-//! The report of an erasure names no user. Its id is returned once. The row is stored under a hash of the id, and
-//! holds a hash of id and user together. So a reader must have the id and be the user. Neither disk nor log reveals
+//! The report of an erasure names no user. The row is stored under a hash of its id, and holds a hash of id and user
+//! together. So a reader must be the user and have the id, or name the user at the desk. Neither disk nor log reveals
 //! the id.
 //!
 //! The id is a keyed hash of the user and the time of the request. So a request that a router sends twice gets
