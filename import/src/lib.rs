@@ -25,11 +25,11 @@ mod report;
 pub mod text;
 mod values;
 
-pub use columns::{ColumnChoice, ColumnRole, Interpretation};
+pub use columns::{ColumnChoice, ColumnRole, FileContent, Interpretation};
 pub use error::ReadError;
 pub use events::{EventFile, EventOptions, EventRow, RatingScale};
 pub use feed::{FeedError, FeedLimits};
-pub use formats::SmallTable;
+pub use formats::{FilePreview, RemoteFile, SmallTable};
 pub use items::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE, SkuRow, VariantIndex};
 pub use options::ReadOptions;
 pub use progress::ReadProgress;

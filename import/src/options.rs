@@ -7,7 +7,7 @@ use encoding_rs::Encoding;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::{ColumnChoice, ColumnRole, DateOrder, ReadProgress};
+use crate::{ColumnChoice, ColumnRole, DateOrder, ReadProgress, RemoteFile};
 
 /// The options for files of events and of items. By default the file decides.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +28,8 @@ pub struct ReadOptions {
     pub now: Option<Timestamp>,
     /// The copy of a feed. It is read in place of the path.
     pub download: Option<Arc<File>>,
+    /// The file of an upload. It is read in place of the path.
+    pub remote: Option<RemoteFile>,
     /// The counter that shows how far the reader is.
     pub progress: ReadProgress,
 }

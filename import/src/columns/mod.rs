@@ -7,8 +7,7 @@ mod role;
 mod vocabulary;
 
 pub(crate) use names::{count_known_names, fold_name, is_list_of_events};
-pub(crate) use role::FileContent;
-pub use role::{ColumnChoice, ColumnRole};
+pub use role::{ColumnChoice, ColumnRole, FileContent};
 pub(crate) use vocabulary::{COLORS, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES, VAGUE_TOTALS};
 
 use std::cmp::Reverse;
@@ -223,6 +222,13 @@ impl ColumnMap {
         });
         Interpretation { format: table.format.clone(), columns: columns.collect(), notes }
     }
+}
+
+/// Returns the roles that files with this content know.
+pub(crate) fn list_roles(content: FileContent) -> Vec<ColumnRole> {
+    let is_known =
+        |role: &ColumnRole| select_vocabulary(content).iter().any(|(own, _)| own == role);
+    ColumnRole::ALL.iter().copied().filter(is_known).collect()
 }
 
 fn find_column(table: &Table, name: &str) -> Result<usize, ReadError> {

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 /// The things that the rows of a file stand for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FileContent {
+pub enum FileContent {
     Events,
     Items,
 }
@@ -18,7 +18,14 @@ macro_rules! column_roles {
         }
 
         impl ColumnRole {
-            const ALL: &[Self] = &[$(Self::$role,)*];
+            pub(super) const ALL: &[Self] = &[$(Self::$role,)*];
+
+            /// Returns the meaning as a sentence.
+            pub fn describe_meaning(self) -> &'static str {
+                match self {
+                    $(Self::$role => $doc,)*
+                }
+            }
 
             /// Returns the name that `--column` takes.
             pub fn as_str(self) -> &'static str {
@@ -31,7 +38,7 @@ macro_rules! column_roles {
 }
 
 column_roles! {
-    Person "person" "The person's `sub`.",
+    Person "person" "The id by which the shop's login knows the person.",
     Item "item" "The item's id.",
     Title "title" "The item's title.",
     Kind "kind" "The kind of an event.",

@@ -8,6 +8,8 @@ mod json_splitter;
 mod nested;
 #[cfg(feature = "parquet")]
 mod parquet;
+mod preview;
+mod remote;
 mod small_table;
 mod workbook;
 mod xml;
@@ -19,6 +21,8 @@ use csv::StringRecord;
 
 use self::input::InputFile;
 use self::nested::open_nested;
+pub use self::preview::FilePreview;
+pub use self::remote::RemoteFile;
 pub use self::small_table::SmallTable;
 use crate::columns::FileContent;
 use crate::text::Container;

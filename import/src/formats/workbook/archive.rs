@@ -12,11 +12,12 @@ use crate::text::{UNPACKED_BYTES_FREE, UNPACKED_RATIO_MAX};
 const LOADED_BYTES_FREE: u64 = 32 << 20;
 const LOADED_RATIO_MAX: u64 = 20;
 
-/// Checks the declared sizes. The zip crate fails when a part outgrows its own.
+/// Checks the declared sizes, and returns their sum. The zip crate fails when a part outgrows its own.
 pub(super) fn check_sizes(
     archive: &mut ZipArchive<impl Read + Seek>,
     file_bytes: u64,
-) -> Result<(), ReadError> {
+) -> Result<u64, ReadError> {
+    let mut unpacked_bytes = 0_u64;
     let mut bytes_left = file_bytes;
     let mut excess = 0_u64;
     for at in 0..archive.len() {
@@ -25,6 +26,7 @@ pub(super) fn check_sizes(
         let packed = part.compressed_size();
         bytes_left = bytes_left.checked_sub(packed).ok_or(UNREADABLE)?;
         excess = excess.saturating_add(part.size().saturating_sub(packed * UNPACKED_RATIO_MAX));
+        unpacked_bytes = unpacked_bytes.saturating_add(part.size());
         let is_loaded = ["sharedstrings", "styles"].iter().any(|x| name.to_lowercase().contains(x));
         if excess > UNPACKED_BYTES_FREE
             || is_loaded && part.size() > LOADED_BYTES_FREE + packed * LOADED_RATIO_MAX
@@ -35,5 +37,5 @@ pub(super) fn check_sizes(
             });
         }
     }
-    Ok(())
+    Ok(unpacked_bytes)
 }

@@ -8,8 +8,7 @@ mod xls;
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
-use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, Seek as _, SeekFrom};
 use std::iter::from_fn;
 use std::ops::ControlFlow;
 
@@ -21,7 +20,7 @@ use self::cells::CellBlock;
 pub(super) use self::rows::{COLUMNS_MAX, weigh_row};
 use self::rows::{RowAssembler, SheetVisitor};
 use super::header::{HEAD_ROWS, guess_header};
-use super::input::InputFile;
+use super::input::{InputFile, SeekableBytes};
 use super::{RowSource, RowVisitor, Table, continue_if, list_names};
 use crate::columns::FileContent;
 use crate::text::LINE_BYTES_MAX;
@@ -46,8 +45,8 @@ pub(super) struct Workbook {
 }
 
 enum CellSource {
-    Xlsx(Box<Xlsx<BufReader<File>>>),
-    Xlsb(Box<Xlsb<BufReader<File>>>),
+    Xlsx(Box<Xlsx<BufReader<Box<dyn SeekableBytes>>>>),
+    Xlsb(Box<Xlsb<BufReader<Box<dyn SeekableBytes>>>>),
     Loaded(Vec<Vec<CellBlock<'static>>>),
 }
 
@@ -98,14 +97,14 @@ impl RowSource for SheetRows {
 
 impl Workbook {
     pub(super) fn open(input: &InputFile) -> Result<Self, ReadError> {
-        let file_bytes = input.rewind_file()?.metadata()?.len();
-        let reopen = || input.rewind_file().map(BufReader::new);
+        let file_bytes = input.open_bytes()?.seek(SeekFrom::End(0))?;
+        let reopen = || input.open_bytes().map(BufReader::new);
         let loaded = |(sheets, cells): LoadedSheets| (sheets, CellSource::Loaded(cells));
         let (sheets, cells) = if let Some(sheets) = xls::load_sheets(reopen()?)? {
             loaded(sheets)
         } else {
             let mut archive = ZipArchive::new(reopen()?).map_err(|_| UNREADABLE)?;
-            archive::check_sizes(&mut archive, file_bytes)?;
+            input.check_unpacked_size(archive::check_sizes(&mut archive, file_bytes)?)?;
             if let Some(sheets) = ods::load_sheets(&mut archive)? {
                 loaded(sheets)
             } else if let Ok(xlsx) = Xlsx::new(reopen()?)
