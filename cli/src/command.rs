@@ -81,6 +81,7 @@ enum CliCommand {
 pub fn main() -> ExitCode {
     crate::allocator::configure_purge();
     crate::open_files::raise_limit();
+    bailiwick_router::install_importer(crate::import::import_upload);
     let Cli { command, log_format } = Cli::parse();
     let is_server =
         matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_))

@@ -6,6 +6,7 @@ import { ProductsPage } from "./products.js";
 import { startShopForm } from "./shop-form.js";
 import { startRegulator } from "./regulator.js";
 import { forgetKey, openKey, signForm } from "./signing.js";
+import { startUploads } from "./upload.js";
 
 const TYPING_PAUSE_MS = 250;
 const POLL_PAUSE_MS = 500;
@@ -19,16 +20,21 @@ const session = JSON.parse(find("#session").dataset.session);
 /** The editor's text is kept under this name, so that it outlasts a reload or a new login. */
 const unsavedName = `${session.account} ${location.search}`;
 
-/** Gets a path, or sends a message to it. Throws the router's own words, with the status, if it refuses. */
-async function callRouter(path, message, method = message === undefined ? "GET" : "POST") {
-  const headers = { "content-type": "application/json", "x-csrf-token": session.csrfToken };
-  const response = await fetch(path, { method, headers, body: JSON.stringify(message) }).catch((cause) => {
+/** Returns the router's response. Throws the router's own words, with the status, if it refuses. */
+async function fetchRouter(path, options) {
+  const headers = { "content-type": "application/json", "x-csrf-token": session.csrfToken, ...options.headers };
+  const response = await fetch(path, { ...options, headers }).catch((cause) => {
     throw new Error("The router does not answer. Reload the page before you repeat a step.", { cause });
   });
-  const text = await response.text();
   if (response.status === 413) throw new Error("The file is too large for a pack.");
-  if (response.ok) return text;
+  if (response.ok) return response;
+  const text = await response.text();
   throw Object.assign(new Error(parsePage(text).querySelector("#problem")?.textContent ?? text), { status: response.status });
+}
+
+/** Gets a path, or sends a message to it. Returns the answer's text. */
+async function callRouter(path, message, method = message === undefined ? "GET" : "POST") {
+  return (await fetchRouter(path, { method, body: JSON.stringify(message) })).text();
 }
 
 /** Returns a function that fills `target` from the router. A late answer never replaces a newer one. */
@@ -179,6 +185,7 @@ if (find("#products")) new ProductsPage(callRouter).start();
 if (find("#shop-form")) startShopForm(find("#shop-form"), callRouter);
 if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#sign-report")) startRegulator(find("#sign-report"), { callRouter, parsePage });
+if (find("#upload")) startUploads({ fetchRouter, parsePage });
 if (find("#trial")) startTrial(find("#trial"));
 if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);
 if (find("[data-changes-at]")) watchChange(find("[data-changes-at]").dataset.changesAt).catch(showNotice);

@@ -28,6 +28,8 @@ pub(crate) const REFERENCE_SCRIPT: Asset = embed!("reference.js", "text/javascri
 pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript");
 pub(crate) const MY_DATA_SCRIPT: Asset = embed!("my-data.js", "text/javascript");
 const DESK_SCRIPT: Asset = embed!("desk.js", "text/javascript");
+const UPLOAD_SCRIPT: Asset = embed!("upload.js", "text/javascript");
+const TRANSFER_SCRIPT: Asset = embed!("file-transfer.js", "text/javascript");
 const DOWNLOAD_SCRIPT: Asset = embed!("download.js", "text/javascript");
 const ELEMENTS_SCRIPT: Asset = embed!("elements.js", "text/javascript");
 const PRODUCTS_SCRIPT: Asset = embed!("products.js", "text/javascript");
@@ -40,7 +42,7 @@ const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 15] = [
+pub const ASSETS: [Asset; 17] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
@@ -50,6 +52,8 @@ pub const ASSETS: [Asset; 15] = [
     REGULATOR_SCRIPT,
     MY_DATA_SCRIPT,
     DESK_SCRIPT,
+    UPLOAD_SCRIPT,
+    TRANSFER_SCRIPT,
     DOWNLOAD_SCRIPT,
     ELEMENTS_SCRIPT,
     PRODUCTS_SCRIPT,

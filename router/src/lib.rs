@@ -40,6 +40,9 @@ pub use certificates::RouterCertificates;
 pub use config::console::{ConsoleConfig, RawConsole};
 pub use config::network;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
+pub use console::upload::{
+    UploadHost, UploadOption, UploadProgress, UploadRequest, install_importer,
+};
 pub use http::{openapi, pages};
 pub use state::RouterParts;
 pub use topology::{NodeConnector, NodesFile};

@@ -83,8 +83,8 @@ class ServeStory(unittest.TestCase):
         handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
         browser = urllib.request.build_opener(*handlers)
         with browser.open(link) as first:
-            console = first.url
-        for page in ("cluster", "products", "v1/items", "report", "requests", "audit"):
+            console = first.url.removesuffix("/upload")
+        for page in ("cluster", "upload", "products", "v1/items", "report", "requests", "audit"):
             with browser.open(f"{console}/{page}") as answer:
                 self.assertNotRegex(answer.read().decode(), "bwk_|lacks the scope")
         self.assertEqual(call(link)[0], 401, "a link works once")

@@ -14,6 +14,7 @@ use jiff::tz::TimeZone;
 
 use super::error::ImportError;
 use super::feed::fetch_feed;
+use super::upload::UploadBrowser;
 
 const TOKEN_HELP: &str = "Token with the scope `import` for events, or `items:write` for items. Give one for each domain. \
     A development cluster needs none";
@@ -76,6 +77,9 @@ pub(crate) struct FileArgs {
     pub(super) from_line: u64,
     #[command(flatten)]
     pub(super) cluster: RouterArgs,
+    /// The browser of an upload. It replaces the disk, the terminal and the flags of the cluster.
+    #[arg(skip)]
+    pub(super) browser: Option<UploadBrowser>,
 }
 
 /// The arguments for a file of events.
@@ -130,7 +134,8 @@ impl FileArgs {
         Ok(ReadOptions {
             encoding: self.encoding,
             date_order: self.dates,
-            download: fetch_feed(file)?,
+            download: if self.browser.is_none() { fetch_feed(file)? } else { None },
+            remote: self.browser.as_ref().map(UploadBrowser::open_upload),
             ..ReadOptions::default()
         })
     }

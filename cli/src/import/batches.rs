@@ -2,9 +2,10 @@
 
 use std::ops::ControlFlow;
 
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 use tokio_util::sync::CancellationToken;
 
+use super::args::FileArgs;
 use super::error::{ImportError, ResumePoint};
 
 /// The receiver of batches. Each row comes with its line.
@@ -26,24 +27,38 @@ pub(super) trait BatchSink {
 }
 
 pub(super) struct BatchSender<S: BatchSink> {
-    runtime: Runtime,
+    runtime: Handle,
     stop: CancellationToken,
     sink: S,
     first_line: u64,
     rows: Vec<(u64, S::Row)>,
+    /// The command's own runtime. An upload uses the router's.
+    _own_runtime: Option<Runtime>,
 }
 
 impl<S: BatchSink> BatchSender<S> {
-    /// Connects the sink. Rows before `first_line` will be skipped.
+    /// Connects the sink. Rows before `--from-line` will be skipped.
     pub(super) fn start(
         connect: impl Future<Output = Result<S, ImportError>>,
-        first_line: u64,
+        args: &FileArgs,
     ) -> Result<Self, ImportError> {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let build_runtime =
+            || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let own_runtime = args.browser.is_none().then(build_runtime).transpose()?;
+        let runtime = own_runtime.as_ref().map_or_else(Handle::current, |own| own.handle().clone());
         let sink = runtime.block_on(connect)?;
-        let stop = runtime.block_on(async { bailiwick_base::signal::shutdown_token() })?;
-        Ok(Self { runtime, stop, sink, first_line, rows: Vec::new() })
+        let stop = match &own_runtime {
+            Some(own) => own.block_on(async { bailiwick_base::signal::shutdown_token() })?,
+            None => CancellationToken::new(),
+        };
+        Ok(Self {
+            runtime,
+            stop,
+            sink,
+            first_line: args.from_line,
+            rows: Vec::new(),
+            _own_runtime: own_runtime,
+        })
     }
 
     pub(super) fn add_row(&mut self, line: u64, row: S::Row) -> Result<(), ImportError> {

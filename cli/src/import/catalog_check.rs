@@ -16,6 +16,7 @@ use super::retrying_client::RetryingClient;
 /// The most items that are looked up for a warning. They show whether two exports use the same ids.
 const CHECKED_ITEMS_MAX: usize = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
+const SKU_ADVICE: &str = " If the ids are SKUs, name the product export with --items.";
 const FEE_REASON: &str =
     "the item seems to be postage or a fee, and is not added; `import items` adds any item";
 
@@ -101,7 +102,8 @@ impl CatalogCheck {
             .concat(),
             (None, Some(line)) => vec![format!(
                 "{missing} of {checked} checked items are in no catalog, the first in line {line}. They are never recommended. \
-                Run `import items`, or repeat this with --add-items. If the ids are SKUs, name the product export with --items."
+                Run `import items`, or repeat this with --add-items.{}",
+                if self.router.is_upload() { "" } else { SKU_ADVICE }
             )],
             (None, None) => Vec::new(),
         }

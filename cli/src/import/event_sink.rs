@@ -51,7 +51,8 @@ impl EventSink {
         if args.from_part > part_count {
             return Err(ImportError::NoSuchPart(part_count));
         }
-        let spool = (part_count > 1).then(|| EventSpool::new(part_count, args.from_part));
+        let spool = (part_count > 1)
+            .then(|| EventSpool::new(part_count, args.from_part, args.common.browser.as_ref()));
         let spool = spool.transpose().map_err(ImportError::Spool)?;
         let mut homes = HomeDirectory::connect(&clients).await?;
         if let Some(home) = &args.home {

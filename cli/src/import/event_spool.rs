@@ -4,11 +4,13 @@
 //! the fewer meet in one batch. Without parts, ten times the people would take far more than ten times as long.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Seek as _, Write};
 
 use bailiwick_proto::v1;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
+
+use super::upload::UploadBrowser;
 
 /// The most parts. Each is an open file, and many systems allow a process 1,024.
 const PARTS_MAX: u64 = 512;
@@ -21,16 +23,29 @@ pub(super) fn name_buyer(event: &v1::ImportedEvent) -> [&str; 2] {
     [event.person.as_str(), if event.person.is_empty() { event.order() } else { "" }]
 }
 
-/// The parts that are still to be sent, in temporary files without names.
+/// The bytes of a part. They are written once, and then read once.
+pub(super) trait SpoolFile: Write {
+    fn into_reader(self: Box<Self>) -> io::Result<Box<dyn Read>>;
+}
+
+impl SpoolFile for BufWriter<File> {
+    fn into_reader(self: Box<Self>) -> io::Result<Box<dyn Read>> {
+        let mut file = self.into_inner()?;
+        file.rewind()?;
+        Ok(Box::new(file))
+    }
+}
+
+/// The parts that are still to be sent: in temporary files without names, or in the browser of an upload.
 pub(super) struct EventSpool {
     /// The parts by their number from 1. Those that were sent, in this run or an earlier one, are `None`.
-    parts: Vec<Option<BufWriter<File>>>,
+    parts: Vec<Option<Box<dyn SpoolFile>>>,
 }
 
 /// The events of one part, in the order of the file.
 pub(super) struct SpoolPart {
     pub(super) number: u64,
-    reader: BufReader<File>,
+    reader: BufReader<Box<dyn Read>>,
 }
 
 impl EventSpool {
@@ -41,9 +56,19 @@ impl EventSpool {
     }
 
     /// Creates a spool that drops the rows of the parts before `first_part`.
-    pub(super) fn new(part_count: u64, first_part: u64) -> io::Result<Self> {
-        let create = |number| (number >= first_part).then(tempfile::tempfile).transpose();
-        let parts = (1..=part_count).map(|number| Ok(create(number)?.map(BufWriter::new)));
+    pub(super) fn new(
+        part_count: u64,
+        first_part: u64,
+        browser: Option<&UploadBrowser>,
+    ) -> io::Result<Self> {
+        let create_file = |number| -> io::Result<Box<dyn SpoolFile>> {
+            match browser {
+                Some(browser) => Ok(browser.create_part(number, part_count)),
+                None => Ok(Box::new(BufWriter::new(tempfile::tempfile()?))),
+            }
+        };
+        let parts = (1..=part_count)
+            .map(|number| (number >= first_part).then(|| create_file(number)).transpose());
         Ok(Self { parts: parts.collect::<io::Result<_>>()? })
     }
 
@@ -66,9 +91,7 @@ impl EventSpool {
         let Some((number, part)) = numbered.find_map(|(at, part)| Some((at, part.take()?))) else {
             return Ok(None);
         };
-        let mut file = part.into_inner()?;
-        file.rewind()?;
-        Ok(Some(SpoolPart { number, reader: BufReader::new(file) }))
+        Ok(Some(SpoolPart { number, reader: BufReader::new(part.into_reader()?) }))
     }
 }
 
@@ -111,7 +134,7 @@ mod tests {
 
     /// Returns the events of each part from `first_part` on, read in small batches.
     fn divide_events(first_part: u64) -> Vec<(u64, Vec<NumberedEvent>)> {
-        let mut spool = EventSpool::new(4, first_part).unwrap();
+        let mut spool = EventSpool::new(4, first_part, None).unwrap();
         for (line, event) in build_events() {
             spool.add_event(line, &event).unwrap();
         }

@@ -10,20 +10,19 @@ use super::batches::{BatchSender, break_on_error};
 use super::dev_variants;
 use super::error::ImportError;
 use super::event_sink::EventSink;
-use super::output::{ImportOutcome, ImportOutput, StoredEvents};
+use super::output::{FileRow, ImportOutcome, ImportOutput, StoredEvents};
 use super::progress::{create_bar, with_spinner};
 use super::retrying_client::ClusterClients;
 
 pub(super) fn import_events(
     args: &EventArgs,
-    output: &mut ImportOutput<'_>,
+    output: &mut dyn ImportOutput,
 ) -> Result<(), ImportError> {
     let common = &args.common;
-    let clients =
-        (!common.dry_run).then(|| ClusterClients::connect(&common.cluster)).transpose()?;
+    let clients = (!common.dry_run).then(|| ClusterClients::connect(common)).transpose()?;
     let options = build_options(args)?;
     let has_variants = !options.variants.is_empty();
-    let file = with_spinner(|progress| {
+    let file = with_spinner(common, |progress| {
         let read = common.prepare_file(progress)?;
         EventFile::open(&common.file, &read, options).map_err(ImportError::read_error(&common.file))
     })?;
@@ -31,8 +30,10 @@ pub(super) fn import_events(
     match clients {
         Some(clients) => send_file(&file, args, clients, output),
         None => {
-            let (mut summary, homeless) =
-                visit_events(&file, args, |row| Ok(output.show_row(&row, || format_row(&row))?))?;
+            let (mut summary, homeless) = visit_events(&file, args, |row| {
+                output.count_home(&row);
+                Ok(output.show_row(FileRow::Event(&row))?)
+            })?;
             summary.notes.extend(homeless.to_sentences());
             output.show_summary(&summary, ImportOutcome::DryRun)
         }
@@ -40,7 +41,7 @@ pub(super) fn import_events(
 }
 
 fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
-    let mut variants = dev_variants::load_variants(&args.common.cluster)?;
+    let mut variants = dev_variants::load_variants(&args.common)?;
     if let Some(path) = &args.items {
         let options = args.common.prepare_other_file(path)?;
         ItemFile::open(path, &options)
@@ -63,14 +64,19 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
 fn interpret_file(file: &EventFile, args: &EventArgs, has_variants: bool) -> Interpretation {
     let mut interpretation = file.interpretation();
     let lacks = |role| interpretation.columns.iter().all(|(found, _)| *found != role);
+    let is_upload = args.common.browser.is_some();
     let notes = [
         (
-            file.has_skus() && !has_variants,
+            file.has_skus() && !has_variants && !is_upload,
             "The items are SKUs. Those that `import items` has not stored are in no catalog: name the product export with --items.",
         ),
         (
             !file.has_homes() && args.home.is_none(),
-            "No row has a home. --home names it; else the home of a single --token holds.",
+            if is_upload {
+                "No row has a home. --home names it; else the home of your login holds."
+            } else {
+                "No row has a home. --home names it; else the home of a single --token holds."
+            },
         ),
         (
             lacks(ColumnRole::Age) && args.age.is_none(),
@@ -91,15 +97,18 @@ fn send_file(
     file: &EventFile,
     args: &EventArgs,
     clients: ClusterClients,
-    output: &mut ImportOutput<'_>,
+    output: &mut dyn ImportOutput,
 ) -> Result<(), ImportError> {
     if !file.has_homes() && args.home.is_none() && !clients.others.is_empty() {
         return Err(ImportError::NoHome);
     }
-    let bar = create_bar(file.row_count(), args.common.from_line);
+    let bar = create_bar(file.row_count(), &args.common);
     let connect = EventSink::connect(clients, args, file.row_count(), bar.clone());
-    let mut sender = BatchSender::start(connect, args.common.from_line)?;
-    let (mut summary, homeless) = visit_events(file, args, |row| sender.add_row(row.line, row))?;
+    let mut sender = BatchSender::start(connect, &args.common)?;
+    let (mut summary, homeless) = visit_events(file, args, |row| {
+        output.count_home(&row);
+        sender.add_row(row.line, row)
+    })?;
     let mut sink = sender.finish()?;
     sink.left_out.add_report(homeless);
     bar.finish_and_clear();
@@ -162,7 +171,7 @@ fn decide_home(
     }
 }
 
-fn format_row(row: &EventRow) -> String {
+pub(super) fn format_row(row: &EventRow) -> String {
     let value = row.value.map(|value| value.to_string());
     let amount = row
         .price

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_cli_client::ClientError;
+use bailiwick_pages::console::upload::ForeignRows;
 use bailiwick_proto::v1;
 use http::Method;
 
@@ -65,9 +66,27 @@ impl HomeDirectory {
             None => self.routers.keys().next().ok_or("no home")?,
         };
         self.routers.get_key_value(domain).ok_or_else(|| {
-            format!("the home is in the domain `{domain}`; that needs nodes there, and a --token")
+            let access = if self.any_router.is_upload() { "its own console" } else { "a --token" };
+            format!("the home is in the domain `{domain}`; that needs nodes there, and {access}")
         })
     }
+}
+
+/// Sums the rows of each home by domain, without the token's own.
+pub(super) async fn count_foreign_rows(
+    client: &RetryingClient,
+    rows_by_home: &BTreeMap<String, u64>,
+) -> Result<Vec<ForeignRows>, ImportError> {
+    let mut counts = BTreeMap::<String, u64>::new();
+    for part in Vec::from_iter(rows_by_home.keys().cloned()).chunks(HOMES_MAX) {
+        let answer = ask_homes(client, part.to_vec()).await?;
+        for (home, domain) in answer.homes {
+            if let Some(rows) = rows_by_home.get(&home).filter(|_| domain != answer.domain) {
+                *counts.entry(domain).or_default() += rows;
+            }
+        }
+    }
+    Ok(counts.into_iter().map(|(domain, count)| ForeignRows { domain, count }).collect())
 }
 
 async fn ask_homes(

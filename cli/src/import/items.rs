@@ -13,7 +13,7 @@ use super::dev_variants;
 use super::error::ImportError;
 use super::full_export::{hide_missing, release_moved_skus};
 use super::item_patch::row_to_patch;
-use super::output::{ImportOutcome, ImportOutput};
+use super::output::{FileRow, ImportOutcome, ImportOutput};
 use super::progress::{create_bar, with_spinner};
 use super::retrying_client::{ClusterClients, RetryingClient};
 
@@ -64,11 +64,11 @@ impl BatchSink for ItemSink {
 
 pub(super) fn import_items(
     flags: &ItemArgs,
-    output: &mut ImportOutput<'_>,
+    output: &mut dyn ImportOutput,
 ) -> Result<(), ImportError> {
     let args = &flags.common;
-    let clients = (!args.dry_run).then(|| ClusterClients::connect(&args.cluster)).transpose()?;
-    let file = with_spinner(|progress| {
+    let clients = (!args.dry_run).then(|| ClusterClients::connect(args)).transpose()?;
+    let file = with_spinner(args, |progress| {
         let options = args.prepare_file(progress)?;
         ItemFile::open(&args.file, &options).map_err(ImportError::read_error(&args.file))
     })?;
@@ -77,19 +77,18 @@ pub(super) fn import_items(
     }
     output.show_interpretation(&args.file, &file.interpretation())?;
     let Some(clients) = clients else {
-        let summary =
-            visit_items(&file, args, |row| Ok(output.show_row(&row, || format_row(&row))?))?;
+        let summary = visit_items(&file, args, |row| Ok(output.show_row(FileRow::Item(&row))?))?;
         return output.show_summary(&summary, ImportOutcome::DryRun);
     };
-    let mut variants = dev_variants::load_variants(&args.cluster)?;
-    let bar = create_bar(file.row_count(), args.from_line);
+    let mut variants = dev_variants::load_variants(args)?;
+    let bar = create_bar(file.row_count(), args);
     let prepare = async {
         if flags.hide_missing {
             release_moved_skus(&clients.first, &file).await?;
         }
         Ok(ItemSink::new(clients.first, bar.clone(), flags.replace))
     };
-    let mut sender = BatchSender::start(prepare, args.from_line)?;
+    let mut sender = BatchSender::start(prepare, args)?;
     let mut summary = visit_items(&file, args, |row| {
         sender.add_row(row.line, row_to_patch(row, &file, flags.hide_missing))
     })?;
@@ -106,7 +105,7 @@ pub(super) fn import_items(
     summary.notes.extend(sink.warnings.to_sentences());
     if !file.is_partial() {
         file.update_variants(&mut variants);
-        dev_variants::save_variants(&args.cluster, &variants)?;
+        dev_variants::save_variants(args, &variants)?;
     }
     output.show_summary(&summary, ImportOutcome::Items { upserted: sink.upserted, hidden })
 }
@@ -143,7 +142,7 @@ fn visit_items(
     outcome.map(|()| summary)
 }
 
-fn format_row(row: &ItemRow) -> String {
+pub(super) fn format_row(row: &ItemRow) -> String {
     let state = if row.available { "available" } else { "not available" };
     format!(
         "line {}: {} | {} | {} | {state}",

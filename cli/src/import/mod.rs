@@ -18,13 +18,16 @@ mod items;
 mod output;
 mod progress;
 mod retrying_client;
+mod upload;
 
 pub(crate) use args::ImportCommand;
+pub(crate) use upload::import_upload;
 
 use std::io::{BufWriter, Write};
 
+use self::args::FileArgs;
 use self::error::ImportError;
-use self::output::ImportOutput;
+use self::output::{ImportOutput, TerminalOutput};
 
 impl ImportCommand {
     pub(crate) fn run(
@@ -33,14 +36,20 @@ impl ImportCommand {
         stderr: &mut dyn Write,
     ) -> Result<(), ImportError> {
         let stdout = &mut BufWriter::new(stdout);
+        self.import_file(&mut TerminalOutput::new(stdout, stderr, self.file_args().json))
+    }
+
+    fn file_args(&self) -> &FileArgs {
         match self {
-            Self::Events(args) => events::import_events(
-                args,
-                &mut ImportOutput::new(stdout, stderr, args.common.json),
-            ),
-            Self::Items(args) => {
-                items::import_items(args, &mut ImportOutput::new(stdout, stderr, args.common.json))
-            }
+            Self::Events(args) => &args.common,
+            Self::Items(args) => &args.common,
+        }
+    }
+
+    fn import_file(&self, output: &mut dyn ImportOutput) -> Result<(), ImportError> {
+        match self {
+            Self::Events(args) => events::import_events(args, output),
+            Self::Items(args) => items::import_items(args, output),
         }
     }
 }

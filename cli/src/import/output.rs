@@ -3,14 +3,14 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use bailiwick_import::{Interpretation, ReadSummary, RowGroup};
+use bailiwick_import::{EventRow, Interpretation, ItemRow, ReadSummary, RowGroup};
 use serde::Serialize;
 
 use super::error::ImportError;
 use super::feed::name_source;
 
 /// The rows that a dry run shows without `--json`.
-const EXAMPLE_ROWS: u64 = 5;
+pub(super) const EXAMPLE_ROWS: u64 = 5;
 
 /// The fate of the events that were given to the cluster.
 #[derive(Clone, Copy, Default, Serialize)]
@@ -55,20 +55,61 @@ struct ReportedLine<'a> {
     reason: &'a str,
 }
 
+/// A row of a dry run.
+#[derive(Clone, Copy, Serialize)]
+#[serde(untagged)]
+pub(super) enum FileRow<'a> {
+    Event(&'a EventRow),
+    Item(&'a ItemRow),
+}
+
+/// The receiver of an import's account: a terminal, or the page of an upload.
+pub(super) trait ImportOutput {
+    fn show_interpretation(
+        &mut self,
+        file: &Path,
+        interpretation: &Interpretation,
+    ) -> io::Result<()>;
+    fn show_row(&mut self, row: FileRow<'_>) -> io::Result<()>;
+    /// Takes each event that is read, also outside a dry run.
+    fn count_home(&mut self, _event: &EventRow) {}
+    /// Shows the summary. An import in which no row was taken is an error.
+    fn show_summary(
+        &mut self,
+        summary: &ReadSummary,
+        outcome: ImportOutcome,
+    ) -> Result<(), ImportError>;
+}
+
 /// The two streams of the command. With `--json`, all sentences go to standard error.
-pub(super) struct ImportOutput<'a> {
+pub(super) struct TerminalOutput<'a> {
     stdout: &'a mut dyn Write,
     stderr: &'a mut dyn Write,
     is_json: bool,
     row_count: u64,
 }
 
-impl<'a> ImportOutput<'a> {
+impl<'a> TerminalOutput<'a> {
     pub(super) fn new(stdout: &'a mut dyn Write, stderr: &'a mut dyn Write, is_json: bool) -> Self {
         Self { stdout, stderr, is_json, row_count: 0 }
     }
 
-    pub(super) fn show_interpretation(
+    fn write_section(&mut self, heading: &str, lines: &[String]) -> io::Result<()> {
+        if lines.is_empty() {
+            Ok(())
+        } else {
+            writeln!(self.stdout, "{heading}:\n  {}", lines.join("\n  "))
+        }
+    }
+
+    fn write_json(&mut self, value: &impl Serialize) -> io::Result<()> {
+        serde_json::to_writer(&mut self.stdout, value)?;
+        writeln!(self.stdout)
+    }
+}
+
+impl ImportOutput for TerminalOutput<'_> {
+    fn show_interpretation(
         &mut self,
         file: &Path,
         interpretation: &Interpretation,
@@ -83,22 +124,21 @@ impl<'a> ImportOutput<'a> {
         out.flush()
     }
 
-    pub(super) fn show_row(
-        &mut self,
-        row: &impl Serialize,
-        format: impl FnOnce() -> String,
-    ) -> io::Result<()> {
+    fn show_row(&mut self, row: FileRow<'_>) -> io::Result<()> {
+        let format = || match row {
+            FileRow::Event(event) => super::events::format_row(event),
+            FileRow::Item(item) => super::items::format_row(item),
+        };
         self.row_count += 1;
         match self.row_count {
-            _ if self.is_json => self.write_json(row),
+            _ if self.is_json => self.write_json(&row),
             1 => writeln!(self.stdout, "First rows:\n  {}", format()),
             ..=EXAMPLE_ROWS => writeln!(self.stdout, "  {}", format()),
             _ => Ok(()),
         }
     }
 
-    /// Prints the summary. An import in which no row was taken is an error.
-    pub(super) fn show_summary(
+    fn show_summary(
         &mut self,
         summary: &ReadSummary,
         outcome: ImportOutcome,
@@ -123,44 +163,42 @@ impl<'a> ImportOutput<'a> {
             self.write_section("Notes", notes)?;
             self.write_section("Reported", &reported.to_sentences())?;
             writeln!(self.stdout, "{}\n{}", format_counts(summary), format_outcome(outcome))?;
+            if matches!(outcome, ImportOutcome::Events(stored) if stored.linked + stored.counted > 0)
+            {
+                writeln!(
+                    self.stdout,
+                    "Next, `bailiwick learn` finds the items that go together in these events."
+                )?;
+            }
         }
         self.stdout.flush()?;
-        let taken = match outcome {
-            ImportOutcome::DryRun => self.row_count,
-            ImportOutcome::Events(stored) => {
-                stored.linked
-                    + stored.counted
-                    + stored.duplicates
-                    + stored.undone
-                    + stored.not_undone
-            }
-            ImportOutcome::Items { upserted, .. } => upserted,
-        };
-        if taken > 0 {
-            return Ok(());
-        }
-        let cause = reported.groups().iter().max_by_key(|group| group.count);
-        Err(ImportError::NothingImported(
-            cause
-                .map_or_else(|| "none that was read names an item".to_owned(), ToString::to_string),
-        ))
-    }
-
-    fn write_section(&mut self, heading: &str, lines: &[String]) -> io::Result<()> {
-        if lines.is_empty() {
-            Ok(())
-        } else {
-            writeln!(self.stdout, "{heading}:\n  {}", lines.join("\n  "))
-        }
-    }
-
-    fn write_json(&mut self, value: &impl Serialize) -> io::Result<()> {
-        serde_json::to_writer(&mut self.stdout, value)?;
-        writeln!(self.stdout)
+        require_rows(summary, outcome, self.row_count)
     }
 }
 
-fn format_counts(summary: &ReadSummary) -> String {
+/// Fails if no row was taken. `shown_rows` are those of a dry run.
+pub(super) fn require_rows(
+    summary: &ReadSummary,
+    outcome: ImportOutcome,
+    shown_rows: u64,
+) -> Result<(), ImportError> {
+    let taken = match outcome {
+        ImportOutcome::DryRun => shown_rows,
+        ImportOutcome::Events(stored) => {
+            stored.linked + stored.counted + stored.duplicates + stored.undone + stored.not_undone
+        }
+        ImportOutcome::Items { upserted, .. } => upserted,
+    };
+    if taken > 0 {
+        return Ok(());
+    }
+    let cause = summary.reported.groups().iter().max_by_key(|group| group.count);
+    Err(ImportError::NothingImported(
+        cause.map_or_else(|| "none that was read names an item".to_owned(), ToString::to_string),
+    ))
+}
+
+pub(super) fn format_counts(summary: &ReadSummary) -> String {
     let count = |number: u64, one: &str, many: &str| {
         format!("{number} {}", if number == 1 { one } else { many })
     };
@@ -176,7 +214,7 @@ fn format_counts(summary: &ReadSummary) -> String {
     }
 }
 
-fn format_outcome(outcome: ImportOutcome) -> String {
+pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
     match outcome {
         ImportOutcome::DryRun => "This was a dry run. Nothing was sent.".to_owned(),
         ImportOutcome::Items { upserted, hidden: None } => format!("{upserted} stored."),
@@ -209,13 +247,9 @@ fn format_outcome(outcome: ImportOutcome) -> String {
             } else {
                 ""
             };
-            let next = if linked + counted > 0 {
-                "\nNext, `bailiwick learn` finds the items that go together in these events."
-            } else {
-                ""
-            };
+
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{conflicts}{undone}{why}{next}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{conflicts}{undone}{why}"
             )
         }
     }

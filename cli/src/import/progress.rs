@@ -5,10 +5,15 @@ use std::time::Duration;
 use bailiwick_import::ReadProgress;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 
+use super::args::FileArgs;
+
 const TICK: Duration = Duration::from_millis(200);
 
 /// Shows the rows that `check` has read, while it runs.
-pub(super) fn with_spinner<T>(check: impl FnOnce(ReadProgress) -> T) -> T {
+pub(super) fn with_spinner<T>(args: &FileArgs, check: impl FnOnce(ReadProgress) -> T) -> T {
+    if args.browser.is_some() {
+        return check(ReadProgress::default());
+    }
     let spinner = ProgressBar::new_spinner();
     let progress = ReadProgress::default();
     if let Ok(style) =
@@ -28,9 +33,13 @@ pub(super) fn with_spinner<T>(check: impl FnOnce(ReadProgress) -> T) -> T {
     result
 }
 
-/// Creates the bar for the rows from `first_line` on.
-pub(super) fn create_bar(rows: u64, first_line: u64) -> ProgressBar {
-    let bar = ProgressBar::new(rows.saturating_sub(first_line.saturating_sub(1)));
+/// Creates the bar for the rows from `--from-line` on.
+pub(super) fn create_bar(rows: u64, args: &FileArgs) -> ProgressBar {
+    if let Some(browser) = &args.browser {
+        browser.progress.set_length(rows);
+        return browser.progress.clone();
+    }
+    let bar = ProgressBar::new(rows.saturating_sub(args.from_line.saturating_sub(1)));
     if let Ok(style) =
         ProgressStyle::with_template("{wide_bar} {human_pos} of {human_len} rows, {eta} left")
     {

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_cli_client::{
-    ApiClient, ClientError, RetryBackoff, RouterArgs, encode_lines, parse_response,
-};
+use bailiwick_cli_client::{ApiClient, ClientError, RetryBackoff, encode_lines, parse_response};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bytes::Bytes;
@@ -15,7 +13,9 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::args::FileArgs;
 use super::error::ImportError;
+use super::upload::UploadBrowser;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A call is repeated for this long. An election or a restart takes less.
@@ -27,12 +27,20 @@ const JSON_LINES: &str = "application/x-ndjson";
 pub(super) struct ClusterClients {
     pub(super) first: RetryingClient,
     pub(super) others: Vec<RetryingClient>,
-    /// The router is that of `serve` on this machine. Its public address may not work yet.
+    /// The router is that of `serve` on this machine, or of an upload. Its public address may not work yet.
     pub(super) is_local: bool,
 }
 
 impl ClusterClients {
-    pub(super) fn connect(cluster: &RouterArgs) -> Result<Self, ImportError> {
+    pub(super) fn connect(args: &FileArgs) -> Result<Self, ImportError> {
+        if let Some(browser) = &args.browser {
+            let first = RetryingClient {
+                transport: RouterTransport::Console(browser.clone()),
+                has_answered: Arc::default(),
+            };
+            return Ok(Self { first, others: Vec::new(), is_local: true });
+        }
+        let cluster = &args.cluster;
         let (first, others) = cluster.connect_each("import", "import items:write")?;
         Ok(Self {
             first: RetryingClient::new(&first),
@@ -42,22 +50,39 @@ impl ClusterClients {
     }
 }
 
+#[derive(Clone)]
+enum RouterTransport {
+    Http(Box<ApiClient>),
+    /// The router in which an upload runs.
+    Console(UploadBrowser),
+}
+
 /// A client of one router, with one token.
 #[derive(Clone)]
 pub(super) struct RetryingClient {
-    client: ApiClient,
+    transport: RouterTransport,
     /// Without any answer so far, silence means a wrong address. Then waiting does not help.
     has_answered: Arc<AtomicBool>,
 }
 
 impl RetryingClient {
     fn new(client: &ApiClient) -> Self {
-        Self { client: client.with_deadline(CALL_TIMEOUT), has_answered: Arc::default() }
+        let transport = RouterTransport::Http(Box::new(client.with_deadline(CALL_TIMEOUT)));
+        Self { transport, has_answered: Arc::default() }
+    }
+
+    pub(super) fn is_upload(&self) -> bool {
+        matches!(self.transport, RouterTransport::Console(_))
     }
 
     /// Returns a client with the same token for another router of the cluster.
     pub(super) fn with_address(&self, address: &str) -> Result<Self, ImportError> {
-        Ok(Self::new(&self.client.with_address(address)?))
+        match &self.transport {
+            RouterTransport::Http(client) => Ok(Self::new(&client.with_address(address)?)),
+            RouterTransport::Console(_) => {
+                Err(ClientError::Redirect { to: address.to_owned() }.into())
+            }
+        }
     }
 
     pub(super) async fn post_message<A: DeserializeOwned>(
@@ -127,11 +152,21 @@ impl RetryingClient {
         body: Bytes,
         is_final: fn(&ClientError) -> bool,
     ) -> Result<A, ImportError> {
-        let client =
-            self.client.with_header(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
         let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
         loop {
-            let response = client.send(method.clone(), path, body.clone()).await;
+            let response = match &self.transport {
+                RouterTransport::Http(client) => {
+                    let client = client
+                        .with_header(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+                    client.send(method.clone(), path, body.clone()).await
+                }
+                RouterTransport::Console(browser) => {
+                    let request = http::Request::builder().method(&method).uri(path);
+                    let request =
+                        request.header(header::CONTENT_TYPE, media_type).body(body.clone());
+                    Ok(browser.call_api(request.map_err(std::io::Error::other)?).await?)
+                }
+            };
             self.has_answered.fetch_or(response.is_ok(), Ordering::Relaxed);
             let error = match response.and_then(|raw| parse_response(&raw)) {
                 Ok(answer) => return Ok(answer),

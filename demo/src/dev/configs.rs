@@ -103,11 +103,16 @@ pub(super) fn format_router_config(
         .collect();
     let edges: String =
         plan.routers().map(|other| format!("{} = {:?}\n", other.domain, other.url())).collect();
+    let consoles: String = plan
+        .routers()
+        .filter(|other| other.netns.is_none() && other.domain != router.domain)
+        .map(|other| format!("others.{} = \"http://{}\"\n", other.domain, other.admin_address))
+        .collect();
     // A browser signs only on localhost or behind TLS.
     let console = match router.netns {
         Some(_) => String::new(),
         None => format!(
-            "[console]\nurl = \"http://{}\"\npublic_page = true\ndev_site = \"http://{}\"\n\n",
+            "[console]\nurl = \"http://{}\"\npublic_page = true\ndev_site = \"http://{}\"\n{consoles}\n",
             router.admin_address, plan.shop_address
         ),
     };

@@ -16,6 +16,7 @@ mod shop_form;
 #[cfg(test)]
 mod tests;
 mod text;
+pub mod upload;
 mod view;
 
 pub use audit::{render_audit, render_audit_file};

@@ -33,11 +33,14 @@ pub struct RawConsole {
     #[schemars(example = &"/etc/bailiwick/console.secret")]
     client_secret_file: Option<PathBuf>,
     /// The scopes to ask for, besides `openid`. The page Cluster also needs `cluster:admin`, Report `reports:read`,
-    /// Requests `privacy:requests`, Regulator `audit:read`, and Products `items:write` and `recommend`.
+    /// Requests `privacy:requests`, Regulator `audit:read`, Products `items:write` and `recommend`, and Upload also `import`.
     #[schemars(extend("default" = SCOPES))]
     scopes: Option<Vec<String>>,
     /// Lets `bailiwick console` trade a server key or a token of staff for a link that logs in once.
     links: bool,
+    /// The console of each other domain. The page Upload links to it for the orders that belong there.
+    #[schemars(example = BTreeMap::from([("us", "https://console.us.example.org")]))]
+    others: BTreeMap<String, String>,
     /// Further parameters of the login, which some providers need to name the audience.
     #[schemars(example = BTreeMap::from([("audience", "bailiwick")]))]
     parameters: BTreeMap<String, String>,
@@ -57,6 +60,8 @@ pub struct ConsoleConfig {
     pub(crate) origin: String,
     pub(crate) login: Option<Arc<LoginClient>>,
     pub(crate) has_links: bool,
+    /// The origins of other consoles, by domain.
+    pub(crate) other_consoles: BTreeMap<String, String>,
     pub(crate) has_public_page: bool,
     pub(crate) comment_url: Option<String>,
     /// The address of `bailiwick dev`, which asks for one-time links and signs its people's browser keys.
@@ -119,8 +124,13 @@ impl TryFrom<&RawConsole> for ConsoleConfig {
         {
             return Err(make_fault("comment_url", "it must begin with https:// or mailto:"));
         }
+        let mut other_consoles = BTreeMap::new();
+        for (domain, url) in &raw.others {
+            other_consoles.insert(domain.clone(), parse_origin("others", url)?);
+        }
         Ok(Self {
             origin,
+            other_consoles,
             login,
             has_links,
             has_public_page: raw.public_page,

@@ -15,7 +15,7 @@ use tower::ServiceExt as _;
 
 use super::{Console, ConsoleError, PageResult};
 
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+pub(super) const ANSWER_BYTES_MAX: usize = 16 << 20;
 pub(super) const TIMEOUT_HEADER: &str = "x-request-timeout-ms";
 
 #[derive(Clone)]
@@ -44,16 +44,26 @@ pub(super) fn select_query(query: &PageQuery, names: &[&str]) -> String {
 }
 
 impl StaffCaller {
+    /// Returns the answer, whatever its status.
+    pub(super) async fn send_request(
+        &self,
+        mut request: Request<Body>,
+    ) -> Result<http::Response<Body>, ConsoleError> {
+        let bearer = HeaderValue::try_from(format!("Bearer {}", self.token));
+        request.headers_mut().insert(AUTHORIZATION, bearer.map_err(|_| ConsoleError::Broken)?);
+        request.headers_mut().entry(TIMEOUT_HEADER).or_insert(HeaderValue::from_static("30000"));
+        let Ok(response) = self.console.api.clone().oneshot(request).await;
+        Ok(response)
+    }
+
     /// Returns the body of a successful answer, unread.
     pub(super) async fn open_call(
         &self,
         builder: http::request::Builder,
         body: Body,
     ) -> Result<Body, ConsoleError> {
-        let builder = builder.header(AUTHORIZATION, format!("Bearer {}", self.token));
-        let mut request = builder.body(body).map_err(|_| ConsoleError::Broken)?;
-        request.headers_mut().entry(TIMEOUT_HEADER).or_insert(HeaderValue::from_static("30000"));
-        let Ok(response) = self.console.api.clone().oneshot(request).await;
+        let request = builder.body(body).map_err(|_| ConsoleError::Broken)?;
+        let response = self.send_request(request).await?;
         let status = response.status();
         if status.is_success() {
             return Ok(response.into_body());

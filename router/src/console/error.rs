@@ -28,6 +28,16 @@ pub(super) enum ConsoleError {
         "The export broke off, or is too large for the console. Try again, or run `bailiwick user export --letter`."
     )]
     IncompleteExport,
+    #[error(
+        "The file is larger than {0} MiB. Divide it into several files, or run `bailiwick import`."
+    )]
+    LargeUpload(u64),
+    #[error("Your login belongs to the domain {0}. Upload orders at the console of that domain.")]
+    ForeignUpload(String),
+    #[error("Another upload is running here. Try again when it has ended.")]
+    OtherUpload,
+    #[error("The upload broke off.")]
+    EndedUpload,
     #[error("The router can't make this page.")]
     Broken,
 }
@@ -44,6 +54,8 @@ impl IntoResponse for ConsoleError {
         let status = match self {
             Self::ForeignSite(_) | Self::StalePage => StatusCode::FORBIDDEN,
             Self::NotFound(_) => StatusCode::NOT_FOUND,
+            Self::LargeUpload(_) | Self::ForeignUpload(_) => StatusCode::BAD_REQUEST,
+            Self::OtherUpload | Self::EndedUpload => StatusCode::CONFLICT,
             Self::NoLease => StatusCode::SERVICE_UNAVAILABLE,
             Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
             Self::Login(_) | Self::Enrolment | Self::IncompleteExport => StatusCode::BAD_GATEWAY,

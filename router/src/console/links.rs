@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
+use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use http::HeaderMap;
+use http::{HeaderMap, Request};
 
+use super::api::{StaffCaller, TIMEOUT_HEADER};
+use super::upload::UPLOAD_PATH;
 use super::{ConsoleError, SharedConsole};
 
 /// An unused link stays in a terminal's history, so it ends soon.
@@ -29,8 +32,19 @@ pub(super) async fn follow_link(
     headers: HeaderMap,
     Path(code): Path<String>,
 ) -> Response {
-    match console.links.remove(&code) {
-        Some(session) => console.enter_console(session, &headers, ""),
-        None => console.offer_login("This link works only once, and only for 15 minutes.", ""),
-    }
+    let Some(session) = console.links.remove(&code) else {
+        return console.offer_login("This link works only once, and only for 15 minutes.", "");
+    };
+    let token = session.tokens.lock().await.access.clone();
+    let caller = StaffCaller { console: Arc::clone(&console), login: session.login.clone(), token };
+    // The made-up staff of `bailiwick dev` come for the law.
+    let is_new_shop = console.config.dev_site.is_none() && has_empty_catalog(&caller).await;
+    console.enter_console(session, &headers, if is_new_shop { UPLOAD_PATH } else { "" })
+}
+
+/// A cluster in trouble must not delay the login, so no answer within two seconds counts as false.
+async fn has_empty_catalog(caller: &StaffCaller) -> bool {
+    let request = Request::get("/v1/items").header(TIMEOUT_HEADER, "2000");
+    let page = caller.call::<serde_json::Value>(request, Body::empty()).await;
+    page.is_ok_and(|page| page.pointer("/items/0").is_none())
 }

@@ -16,6 +16,7 @@ mod sessions;
 mod staff_pages;
 #[cfg(test)]
 mod tests;
+pub(crate) mod upload;
 
 use std::sync::Arc;
 
@@ -47,6 +48,7 @@ struct Console {
     staff_renderer: PageRenderer,
     /// The public has its own, so that it can't keep staff waiting.
     public_renderer: PageRenderer,
+    upload: upload::UploadSlot,
 }
 
 type SharedConsole = State<Arc<Console>>;
@@ -61,8 +63,10 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
         links: SessionStore::new(links::LINK_LIFETIME),
         staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
         public_renderer: PageRenderer(Arc::new(Semaphore::new(1))),
+        upload: upload::UploadSlot::default(),
     });
     let mut private = staff_pages::build_routes()
+        .merge(upload::build_routes())
         .merge(rights_pages::build_routes())
         .merge(product_pages::build_routes())
         .route("/console/logout", post(login::log_out));
