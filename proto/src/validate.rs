@@ -367,7 +367,11 @@ fn parse_id<T: FromStr<Err = IdError>>(path: &str, text: &str) -> ValidationResu
 
 fn parse_item_ids(path: &str, list: &[String], max: usize) -> ValidationResult<Vec<ItemId>> {
     check_len(path, list.len(), max)?;
-    list.iter().enumerate().map(|(at, text)| parse_id(&format!("{path}[{at}]"), text)).collect()
+    // Only a failure needs the name of its field.
+    let parse_one = |(at, text): (usize, &String)| {
+        text.parse().or_else(|_| parse_id(&format!("{path}[{at}]"), text))
+    };
+    list.iter().enumerate().map(parse_one).collect()
 }
 
 fn validate_labels(path: &str, list: &[String], max: usize) -> ValidationResult<BTreeSet<String>> {

@@ -11,7 +11,7 @@ use bailiwick_core::policy::Consent;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::request_check::CheckedRequest;
-use bailiwick_proto::routes::{AnyAnswer, AnyRequest, Operation};
+use bailiwick_proto::routes::{AnyAnswer, AnyRequest, EncodedList, Operation};
 use bailiwick_proto::{v1, validate};
 use prost::Message;
 
@@ -74,14 +74,13 @@ impl RouterState {
         &self,
         admitted: &AdmittedRequest,
         request: &v1::RecommendRequest,
-    ) -> HandlerResult<v1::RecommendResponse> {
-        let mut response: v1::RecommendResponse =
-            self.forward(admitted, request).await?.downcast()?;
-        if response.home_edge.is_none() {
-            response.home_edge.clone_from(&admitted.home_edge);
+    ) -> HandlerResult<EncodedList> {
+        let mut list: EncodedList = self.forward(admitted, request).await?.downcast()?;
+        if list.rest.home_edge.is_none() {
+            list.rest.home_edge.clone_from(&admitted.home_edge);
         }
-        self.count_variant(&response);
-        Ok(response)
+        self.count_variant(&list.rest);
+        Ok(list)
     }
 
     /// Asks for a batch in parts, each in its turn by the key's quota. So no answer outgrows a message, and the key's

@@ -7,7 +7,7 @@ use prost::{DecodeError, Message};
 use serde::Serialize;
 
 use super::sparse_json::write_without_nulls;
-use super::{HttpInput, Operation};
+use super::{EncodedList, HttpInput, Operation};
 use crate::failure::Failure;
 use crate::request_check::CheckedRequest;
 
@@ -107,11 +107,14 @@ impl Operation {
         (self.request_readers()?.from_protobuf)(message)
     }
 
-    /// Decodes a node's answer.
+    /// Decodes a node's answer. A list becomes an [`EncodedList`].
     ///
     /// # Errors
     /// [`DecodeError`] if it is not the route's message.
     pub fn decode_answer(self, message: Bytes) -> Result<Box<dyn AnyAnswer>, DecodeError> {
+        if self == Self::Recommend {
+            return Ok(Box::new(EncodedList::from_protobuf(message)?));
+        }
         (self.route().decode_answer)(message)
     }
 

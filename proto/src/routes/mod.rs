@@ -2,6 +2,7 @@
 //!
 //! All of it follows from one row of `table.rs`. Routers and nodes read the same rows.
 
+mod encoded_list;
 mod http_input;
 mod messages;
 mod rules;
@@ -14,6 +15,7 @@ use http::{Method, StatusCode};
 use schemars::SchemaGenerator;
 use serde_json::Value;
 
+pub use encoded_list::EncodedList;
 pub use http_input::HttpInput;
 pub use messages::{AnyAnswer, AnyRequest};
 pub use rules::{AccessRule, BodyKind, CallEffect, RouteClass};
