@@ -12,6 +12,7 @@ use prost::Message as _;
 use super::UserAccess;
 use super::caller::VerifiedCaller;
 use super::user::access::LocalUser;
+use super::user::context::UserContext;
 
 /// The user, the places and the name of what was decided.
 pub(super) struct DecisionSubject<'a> {
@@ -27,7 +28,7 @@ impl UserAccess {
     pub(super) fn log_list(
         &self,
         caller: &VerifiedCaller,
-        user: Option<&LocalUser>,
+        user: &UserContext,
         facts: &RequestFacts,
         decision: &Decision,
         nonce: [u8; 8],
@@ -40,8 +41,10 @@ impl UserAccess {
         let text = key.format_id(&id, &label);
         let home = caller.home();
         let location = &caller.location;
-        let subject = DecisionSubject { operation: "recommend", user, home, location };
-        Ok((self.write_decision(subject, facts, decision, id, label)?, text))
+        let subject =
+            DecisionSubject { operation: "recommend", user: user.at_home.as_ref(), home, location };
+        let row_key = find_open_subject(user);
+        Ok((self.write_decision(subject, row_key, facts, decision, id, label)?, text))
     }
 
     /// Logs a decision about a user's events.
@@ -53,12 +56,14 @@ impl UserAccess {
     ) -> Result<(), Failure> {
         let mut id = [0; 16];
         self.context.entropy.fill(&mut id)?;
-        self.write_decision(subject, facts, decision, id, Vec::new()).map(drop)
+        let row_key = subject.user.and_then(find_subject);
+        self.write_decision(subject, row_key, facts, decision, id, Vec::new()).map(drop)
     }
 
     fn write_decision(
         &self,
-        DecisionSubject { operation, user, home, location }: DecisionSubject<'_>,
+        DecisionSubject { operation, home, location, .. }: DecisionSubject<'_>,
+        row_key: Option<Vec<u8>>,
         facts: &RequestFacts,
         decision: &Decision,
         id: [u8; 16],
@@ -70,7 +75,7 @@ impl UserAccess {
             at_ms: self.context.now().0,
             log_id: log_id.id.to_vec(),
             operation: operation.to_owned(),
-            row_key: user.and_then(find_subject).unwrap_or_default(),
+            row_key: row_key.unwrap_or_default(),
             home: home.to_string(),
             location: location.to_string(),
             service: facts.service.to_string(),
@@ -113,6 +118,16 @@ impl UserAccess {
 /// A user whose key can't be read is still served by context, and the record names no user.
 fn find_subject(LocalUser { key, shard }: &LocalUser) -> Option<Vec<u8>> {
     Some(read_decision_subjects(shard.group.reader(), &shard.cipher, key).ok()?.current.into())
+}
+
+/// Does the same once for an open user. A new key changes the user's rows, and so closes the user.
+fn find_open_subject(user: &UserContext) -> Option<Vec<u8>> {
+    let at_home = user.at_home.as_ref()?;
+    let Some(open) = &user.person else { return find_subject(at_home) };
+    if open.decision_subject.get().is_none() {
+        let _ = open.decision_subject.set(find_subject(at_home)?);
+    }
+    open.decision_subject.get().cloned()
 }
 
 /// The id of a decision in the log.

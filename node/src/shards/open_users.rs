@@ -5,12 +5,13 @@
 //!
 //! A node sees no changes of a group that it lacks, so it keeps no user whose rows it has fetched.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::SignalSet;
 use bailiwick_node_ranking::recommend::{KeptHistory, KeptValue};
+use bailiwick_node_users::consent_receipt::LastReceipt;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{UserCache, UserRecord};
 use bailiwick_proto::failure::Failure;
@@ -31,6 +32,9 @@ pub(crate) struct OpenUser {
     pub(crate) record: Pinned<UserRecord>,
     /// The history by the granted signals and the blocks from home.
     pub(crate) history: KeptValue<(SignalSet, Vec<ItemId>), KeptHistory>,
+    pub(crate) last_receipt: LastReceipt,
+    /// The user's name in the decision log.
+    pub(crate) decision_subject: OnceLock<Vec<u8>>,
     /// The bytes of the record and of the history, which has its texts again.
     stored_bytes: usize,
 }
@@ -41,7 +45,9 @@ impl OpenUser {
             let blocked = history.blocked.iter().map(ItemId::as_str);
             count_text_bytes(blocked) + history.count_derived_bytes()
         };
-        self.stored_bytes + self.history.get_last().map_or(0, of_history)
+        self.stored_bytes
+            + self.last_receipt.count_bytes()
+            + self.history.get_last().map_or(0, of_history)
     }
 }
 
@@ -137,7 +143,14 @@ impl OpenUsers {
         let can_keep = had_replica && has_replica();
         let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes);
         let history = KeptValue::default();
-        let user = Arc::new(OpenUser { key: *key, record, history, stored_bytes });
+        let user = Arc::new(OpenUser {
+            key: *key,
+            record,
+            history,
+            last_receipt: LastReceipt::default(),
+            decision_subject: OnceLock::new(),
+            stored_bytes,
+        });
         let mut state = self.state.lock();
         if can_keep && changes_before == *state.change_count_of(key) {
             state.put_user(&user, stored_bytes, self.bytes_max);
@@ -145,7 +158,7 @@ impl OpenUsers {
         Ok(user)
     }
 
-    /// Counts the bytes that a ranking has added to a user.
+    /// Counts the bytes that a request has added to a user.
     pub(crate) fn recount_bytes(&self, user: &Arc<OpenUser>) {
         let bytes = user.count_bytes();
         let mut state = self.state.lock();

@@ -168,7 +168,7 @@ impl RecommendService {
         // A user's blocks also hold while their home is STRICT for lack of a lease.
         let known = self.context.resolve_law(caller.home(), &caller.location);
         let load = self.users.load_user_context(caller, None, query.receipt.as_deref(), &known);
-        let mut user = meter.await_stage(RequestStage::User, load).await?;
+        let user = meter.await_stage(RequestStage::User, load).await?;
         let law = self.context.policy.apply_leases(&known, caller.home(), &caller.location);
         let facts = RequestFacts {
             purpose: query.purpose,
@@ -178,7 +178,7 @@ impl RecommendService {
         let decision = user.annotate(decide_with(&law, &facts));
         let list = self.label_list(caller, &user, &query, &law, &decision, facts.age_band).await?;
         query.is_control = list.label.is_control;
-        let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
+        let (record, source) = self.read_profile(caller, &user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
         let ranked_for = RankedUser { caller, context: &user, record: record.as_ref() };
         let RankedResponse { response: mut answer, floors_unmet, explored, measured } =
@@ -191,8 +191,7 @@ impl RecommendService {
             return Err(Failure::invalid_field("include", words));
         }
         let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
-        let at_home = user.at_home.as_ref();
-        let log = || self.users.log_list(caller, at_home, &facts, &decision, list.nonce, &label);
+        let log = || self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label);
         let (log_id, text_id) = meter.run_stage(RequestStage::Log, log)?;
         self.users.log_explored(&log_id, explored)?;
         let told = decision_with_source(&decision, source, text_id);
@@ -215,7 +214,7 @@ impl RecommendService {
     async fn read_profile(
         &self,
         caller: &VerifiedCaller,
-        user: &mut UserContext,
+        user: &UserContext,
         decision: &Decision,
         law: &ApplicableLaw,
     ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
@@ -223,7 +222,7 @@ impl RecommendService {
         match (decision.profile_read, home) {
             (ProfileRead::Nowhere, _) | (_, None) => Ok((None, ProfileSource::Nowhere)),
             (_, Some(home)) if home == self.context.domain() => {
-                Ok((user.person.take(), ProfileSource::Home))
+                Ok((user.person.clone(), ProfileSource::Home))
             }
             // A server key asks in its own domain, wherever its guest is.
             _ if caller.verified.is_none() => Ok((None, ProfileSource::Nowhere)),

@@ -12,6 +12,7 @@ use bailiwick_net::SharedTrust;
 use bailiwick_net::grpc::PeerInfo;
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
+use bailiwick_node_users::consent_receipt::LastReceipt;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{
     BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser,
@@ -356,7 +357,8 @@ impl UserAccess {
         let record = user.shard.read_user(&user.key).ok()?;
         let known = self.read_known(user).ok()?;
         let known = self.merge_caller(caller, &known).ok()?;
-        self.issue_receipt(caller, &known, &self.context.open_local(&record).ok()?.blocked_items)
+        let blocked = &self.context.open_local(&record).ok()?.blocked_items;
+        self.issue_receipt(caller, &known, blocked, &LastReceipt::default())
     }
 
     /// Signs a receipt of what was just read at home. Other domains store events by it.
@@ -365,6 +367,7 @@ impl UserAccess {
         caller: &VerifiedCaller,
         known: &KnownUser,
         blocked: &[BlockedItem],
+        last: &LastReceipt,
     ) -> Option<String> {
         let (user, audience) = caller.receipt_subject()?;
         let toggle = known.toggle_for_events(caller.issued_by());
@@ -377,6 +380,7 @@ impl UserAccess {
             &user,
             audience,
             self.context.now(),
+            last,
         ))
     }
 }

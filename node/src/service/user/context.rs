@@ -208,14 +208,16 @@ impl UserAccess {
         if shard.group.ensure_fresh(age_max, within).await.is_err() {
             return Ok(None);
         }
+        let mut record = self.open_user(user)?;
+        // A receipt that was made of these very rows names no later revision, so it needs no check.
+        let receipt = receipt.filter(|text| !record.last_receipt.has_text(text));
         let facts = receipt.and_then(|text| self.read_receipt(caller, text, home));
-        let timely = facts.filter(|facts| facts.freshness == ReceiptFreshness::Fresh);
-        if let Some(facts) = timely
-            && shard.group.wait_applied(facts.revision, within).await.is_err()
-        {
-            return Ok(None);
+        if let Some(facts) = facts.filter(|facts| facts.freshness == ReceiptFreshness::Fresh) {
+            if shard.group.wait_applied(facts.revision, within).await.is_err() {
+                return Ok(None);
+            }
+            record = self.open_user(user)?;
         }
-        let record = self.open_user(user)?;
         let open = self.context.open_local(&record.record)?;
         let known = if *open == UserRecord::default() {
             self.read_known(user)?
@@ -230,7 +232,8 @@ impl UserAccess {
             known.choices.consent = Consent::Granted;
         }
         let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
-        let receipt = self.issue_receipt(caller, &known, &open.blocked_items);
+        let receipt = self.issue_receipt(caller, &known, &open.blocked_items, &record.last_receipt);
+        self.shards.open_users.recount_bytes(&record);
         Ok(Some(UserContext::from_home(&known, blocked, record, receipt)))
     }
 

@@ -18,6 +18,7 @@ use bailiwick_core::policy::{
 use bailiwick_proto::store::{ReceiptBody, SignedReceipt};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use prost::Message as _;
 use ring::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 
@@ -32,6 +33,9 @@ pub const RECEIPT_BYTES_MAX: usize = 8 << 10;
 const BODY_BYTES_MAX: usize = 6000;
 /// The number of characters after which an audience is cut.
 const AUDIENCE_CHARS_MAX: usize = 256;
+/// A receipt's time is rounded down to this step. So an unchanged receipt is signed once in a step, and its time does not
+/// show whether the user has asked before.
+const TIME_STEP_MS: i64 = 30_000;
 /// Separates the signatures of receipts from any other use of the key.
 const SIGNATURE_CONTEXT: &[u8] = b"bailiwick receipt v1\0";
 
@@ -99,6 +103,28 @@ pub struct ReceiptFacts<'a> {
     pub child_age: Option<AgeBand>,
 }
 
+/// The last receipt that was signed for one user.
+#[derive(Default)]
+pub struct LastReceipt(Mutex<Option<IssuedReceipt>>);
+
+struct IssuedReceipt {
+    key_number: Option<u32>,
+    body: Vec<u8>,
+    text: String,
+}
+
+impl LastReceipt {
+    /// Returns whether an app has sent this very receipt back.
+    pub fn has_text(&self, text: &str) -> bool {
+        self.0.lock().as_ref().is_some_and(|last| last.text == text)
+    }
+
+    /// Returns the bytes that the receipt takes in memory.
+    pub fn count_bytes(&self) -> usize {
+        self.0.lock().as_ref().map_or(0, |last| last.body.len() + last.text.len())
+    }
+}
+
 /// Signs the receipts of a domain's users.
 #[derive(Debug)]
 pub struct ReceiptSigner {
@@ -135,7 +161,7 @@ impl ReceiptSigner {
     }
 
     /// Signs a user's choices, and a child's age, for one audience. `blocked` must come newest first. If not all fit, the oldest are left
-    /// out: from about 50 long ids or 800 short ones on.
+    /// out: from about 50 long ids or 800 short ones on. A receipt that equals `last` is not signed again.
     pub fn sign_receipt(
         &self,
         ReceiptFacts { state, child_age }: ReceiptFacts<'_>,
@@ -143,6 +169,7 @@ impl ReceiptSigner {
         user_digest: &UserDigest,
         audience: &str,
         now: UnixMillis,
+        last: &LastReceipt,
     ) -> String {
         let mut body = ReceiptBody {
             format: FORMAT,
@@ -154,14 +181,28 @@ impl ReceiptSigner {
             toggle: state.toggle.as_str().to_owned(),
             blocked: Vec::new(),
             revision: state.revision,
-            issued_ms: now.0,
+            issued_ms: now.0 - now.0.rem_euclid(TIME_STEP_MS),
             child_age_band: child_age.map(|age| age.to_string()),
         };
         body.blocked =
             take_fitting_items(blocked, BODY_BYTES_MAX.saturating_sub(body.encoded_len()));
         let body = body.encode_to_vec();
+        let mut last = last.0.lock();
+        if let Some(last) = &*last
+            && last.key_number == self.key_number
+            && last.body == body
+        {
+            return last.text.clone();
+        }
         let signature = self.key_pair.sign(&signature_input(&body)).as_ref().to_vec();
-        URL_SAFE_NO_PAD.encode(SignedReceipt { format: FORMAT, body, signature }.encode_to_vec())
+        let signed = SignedReceipt { format: FORMAT, body, signature };
+        let text = URL_SAFE_NO_PAD.encode(signed.encode_to_vec());
+        *last = Some(IssuedReceipt {
+            key_number: self.key_number,
+            body: signed.body,
+            text: text.clone(),
+        });
+        text
     }
 }
 

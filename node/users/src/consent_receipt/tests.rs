@@ -52,8 +52,14 @@ fn check(choices: [&str; 3], minutes: i64, expected: [&str; 3]) {
     let [consent, sensitive, toggle] = choices;
     let blocked = [BlockedItem { item: "13".parse().unwrap(), at: ISSUED }];
     let state = state(consent, sensitive, toggle);
-    let text =
-        signer("eu", 1).sign_receipt(adult_with(&state), &blocked, &person("alice"), "app", ISSUED);
+    let text = signer("eu", 1).sign_receipt(
+        adult_with(&state),
+        &blocked,
+        &person("alice"),
+        "app",
+        ISSUED,
+        &LastReceipt::default(),
+    );
     let claims = verify(&text, ISSUED.plus_ms(minutes * MINUTE)).unwrap();
     let found = [claims.consent.as_str(), claims.sensitive.as_str(), claims.toggle.as_str()];
     assert_eq!(found, expected, "{choices:?} after {minutes} min");
@@ -78,8 +84,14 @@ fn grants_expire_and_refusals_do_not() {
 #[test]
 fn clocks_may_differ_a_little() {
     let state = state("granted", "unset", "unset");
-    let text =
-        signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), "app", ISSUED);
+    let text = signer("eu", 1).sign_receipt(
+        adult_with(&state),
+        &[],
+        &person("alice"),
+        "app",
+        ISSUED,
+        &LastReceipt::default(),
+    );
     let at = |ms| verify(&text, ISSUED.plus_ms(ms)).unwrap().freshness;
     assert_eq!(at(-limits::CLOCK_SKEW_MS_MAX), ReceiptFreshness::Fresh);
     assert_eq!(at(-limits::CLOCK_SKEW_MS_MAX - 1), ReceiptFreshness::Untimely);
@@ -93,7 +105,14 @@ fn clocks_may_differ_a_little() {
 fn only_home_speaks_for_a_person_and_only_to_their_app() {
     let state = state("granted", "unset", "unset");
     let issue = |signer: ReceiptSigner, subject, audience| {
-        signer.sign_receipt(adult_with(&state), &[], &person(subject), audience, ISSUED)
+        signer.sign_receipt(
+            adult_with(&state),
+            &[],
+            &person(subject),
+            audience,
+            ISSUED,
+            &LastReceipt::default(),
+        )
     };
     let refused = |text: String| verify(&text, ISSUED).unwrap_err();
     assert_eq!(refused(issue(signer("eu", 1), "bob", "app")), ReceiptError::WrongUser);
@@ -112,8 +131,14 @@ fn only_home_speaks_for_a_person_and_only_to_their_app() {
 fn a_receipt_for_a_long_audience_is_accepted() {
     let check = |signed: &str, sent: &str, accepted: bool| {
         let state = state("granted", "unset", "unset");
-        let text =
-            signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), signed, ISSUED);
+        let text = signer("eu", 1).sign_receipt(
+            adult_with(&state),
+            &[],
+            &person("alice"),
+            signed,
+            ISSUED,
+            &LastReceipt::default(),
+        );
         let person = person("alice");
         let home = domain("eu");
         let expected = ExpectedSubject { user_digest: &person, home: &home, audience: sent };
@@ -128,8 +153,14 @@ fn a_receipt_for_a_long_audience_is_accepted() {
 #[test]
 fn a_receipt_can_not_be_changed() {
     let state = state("refused", "no", "off");
-    let text =
-        signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), "app", ISSUED);
+    let text = signer("eu", 1).sign_receipt(
+        adult_with(&state),
+        &[],
+        &person("alice"),
+        "app",
+        ISSUED,
+        &LastReceipt::default(),
+    );
     let bytes = URL_SAFE_NO_PAD.decode(&text).unwrap();
     for at in 0..bytes.len() {
         let mut forged = bytes.clone();
@@ -158,6 +189,7 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
             &person("alice"),
             &audience,
             ISSUED,
+            &LastReceipt::default(),
         );
         assert!(text.len() <= RECEIPT_BYTES_MAX, "{}", text.len());
         let audience = "a".repeat(256);
@@ -177,12 +209,44 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
 #[test]
 fn a_receipt_under_a_replaced_key_grants_nothing_and_still_restricts() {
     let choices = state("granted", "no", "off");
-    let text =
-        signer("eu", 9).sign_receipt(adult_with(&choices), &[], &person("alice"), "app", ISSUED);
+    let text = signer("eu", 9).sign_receipt(
+        adult_with(&choices),
+        &[],
+        &person("alice"),
+        "app",
+        ISSUED,
+        &LastReceipt::default(),
+    );
     let claims = verify(&text, ISSUED).unwrap();
     assert_eq!(claims.freshness, ReceiptFreshness::Untimely);
     assert_eq!(
         (claims.consent, claims.sensitive, claims.toggle),
         (Consent::None, SensitiveConsent::No, PersonalizationToggle::Off)
     );
+}
+
+#[test]
+fn a_receipt_is_used_again_until_a_choice_a_block_the_app_the_key_or_its_time_changes() {
+    let granted = state("granted", "no", "on");
+    let refused = state("refused", "no", "on");
+    let blocks = [BlockedItem { item: "13".parse().unwrap(), at: ISSUED }];
+    let last = LastReceipt::default();
+    let sign = |key: u8, choices, blocked, app, after_ms| {
+        let signer = signer("eu", key).with_key_number(key.into());
+        let now = ISSUED.plus_ms(after_ms);
+        let sign_with = |last: &LastReceipt| {
+            signer.sign_receipt(adult_with(choices), blocked, &person("alice"), app, now, last)
+        };
+        let fresh = sign_with(&LastReceipt::default());
+        let was_kept = last.has_text(&fresh);
+        assert_eq!(sign_with(&last), fresh);
+        was_kept
+    };
+    assert!(!sign(1, &granted, &[], "app", 0));
+    assert!(sign(1, &granted, &[], "app", TIME_STEP_MS - 1));
+    assert!(!sign(1, &refused, &[], "app", 0));
+    assert!(!sign(1, &refused, &blocks, "app", 0));
+    assert!(!sign(1, &refused, &blocks, "other", 0));
+    assert!(!sign(2, &refused, &blocks, "other", 0));
+    assert!(!sign(2, &refused, &blocks, "other", TIME_STEP_MS));
 }
