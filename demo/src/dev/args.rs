@@ -48,7 +48,7 @@ pub struct RunArgs {
     #[arg(long)]
     pub processes: bool,
     /// The number of nodes in eu. With more than three, each holds a part of the users.
-    #[arg(long, default_value_t = 3, env = "BAILIWICK_DEV_NODES", value_parser = clap::value_parser!(u8).range(3..=12))]
+    #[arg(long, default_value_t = 3, env = "BAILIWICK_DEV_NODES", value_parser = clap::value_parser!(u8).range(1..=12))]
     pub nodes: u8,
     /// The number of users groups in each domain. Only --restore changes it later, to a multiple.
     #[arg(long, default_value_t = 2, env = "BAILIWICK_DEV_GROUPS", value_parser = clap::value_parser!(u16).range(1..=48))]
