@@ -84,8 +84,8 @@ pub struct BenchArgs {
     /// File with the users' tokens, one per line, instead of a key.
     #[arg(long)]
     pub tokens: Option<PathBuf>,
-    /// Print the CPU that a request costs, by stage, for four kinds of lists. It needs a cluster of `bailiwick dev` on
-    /// Linux, and waits for its first model.
+    /// Print the CPU by stage and the latency of four kinds of lists, and of an event. It needs a cluster of
+    /// `bailiwick dev` on Linux, and waits for its first model.
     #[arg(long, conflicts_with_all = ["workload", "over", "rate"])]
     pub cpu: bool,
     /// With --cpu: also measure pgvector's search in the model's vectors. It needs `psql`, and a superuser's URL.

@@ -1,19 +1,20 @@
 //! `bailiwick bench --cpu`: the processor time that router and nodes spend on a request.
 //!
 //! Sixteen connections send requests without a pause. The kinds take turns in several rounds, and each figure is that of
-//! the kind's median round. So a list build or a busy neighbor spoils one round at most.
+//! the kind's median round. So a list build or a busy neighbor spoils one round at most. A single client then
+//! measures the latency.
 
 mod pgvector;
 mod report;
 mod requests;
 mod usage;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bailiwick_cli_client::{ApiClient, parse_response};
+use bailiwick_cli_client::ApiClient;
 use bailiwick_proto::v1;
 use futures::future::try_join_all;
-use http::Method;
 use tokio::time::{Instant, sleep};
 
 use self::report::{CpuReport, RequestCost};
@@ -27,6 +28,13 @@ const ROUNDS: u32 = 5;
 /// `dev` trains its first model a minute after its start.
 const MODEL_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// An idle cluster takes less than this share of a core.
+const IDLE_SHARE_MAX: f64 = 0.35;
+/// The seconds for which a cluster must be idle.
+const IDLE_SECONDS: u32 = 15;
+const IDLE_TIMEOUT_S: u32 = 180;
+const LATENCY_REQUESTS: u64 = 1000;
+
 async fn wait_for_model(admin: &ApiClient, say: &mut impl FnMut(&str)) -> Result<(), BenchError> {
     let deadline = Instant::now() + MODEL_TIMEOUT;
     say("waiting until a model is served");
@@ -39,28 +47,77 @@ async fn wait_for_model(admin: &ApiClient, say: &mut impl FnMut(&str)) -> Result
     Ok(())
 }
 
-/// Sends requests of one kind for a time, and returns their number. No two of a bench have the same `stream`.
-async fn send_requests(
-    source: &RequestSource,
-    mix: RequestMix,
-    stream: u64,
-    time: Duration,
-) -> Result<u32, BenchError> {
-    let end = Instant::now() + time;
-    let connections = (0..CONNECTIONS).map(|connection| async move {
-        let mut sent = 0;
-        while Instant::now() < end {
-            let seed = ((stream * CONNECTIONS + connection) << 32) + u64::from(sent);
-            let (client, path, body) = source.draw_request(mix, seed);
-            let answer = client.send(Method::POST, path, body.into()).await?;
-            if !answer.status.is_success() {
-                parse_response::<serde_json::Value>(&answer)?;
-            }
-            sent += 1;
+/// Waits for the work that the bench's histories have caused. Returns false if the cluster stays busy.
+async fn wait_until_idle(meter: &ClusterMeter) -> Result<bool, BenchError> {
+    let mut idle_seconds = 0;
+    for _ in 0..IDLE_TIMEOUT_S {
+        let before = meter.read_process_time()?;
+        sleep(Duration::from_secs(1)).await;
+        let is_idle = meter.read_process_time()? - before < IDLE_SHARE_MAX;
+        idle_seconds = if is_idle { idle_seconds + 1 } else { 0 };
+        if idle_seconds == IDLE_SECONDS {
+            return Ok(true);
         }
-        Ok::<_, BenchError>(sent)
-    });
-    Ok(try_join_all(Vec::from_iter(connections)).await?.into_iter().sum())
+    }
+    Ok(false)
+}
+
+struct CpuBench {
+    source: RequestSource,
+    meter: ClusterMeter,
+    round_time: Duration,
+    /// Each request has its number as its seed.
+    requests_sent: AtomicU64,
+}
+
+impl CpuBench {
+    async fn send_request(&self, mix: RequestMix) -> Result<(), BenchError> {
+        let seed = self.requests_sent.fetch_add(1, Ordering::Relaxed);
+        Ok(self.source.send_request(mix, seed).await?)
+    }
+
+    async fn measure_round(&self, mix: RequestMix) -> Result<RequestCost, BenchError> {
+        let before = self.meter.read_usage().await?;
+        let end = Instant::now() + self.round_time;
+        let connections = (0..CONNECTIONS).map(|_| async move {
+            let mut sent = 0_u32;
+            while Instant::now() < end {
+                self.send_request(mix).await?;
+                sent += 1;
+            }
+            Ok::<_, BenchError>(sent)
+        });
+        let sent = try_join_all(Vec::from_iter(connections)).await?.into_iter().sum();
+        let usage = self.meter.read_usage().await?.subtract_usage(&before);
+        Ok(RequestCost::new(mix.describe_request(), &usage, sent, self.round_time))
+    }
+
+    async fn measure_latencies(&self, mix: RequestMix) -> Result<Vec<Duration>, BenchError> {
+        let mut latencies = Vec::new();
+        for _ in 0..LATENCY_REQUESTS {
+            let began = Instant::now();
+            self.send_request(mix).await?;
+            latencies.push(began.elapsed());
+        }
+        Ok(latencies)
+    }
+
+    async fn measure_in_turns(&self, mixes: &[RequestMix]) -> Result<Vec<RequestCost>, BenchError> {
+        let mut costs = Vec::from_iter(mixes.iter().map(|_| Vec::new()));
+        for _ in 0..=ROUNDS {
+            for (mix, rounds) in mixes.iter().zip(&mut costs) {
+                rounds.push(self.measure_round(*mix).await?);
+            }
+        }
+        let mut medians = Vec::new();
+        for (mix, mut rounds) in mixes.iter().zip(costs) {
+            rounds.remove(0);
+            rounds.sort_by(|one, other| one.cpu_ms.total_cmp(&other.cpu_ms));
+            let median = rounds.swap_remove(ROUNDS as usize / 2);
+            medians.push(median.with_latencies(self.measure_latencies(*mix).await?));
+        }
+        Ok(medians)
+    }
 }
 
 pub(super) async fn measure_requests(
@@ -73,24 +130,15 @@ pub(super) async fn measure_requests(
     let fixture = BenchFixture::prepare(args, &client, &mut say).await?;
     wait_for_model(&client.with_token(&fixture.admin_token)?, &mut say).await?;
     let source = RequestSource::with_histories(&client, &fixture).await?;
-    let time = args.duration() / ROUNDS;
-    let mut costs = RequestMix::ALL.map(|_| Vec::new());
-    say(&format!("{ROUNDS} rounds of {time:?} for each kind, after one to warm up"));
-    let mut streams = 0..;
-    for _ in 0..=ROUNDS {
-        for ((mix, costs), stream) in RequestMix::ALL.into_iter().zip(&mut costs).zip(&mut streams)
-        {
-            let before = meter.read_usage().await?;
-            let sent = send_requests(&source, mix, stream, time).await?;
-            let usage = meter.read_usage().await?.subtract_usage(&before);
-            costs.push(RequestCost::new(mix.describe_request(), &usage, sent, time));
-        }
+    say("waiting until the cluster is idle");
+    if !wait_until_idle(&meter).await? {
+        say("the cluster stays busy, so the figures include its other work");
     }
-    let medians = costs.into_iter().filter_map(|mut rounds| {
-        rounds.remove(0);
-        rounds.sort_by(|one, other| one.cpu_ms.total_cmp(&other.cpu_ms));
-        rounds.into_iter().nth(ROUNDS as usize / 2)
-    });
+    let round_time = args.duration() / ROUNDS;
+    say(&format!("{ROUNDS} rounds of {round_time:?} for each kind, after one to warm up"));
+    let bench = CpuBench { source, meter, round_time, requests_sent: AtomicU64::new(0) };
+    let mut costs = bench.measure_in_turns(&RequestMix::READS).await?;
+    costs.extend(bench.measure_in_turns(&RequestMix::WRITES).await?);
     let search = args.pgvector.as_ref().map(|url| pgvector::measure_search(url, &layout));
-    Ok(CpuReport::new(medians.collect(), search.transpose()?))
+    Ok(CpuReport::new(costs, search.transpose()?))
 }

@@ -14,6 +14,9 @@ pub(super) struct RequestCost {
     pub(super) cpu_ms: f64,
     times_echo: f64,
     per_second: f64,
+    /// The latency that a single client sees.
+    median_ms: f64,
+    p99_ms: f64,
     /// The node's stages, and last the rest: the router, both hops, and the idle cluster.
     stages: Vec<StageCost>,
 }
@@ -33,11 +36,23 @@ impl RequestCost {
             request,
             cpu_ms: to_ms(usage.whole),
             times_echo: 1.0,
+            median_ms: 0.0,
+            p99_ms: 0.0,
             per_second: f64::from(sent) / time.as_secs_f64(),
             stages: stages
                 .map(|(stage, seconds)| StageCost { stage, cpu_ms: to_ms(seconds) })
                 .collect(),
         }
+    }
+
+    pub(super) fn with_latencies(self, mut latencies: Vec<Duration>) -> Self {
+        latencies.sort_unstable();
+        let find_ms = |percent: usize| {
+            latencies
+                .get(latencies.len() * percent / 100)
+                .map_or(0.0, |time| 1000.0 * time.as_secs_f64())
+        };
+        Self { median_ms: find_ms(50), p99_ms: find_ms(99), ..self }
     }
 }
 
@@ -73,9 +88,12 @@ impl fmt::Display for CpuReport {
         )?;
         let stages = self.requests.iter().take(1).flat_map(|cost| &cost.stages);
         stages.into_iter().try_for_each(|it| write!(f, " {:>7}", it.stage))?;
-        for RequestCost { request, cpu_ms, times_echo, per_second, stages } in &self.requests {
+        write!(f, "   one client's median / p99")?;
+        for cost in &self.requests {
+            let RequestCost { request, cpu_ms, times_echo, per_second, stages, .. } = cost;
             write!(f, "\n{request:28} {cpu_ms:7.3} {times_echo:6.2} {per_second:8.0}  ")?;
             stages.iter().try_for_each(|it| write!(f, " {:7.3}", it.cpu_ms))?;
+            write!(f, "   {:.2} / {:.2}", cost.median_ms, cost.p99_ms)?;
         }
         let (Some(SearchCost { cpu_ms, vectors, dimensions }), Some(echo)) =
             (&self.pgvector, self.requests.first())

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use bailiwick_cli_client::{ApiClient, ClientError};
+use bailiwick_cli_client::{ApiClient, ClientError, parse_response};
 use bailiwick_core::limits;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::v1;
+use http::Method;
 use serde_json::{Value, json};
 
 use crate::bench::BenchError;
@@ -26,11 +27,13 @@ pub(super) enum RequestMix {
     OtherUsers,
     Anonymous,
     Category,
+    Event,
+    EventAndList,
 }
 
 impl RequestMix {
     /// The first is the unit of all ratios.
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const READS: [Self; 6] = [
         Self::EmptyEcho,
         Self::FullEcho,
         Self::LongHistory,
@@ -38,6 +41,8 @@ impl RequestMix {
         Self::Anonymous,
         Self::Category,
     ];
+    /// Events make the cluster build its lists again, so these come last. They differ by the first list after an event.
+    pub(super) const WRITES: [Self; 2] = [Self::Event, Self::EventAndList];
 
     pub(super) fn describe_request(self) -> &'static str {
         match self {
@@ -47,6 +52,8 @@ impl RequestMix {
             Self::OtherUsers => "another user and session",
             Self::Anonymous => "anonymous",
             Self::Category => "anonymous, one category",
+            Self::Event => "an event",
+            Self::EventAndList => "an event, then a list",
         }
     }
 }
@@ -59,6 +66,8 @@ pub(super) struct RequestSource {
     items: Vec<String>,
     categories: Vec<String>,
     full_echo: String,
+    /// Keeps the ids of events apart from those of an earlier run.
+    run_id: String,
 }
 
 fn pick_from<T>(all: &[T], draws: CounterRng, number: u64) -> Option<&T> {
@@ -109,18 +118,32 @@ impl RequestSource {
             anonymous: client.clone(),
             admin: client.with_token(&fixture.admin_token)?,
             full_echo: json!(fixture.echo_recommend).to_string(),
+            run_id: fixture.run_id.clone(),
             users,
             items,
             categories,
         })
     }
 
-    /// Returns the caller, the path and the body of a request.
-    pub(super) fn draw_request(
-        &self,
-        mix: RequestMix,
-        seed: u64,
-    ) -> (&ApiClient, &'static str, String) {
+    /// Sends one request of a kind.
+    pub(super) async fn send_request(&self, mix: RequestMix, seed: u64) -> Result<(), ClientError> {
+        if matches!(mix, RequestMix::EventAndList) {
+            self.send_call(RequestMix::Event, seed).await?;
+        }
+        self.send_call(mix, seed).await
+    }
+
+    async fn send_call(&self, mix: RequestMix, seed: u64) -> Result<(), ClientError> {
+        let (client, path, body) = self.draw_call(mix, seed);
+        let answer = client.send(Method::POST, path, body.into()).await?;
+        if !answer.status.is_success() {
+            parse_response::<Value>(&answer)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the caller, the path and the body of a call.
+    fn draw_call(&self, mix: RequestMix, seed: u64) -> (&ApiClient, &'static str, String) {
         let draws = CounterRng::new(seed);
         let draw_items = |stream, count| {
             Vec::from_iter(
@@ -128,14 +151,27 @@ impl RequestSource {
             )
         };
         let exclude = draw_items(0, EXCLUDED_ITEMS);
+        let other_number =
+            1 + draws.draw_below(0, self.users.len().saturating_sub(1).max(1) as u64);
+        let other_user = self.users.get(other_number as usize).or(self.users.first());
         let (user, body) = match mix {
+            RequestMix::Event => {
+                // An item of the user's history, which so keeps its length.
+                let item = pick_from(
+                    &self.items,
+                    CounterRng::new(other_number),
+                    seed % USUAL_HISTORY_EVENTS,
+                );
+                let id = format!("{}-{seed:x}", self.run_id);
+                let body = json!({"events": [{"id": id, "item": item, "kind": "view"}]});
+                return (other_user.unwrap_or(&self.anonymous), "/v1/events", body.to_string());
+            }
             RequestMix::EmptyEcho => return (&self.admin, "/v1/probe", "{}".into()),
             RequestMix::FullEcho => return (&self.admin, "/v1/probe", self.full_echo.clone()),
             RequestMix::LongHistory => (self.users.first(), json!({"exclude": exclude})),
-            RequestMix::OtherUsers => (
-                pick_from(self.users.get(1..).unwrap_or_default(), draws, 0).or(self.users.first()),
-                json!({"exclude": exclude, "session": draw_items(1, SESSION_ITEMS)}),
-            ),
+            RequestMix::OtherUsers | RequestMix::EventAndList => {
+                (other_user, json!({"exclude": exclude, "session": draw_items(1, SESSION_ITEMS)}))
+            }
             RequestMix::Anonymous => (None, json!({"exclude": exclude})),
             RequestMix::Category => {
                 let category = pick_from(&self.categories, draws, 0);

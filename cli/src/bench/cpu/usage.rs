@@ -83,12 +83,15 @@ impl ClusterMeter {
         Ok(Self { stat_files, nodes })
     }
 
-    pub(super) async fn read_usage(&self) -> Result<CpuUsage, BenchError> {
+    /// Returns the processor time of all processes, in seconds.
+    pub(super) fn read_process_time(&self) -> Result<f64, BenchError> {
         let read_time = |file| parse_process_time(&fs::read_to_string(file).ok()?);
         let whole: Option<f64> = self.stat_files.iter().map(read_time).sum();
-        let whole =
-            whole.ok_or_else(|| BenchError::Cpu("a process of the cluster has ended".into()))?;
-        let mut usage = CpuUsage { whole, stages: Vec::new() };
+        whole.ok_or_else(|| BenchError::Cpu("a process of the cluster has ended".into()))
+    }
+
+    pub(super) async fn read_usage(&self) -> Result<CpuUsage, BenchError> {
+        let mut usage = CpuUsage { whole: self.read_process_time()?, stages: Vec::new() };
         for node in &self.nodes {
             let metrics = node.send(Method::GET, "/metrics", Default::default()).await?;
             usage.add_metrics(&String::from_utf8_lossy(&metrics.body));
