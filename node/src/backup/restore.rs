@@ -272,7 +272,7 @@ impl NodeRestore {
                     .with_restored_logs(self.log_lengths.clone()),
             ),
             Err(_) => GlobalViews { control: Arc::clone(&self.control), ..GlobalViews::default() }
-                .build_machine(group),
+                .build_machine(group, until),
         };
         let version = LogVersion::NEWEST;
         let executor = BlockingExecutor::Pool;
@@ -397,11 +397,6 @@ impl NodeRestore {
         chains: &[BackupChain],
         reached: &mut UnixMillis,
     ) -> Result<(), BackupError> {
-        let until = if matches!(group, GroupId::Catalog(_)) {
-            self.options.until_ms.map(UnixMillis)
-        } else {
-            None
-        };
         for chain in chains {
             let (objects, gap) = self.backup.list_log(group, chain).await?;
             for names in objects.chunks(FETCHED_OBJECTS_MAX) {
@@ -410,11 +405,6 @@ impl NodeRestore {
                     let applied = machine.reader().applied_state().applied_index();
                     entries.retain(|entry| entry.log_id.index > applied);
                     *reached = entries.iter().rev().find_map(read_command_time).unwrap_or(*reached);
-                    for entry in &mut entries {
-                        if until.is_some() && read_command_time(entry) > until {
-                            entry.payload = EntryPayload::Blank;
-                        }
-                    }
                     let entries =
                         futures::stream::iter(entries.into_iter().map(|entry| Ok((entry, None))));
                     machine.apply(entries).await.map_err(BackupError::other)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::ids::GroupId;
+use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_node_cluster::control::{ControlMachine, ControlState};
 use bailiwick_node_cluster::proofs::{CatalogRules, ProofCheckingMachine, RefusalCounters};
 use bailiwick_node_ranking::catalog::{
@@ -28,13 +28,19 @@ pub(crate) struct GlobalViews {
 }
 
 impl GlobalViews {
-    /// Builds the state machine of a group that spans domains.
-    pub(crate) fn build_machine(self, id: &GroupId) -> Arc<dyn StateMachine> {
+    /// Builds the state machine of a group that spans domains. Only a restore to an earlier time has `restored_until`.
+    pub(crate) fn build_machine(
+        self,
+        id: &GroupId,
+        restored_until: Option<UnixMillis>,
+    ) -> Arc<dyn StateMachine> {
         match id {
             GroupId::Control => Arc::new(ControlMachine::new(self.control, self.refusals)),
             _ => Arc::new(ProofCheckingMachine {
                 group: id.clone(),
-                catalog: Box::new(CatalogMachine::new(self.catalog)),
+                catalog: Box::new(
+                    CatalogMachine::new(self.catalog).with_restore_time(restored_until),
+                ),
                 rules: CATALOG_RULES,
                 refusals: self.refusals,
             }),
@@ -46,9 +52,11 @@ impl GlobalViews {
 mod tests {
     use bailiwick_ledger::{DomainSigner, SigningKey};
     use bailiwick_node_ranking::catalog::domain_keys::{ROWS_PER_PAGE, find_key_domain};
-    use bailiwick_node_ranking::catalog::{FORMAT, read_item, record_to_row};
+    use bailiwick_node_ranking::catalog::{FORMAT, read, read_item, record_to_row};
     use bailiwick_proto::store::catalog_command::Change;
-    use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PutItems};
+    use bailiwick_proto::store::{
+        CatalogCommand, CatalogOutcome, DeleteItem, PrivateAttributesRow, PutItems,
+    };
     use bailiwick_proto::v1;
     use bailiwick_proto::validate::{AttributeAccess, validate_item};
     use bailiwick_raft::types::LogVersion;
@@ -70,7 +78,7 @@ mod tests {
 
     impl SignedCatalog {
         fn new() -> Self {
-            let machine = GlobalViews::default().build_machine(&GROUP);
+            let machine = GlobalViews::default().build_machine(&GROUP, None);
             Self { rows: BareReplica::new(&GROUP), machine, signer: test_signer("eu", 1) }
         }
 
@@ -119,6 +127,27 @@ mod tests {
 
     fn true_key(domain: &str, key_byte: u8) -> (String, Vec<u8>) {
         (domain.into(), SigningKey::from_seed(&[key_byte; 32]).public_key().0.into())
+    }
+
+    #[test]
+    fn a_restore_to_an_earlier_time_exposes_no_attribute() {
+        let keep_private = |name: &str| {
+            Change::PutPrivateAttributes(PrivateAttributesRow {
+                format: FORMAT,
+                names: vec![name.into()],
+            })
+        };
+        let mut replica = SignedCatalog::new();
+        replica.put_items([item_with_skus("plug", &[])]);
+        replica.apply(keep_private("cost"));
+        replica.machine = GlobalViews::default().build_machine(&GROUP, Some(UnixMillis(0)));
+        replica.apply(Change::DeleteItem(DeleteItem { item: "plug".into() }));
+        replica.apply(keep_private("margin"));
+        assert!(replica.find_item("plug").is_some());
+        assert_eq!(
+            read::read_private_attributes(&replica.rows.reader()).unwrap(),
+            ["cost", "margin"]
+        );
     }
 
     #[test]

@@ -86,7 +86,7 @@ impl ReplicaHost {
             Some((cipher, popularity)) => {
                 Arc::new(UsersMachine::new(cipher, popularity).with_cache(open_users))
             }
-            None => GlobalViews { control, catalog, refusals }.build_machine(&id),
+            None => GlobalViews { control, catalog, refusals }.build_machine(&id, None),
         };
         let Environment { log_version, offload, .. } = self.environment;
         self.run_blocking(move |host| {

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use bailiwick_ann::{Metric, VectorSpace};
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
 use bailiwick_proto::store::catalog_command::Change as Command;
-use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, NamedRowRow, SpaceRow};
+use bailiwick_proto::store::{
+    CatalogCommand, CatalogOutcome, NamedRowRow, PrivateAttributesRow, SpaceRow,
+};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
@@ -25,12 +28,23 @@ const DEFAULT_MODEL: &str = "default";
 /// The state machine of a `catalog-<n>` group.
 pub struct CatalogMachine {
     catalog: Arc<ItemCatalog>,
+    restored_until: Option<UnixMillis>,
 }
 
 impl CatalogMachine {
     /// Creates a machine that keeps `catalog` up to date.
     pub fn new(catalog: Arc<ItemCatalog>) -> Self {
-        Self { catalog }
+        Self { catalog, restored_until: None }
+    }
+
+    /// Makes the machine skip the commands after a time, except those that make attributes private.
+    #[must_use]
+    pub fn with_restore_time(self, restored_until: Option<UnixMillis>) -> Self {
+        Self { restored_until, ..self }
+    }
+
+    fn is_undone(&self, at_ms: i64) -> bool {
+        self.restored_until.is_some_and(|until| at_ms > until.0)
     }
 }
 
@@ -106,6 +120,26 @@ fn set_named_row(
     CatalogOutcome { changed: changed.into(), ..CatalogOutcome::default() }
 }
 
+fn put_private_attributes(row: &PrivateAttributesRow, view: &mut StateView<'_>) -> CatalogOutcome {
+    match view.put(&CatalogKey::PrivateAttributes.to_bytes(), row.encode_to_vec()) {
+        Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
+        Err(refusal) => refused_outcome(&refusal.to_string()),
+    }
+}
+
+/// A restore brings back values that were deleted before their name left the list. So it removes no name.
+fn add_private_attributes(
+    mut row: PrivateAttributesRow,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
+    let stored = view.get(&CatalogKey::PrivateAttributes.to_bytes());
+    let stored = stored.and_then(|stored| PrivateAttributesRow::decode(stored).ok());
+    row.names.extend(stored.unwrap_or_default().names);
+    row.names.sort();
+    row.names.dedup();
+    put_private_attributes(&row, view)
+}
+
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
 pub fn decode_catalog_command(bytes: &[u8]) -> Result<Command, CommandDecodeError> {
     decode_with_time(bytes).map(|(change, _)| change)
@@ -123,6 +157,11 @@ fn decode_with_time(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> 
 impl StateMachine for CatalogMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
         let outcome = match decode_with_time(command) {
+            Ok((Command::PutPrivateAttributes(row), at_ms)) if self.is_undone(at_ms) => {
+                add_private_attributes(row, view)
+            }
+            Ok((_, at_ms)) if self.is_undone(at_ms) => CatalogOutcome::default(),
+            Ok((Command::PutPrivateAttributes(row), _)) => put_private_attributes(&row, view),
             Ok((Command::PutItems(put), at_ms)) => put_items(
                 put.items,
                 (at.log_version >= LogVersion::ADDED_TIMES).then_some(at_ms),
@@ -137,12 +176,6 @@ impl StateMachine for CatalogMachine {
                 None => refused_outcome("the row has no definition"),
             },
             Ok((Command::DeleteNamedRow(name), _)) => set_named_row(&name, None, view),
-            Ok((Command::PutPrivateAttributes(row), _)) => {
-                match view.put(&CatalogKey::PrivateAttributes.to_bytes(), row.encode_to_vec()) {
-                    Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
-                    Err(refusal) => refused_outcome(&refusal.to_string()),
-                }
-            }
             Ok((Command::HideItem(hide), _)) => hide_item(&hide, view),
             Ok((Command::ResizeVectors(dimensions), _)) => resize_vectors(dimensions, view),
             Ok((Command::DeleteItem(delete), _)) => delete_item(&delete.item, view),
