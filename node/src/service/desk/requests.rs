@@ -114,6 +114,8 @@ impl UserService {
         let named = &call.query.reference;
         let mut cases = match named {
             Some(reference) => {
+                // Groups are upgraded one by one. An older one would store the request without its reference.
+                user.shard.group.require_log_version(LogVersion::OPEN_REQUESTS)?;
                 self.read_requests(&self.locate_requester(reference).await?, kind).await?
             }
             None => Vec::new(),

@@ -16,16 +16,16 @@ use crate::testing::{test_cipher, test_secret};
 
 const GROUPS: u16 = 3;
 
-fn group_of(subject: &str) -> usize {
+pub(super) fn group_of(subject: &str) -> usize {
     usize::from(test_secret().slot_of(&test_user_key(subject)).get() % GROUPS)
 }
 
 /// Returns a user who leaves the parent.
-fn find_leaver() -> String {
+pub(super) fn find_leaver() -> String {
     (0..).map(|number| format!("p{number}")).find(|name| group_of(name) != 0).unwrap()
 }
 
-fn divide(parent: UsersReplica) -> Vec<UsersReplica> {
+pub(super) fn divide(parent: UsersReplica) -> Vec<UsersReplica> {
     divide_with(parent, test_cipher)
 }
 
@@ -66,7 +66,7 @@ fn list_popular(groups: &[UsersReplica], k_min: u32) -> Vec<(String, f64)> {
     released.map(|(item, weight)| (item.to_string(), weight)).collect()
 }
 
-fn erase(replica: &mut UsersReplica, subject: &str, receipt: u8, at: UnixMillis) {
+pub(super) fn erase(replica: &mut UsersReplica, subject: &str, receipt: u8, at: UnixMillis) {
     let wish = UserErasure { receipt_hash: [receipt; 32], ..UserErasure::default() };
     replica.apply(replica.builder.erase_user(&test_user_key(subject), &wish, at).unwrap()).unwrap();
 }

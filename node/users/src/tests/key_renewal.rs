@@ -8,7 +8,7 @@ use crate::crypto::{DataKey, KekRing, SecretKey};
 use crate::read::{EventReader, UserScan, read_decision_subjects, read_refused_index};
 
 /// Returns a replica with Anna's rows under epoch 1, which has just got epoch 2.
-fn open_after_theft() -> UsersReplica {
+pub(super) fn open_after_theft() -> UsersReplica {
     let epochs = [1, 2].map(|epoch: u8| (u32::from(epoch), SecretKey::new([epoch; 32])));
     let ring =
         Arc::new(KekRing::new(&epochs.into(), Box::new(SeededBytes::next_stream())).unwrap());
@@ -30,7 +30,7 @@ fn list_events() -> Vec<UserEvent> {
     (0..500).map(|at| test_event(&format!("e{at}"), &format!("i{at}"), kind(at))).collect()
 }
 
-fn plan_renewals(replica: &UsersReplica) -> Vec<KeyRenewal> {
+pub(super) fn plan_renewals(replica: &UsersReplica) -> Vec<KeyRenewal> {
     let reader = replica.reader();
     let entropy = SeededBytes::next_stream();
     let mut scan = UserScan::new(&reader, &replica.cipher, None);
@@ -38,7 +38,7 @@ fn plan_renewals(replica: &UsersReplica) -> Vec<KeyRenewal> {
     plans.filter_map(|(_, plan)| plan).collect()
 }
 
-fn apply_renewals(replica: &mut UsersReplica, renewals: Vec<KeyRenewal>) {
+pub(super) fn apply_renewals(replica: &mut UsersReplica, renewals: Vec<KeyRenewal>) {
     let command = replica.builder.expire(Expire { renewals, ..Expire::default() }, NOW);
     assert!(!replica.apply(command).unwrap().is_unfinished);
 }

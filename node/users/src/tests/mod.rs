@@ -24,6 +24,7 @@ mod baskets;
 mod division;
 mod erasure;
 mod key_renewal;
+mod letter_rows;
 mod log_versions;
 mod orders;
 mod outbox;

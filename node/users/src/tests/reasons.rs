@@ -6,7 +6,7 @@ use super::retention::{KEEP_ALL, days_ago, expire};
 use super::undo::undo;
 use super::*;
 
-fn build_impression(id: usize, cause: &str) -> UserEvent {
+pub(super) fn build_impression(id: usize, cause: &str) -> UserEvent {
     let key = ReasonKey::from_name("you_viewed").unwrap();
     let reason = Some(CardReason { key, item: cause.parse().ok() });
     UserEvent { reason, ..test_event(&format!("{cause}-{id}"), "stove", "impression") }
