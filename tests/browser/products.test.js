@@ -223,6 +223,24 @@ test("the form Shop saves the company and a text, and keeps a colleague's change
   await auditPage(page, "shop-form", true);
 });
 
+test("the form Shop keeps an attribute from visitors, and shows a misspelled one as public", async (t) => {
+  const page = await visit(t, "");
+  await page.goto(new URL("/console/shop", page.url()).href);
+  await page.getByLabel("Name of the company").fill("Velo");
+  const field = page.getByLabel("Attributes that visitors must not see");
+  await field.fill("colour");
+  await see(page, "#public-attributes", "color, currency");
+  for (const [names, attributes] of [[" color\n", {}], ["", { color: "green" }]]) {
+    await field.fill(names);
+    await page.getByRole("button", { name: "Save" }).click();
+    await see(page, "#shop-form output", "Saved.");
+    await callApi("PATCH", "items/stove-3", { available: true });
+    const body = JSON.stringify({ candidates: ["stove-3"], include: ["color"], revision });
+    const { items } = await (await fetch(`${cluster.edge}/v1/recommendations`, { method: "POST", body })).json();
+    assert.deepEqual(items[0].attributes, attributes);
+  }
+});
+
 test("an officer sees the title and the reason of a contested card", async (t) => {
   const bearer = runDev(folder, "token", "--sub", "carla", "--home", "DE", "--age", "18+").stdout.trim();
   const callAsShopper = async (method, path, message) => {

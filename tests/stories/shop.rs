@@ -1,9 +1,12 @@
 //! Each domain has its own shop, which anybody can read.
 
+use bailiwick_cli_client::ApiClient;
 use bailiwick_cli_client::dev::TokenArgs;
+use bailiwick_tests::catalog::item_id;
+use bailiwick_tests::person::TestUser;
 use serde_json::{Value, json};
 
-use crate::backend::{connect, expect, expect_refusal};
+use crate::backend::{call, connect, expect, expect_refusal, name_adult, run_key};
 use crate::cluster;
 
 const PUT: &str = "PUT /v1/shop";
@@ -41,4 +44,49 @@ async fn only_its_own_domain_changes_a_shop() {
     assert_eq!(read_shop("in", "?language=nl-BE").await["texts"], json!({"nl": texts["nl"]}));
     assert_eq!(read_shop("in", "?language=%3C-").await["texts"], json!({}));
     assert_ne!(read_shop("us", "").await["name"], shop["name"]);
+    check_private_attributes(&seller, shop).await;
+}
+
+/// All shops share the list, so this runs after the other checks.
+async fn check_private_attributes(seller: &ApiClient, shop: Value) {
+    let mut with_list = shop.clone();
+    with_list["private_attributes"] = json!(["price_dealers"]);
+    assert_eq!(expect(seller, PUT, with_list.clone()).await, with_list);
+    assert_eq!(
+        expect(seller, PUT, shop.clone()).await,
+        with_list,
+        "a PUT without the list keeps it"
+    );
+    let item = item_id("opera", 3);
+    let set_price = async |price: Value| {
+        let patch = json!({"attributes": {"price_dealers": price}});
+        expect(seller, &format!("PATCH /v1/items/{item}"), patch).await["revision"].take()
+    };
+    let revision = set_price(json!(77)).await;
+    let request = json!({"candidates": [item], "include": ["price_dealers"], "revision": revision});
+
+    let backend = connect("eu", &run_key(&["create", "dealers"]).await.unwrap()).await;
+    let for_user = name_adult(&backend, "dealer", "DE");
+    let minted = expect(&for_user, "POST /v1/tokens", json!({})).await;
+    let browser = connect("eu", minted["token"].as_str().unwrap()).await;
+    let account = TestUser::new(cluster().await, "dealer", "EU-DE").client_at("eu");
+    let anonymous = cluster().await.anonymous_client("eu");
+    for (client, can_see) in [
+        (&backend, true),
+        (&anonymous, false),
+        (&for_user, true),
+        (&browser, false),
+        (&account, false),
+    ] {
+        let list = expect(client, "POST /v1/recommendations", request.clone()).await;
+        assert_eq!(list["items"][0]["item"], item);
+        assert_eq!(list["items"][0]["attributes"]["price_dealers"] == 77, can_see, "{list}");
+        for route in ["GET /v1/shop", &format!("GET /v1/items/{item}")] {
+            let (_, answer) = call(client, route, Value::Null).await;
+            assert_eq!(answer.to_string().contains("price_dealers"), can_see, "{answer}");
+        }
+    }
+    set_price(Value::Null).await;
+    with_list["private_attributes"] = json!([]);
+    assert_eq!(expect(seller, PUT, with_list).await, shop);
 }

@@ -124,3 +124,17 @@ test("lists carry the last receipt and revision, until the revision is stale", a
   const sent = cluster.listCalls("/v1/recommendations").map(({ body }) => `${body.receipt}, ${body.revision}`);
   assert.deepEqual(sent, ["of consent, of consent", "of consent, undefined"]);
 });
+
+test("a shop that was read can be changed and written, and a refusal names its field", async (t) => {
+  const cluster = new FakeCluster(t);
+  const send = t.mock.method(cluster, "fetch");
+  const client = cluster.connect();
+  const changed = { name: "Velo", private_attributes: [] };
+  cluster.script = [Response.json({ name: "Velo" }), Response.json(changed), fail(400, "invalid", { field: "name" })];
+  const shop = await client.getShop("de&AT");
+  assert.ok(send.mock.calls.some((call) => call.arguments[0] === `${EU}/v1/shop?language=de%26AT`));
+  assert.deepEqual(await client.putShop({ ...shop, private_attributes: [] }), changed);
+  const [read, write] = cluster.listCalls("/v1/shop");
+  assert.deepEqual([read.method, write.method, write.body], ["GET", "PUT", changed]);
+  await assert.rejects(client.putShop({ name: "" }), { kind: "invalid", field: "name" });
+});
