@@ -123,24 +123,27 @@ function countRest(selector, count) {
   if (rest > 0) find(selector).append(build("li", "muted", fillIn(text, { count: rest.toLocaleString(language) })));
 }
 
-function showChoices({ consent: { consent, sensitive, toggle }, blocked, guests }) {
+function showChoices({ consent: { consent, sensitive, toggle, refusals_only }, blocked, guests }) {
   const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => texts["row.saved"]);
   const isGiven = (answer) => ["granted", "parental"].includes(answer);
   const withdraw = buildButton(formatText("withdraw"), formatText("consent"), choose({ consent: "withdrawn" }));
-  const grant = buildButton(texts["row.allow"], formatText("consent"), choose({ consent: "granted" }));
+  // A home that has lost its domain stores no permission, so the page offers none.
+  const offerPermission = (label, subject, change) => (refusals_only ? "" : buildButton(label, subject, change));
+  const grant = offerPermission(texts["row.allow"], formatText("consent"), choose({ consent: "granted" }));
+  const question = refusals_only ? "" : texts["row.ask"];
   const buildConsentRow = () => {
     if (isGiven(consent)) return buildRow(formatText("consented"), "", withdraw);
-    if (consent !== "none") return buildRow(formatText("refused"), texts["row.ask"], grant);
+    if (consent !== "none") return buildRow(formatText("refused"), question, grant);
     if (guests.some((guest) => isGiven(guest.consent.consent))) {
-      return buildRow(formatText("guest_consented"), texts["row.ask"], grant, withdraw);
+      return buildRow(formatText("guest_consented"), question, grant, withdraw);
     }
-    return buildRow(formatText("undecided"), texts["row.ask"], grant, buildButton(formatText("refuse"), formatText("consent"), choose({ consent: "refused" })));
+    return buildRow(formatText("undecided"), question, grant, buildButton(formatText("refuse"), formatText("consent"), choose({ consent: "refused" })));
   };
   fill("#choices", [
     buildConsentRow(),
     ...([sensitive, ...guests.map((guest) => guest.consent.sensitive)].includes("yes") ? [buildRow(formatText("sensitive"), "", buildButton(formatText("withdraw"), formatText("sensitive"), choose({ sensitive: "no" })))] : []),
     toggle === "off"
-      ? buildRow(formatText("is_off"), "", buildButton(formatText("switch_on"), texts["row.personalize"], choose({ toggle: "on" })))
+      ? buildRow(formatText("is_off"), "", offerPermission(formatText("switch_on"), texts["row.personalize"], choose({ toggle: "on" })))
       : buildRow(formatText("is_on"), "", buildButton(formatText("switch_off"), texts["row.personalize"], choose({ toggle: "off" }))),
     ...blocked.slice(0, LISTED_MAX).map((item) =>
       buildRow(titleOf(item), formatText("hidden"), buildButton(formatText("show_again"), titleOf(item), () => send([{ item, kind: "unblock" }], texts["row.saved"])))),

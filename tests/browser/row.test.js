@@ -493,6 +493,17 @@ test("a person whose consent can't be stored is not asked, and a malformed langu
   assert.equal(await page.getByRole("button").count(), 0);
 });
 
+test("My data offers only refusals to a person whose home has lost its domain", async (t) => {
+  const consent = { consent: "none", toggle: "off", refusals_only: true };
+  const json = { ...(await exportAnna()), consent, guests: [], blocked: [] };
+  const page = await createPage(t, { locale: "en-GB" });
+  await page.route("**/v1/me/export", (route) => route.fulfill({ json }));
+  await page.goto((await call("POST", "/v1/tokens", {}, ANNA)).data_page);
+  await page.locator("#choices li").first().waitFor();
+  assert.deepEqual(await page.locator("#choices button").allTextContents(), [readTexts("en")["data.refuse"]]);
+  assert.equal(await page.getByText(readTexts("en")["row.ask"]).count(), 0);
+});
+
 test("a row whose texts don't load shows its cards, and asks nothing in another language", async (t) => {
   const page = await openRowFor(t, await call("POST", "/v1/tokens", {}, { ...ANNA, "X-User": "fleur" }), "en");
   assert.equal(await countQuestions(page), 1);

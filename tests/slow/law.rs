@@ -247,7 +247,9 @@ async fn host_and_lose_a_pack(desk: &StaffDesk) {
     assert!(client.put::<_, v1::Consent>(put, &grant).await.is_err());
     client.put::<_, v1::Consent>(put, &refuse).await.unwrap();
     let export: v1::ExportResponse = client.get("/v1/me/export").await.unwrap();
-    assert_eq!(export.consent.unwrap().consent, "refused");
+    let choices = export.consent.unwrap();
+    assert_eq!(choices.consent, "refused");
+    assert!(choices.refusals_only());
     let erased = client.send(http::Method::DELETE, "/v1/me", bytes::Bytes::new()).await.unwrap();
     assert_eq!(erased.status, 202);
 }
