@@ -57,10 +57,17 @@ function explainObstacle({ role, only, except }, grant) {
   return "";
 }
 
-function connectForm(form, key, grant) {
+async function connectForm(form, key, grant) {
   const [button, output] = [form.querySelector("button"), form.querySelector("output")];
-  output.value = explainObstacle(form.dataset, grant);
-  button.disabled = output.value !== "";
+  const obstacle = explainObstacle(form.dataset, grant);
+  if (!obstacle && form.dataset.sign === "approve" && effectLoaded) {
+    output.value = "Waiting for the draft's warnings…";
+    await effectLoaded;
+    // Staff must be able to change the law while a node is down.
+    if (!find("#effect .figures")) form.dataset.question = "The draft's warnings could not be loaded. Approve it without them?";
+  }
+  output.value = obstacle;
+  button.disabled = obstacle !== "";
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     if (form.ariaBusy || (form.dataset.question && !confirm(form.dataset.question))) return;
@@ -187,6 +194,6 @@ if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#sign-report")) startRegulator(find("#sign-report"), { callRouter, parsePage });
 if (find("#upload")) startUploads({ fetchRouter, parsePage });
 if (find("#trial")) startTrial(find("#trial"));
-if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);
+const effectLoaded = find("#effect") && createLoader(find("#effect"))(find("#effect").dataset.path);
 if (find("[data-changes-at]")) watchChange(find("[data-changes-at]").dataset.changesAt).catch(showNotice);
 startSigning().catch(showNotice);

@@ -391,7 +391,15 @@ test("a draft that profiles children and leaves a place STRICT warns its author 
   await ada.getByLabel("Reason").fill("Marketing asks for it.");
   await ada.getByLabel("Citation").fill("None");
   await sign(ada, "Sign the draft", "draft");
+  await sign(ada, "Submit for approval", "submitted");
+  let releaseEffect;
+  const isReleased = new Promise((resolve) => (releaseEffect = resolve));
+  await ben.route("**/effect", (route) => isReleased.then(() => route.continue()));
   await ben.goto(ada.url());
+  await see(ben, "output", "Waiting for the draft's warnings");
+  assert.ok(await ben.getByRole("button", { name: "Sign the approval" }).isDisabled());
+  releaseEffect();
+  await ben.locator("[data-sign=approve] button:enabled").waitFor();
   for (const words of warnings) await see(ben, "#effect .alert", words);
   await audit(ben, "counterexample");
   await sign(ben, "Discard the draft", "discarded");
