@@ -68,6 +68,19 @@ pub enum ReadError {
         /// Its rival.
         other: String,
     },
+    /// A column seems to limit who is shown an item, and has no role.
+    #[error("has a column that looks like {meaning}, and is not understood ({columns}): {advice}")]
+    UnreadLimit {
+        /// The kind of limit, in words.
+        meaning: &'static str,
+        /// The names of all such columns.
+        columns: String,
+        /// The flags that read the first, or leave all out.
+        advice: String,
+    },
+    /// The text is garbled. The value is an encoding in which its header makes sense.
+    #[error("is neither UTF-8 nor Windows-1252: save it as UTF-8, or add --encoding {}", .0.as_deref().unwrap_or("with a name such as shift_jis, gbk or windows-1251"))]
+    OtherEncoding(Option<String>),
     /// A file of events was given as a catalog.
     #[error(
         "seems to hold events, since `{column}` names people: use `import events`, or insist with --column item=NAME"
@@ -106,6 +119,8 @@ impl ReadError {
             | Self::MissingColumn { .. }
             | Self::UnknownColumn { .. }
             | Self::AmbiguousPerson { .. }
+            | Self::UnreadLimit { .. }
+            | Self::OtherEncoding(_)
             | Self::EventsAsItems { .. }
             | Self::AmbiguousDates { .. }
             | Self::UnknownScale { .. } => true,

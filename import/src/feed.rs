@@ -1,9 +1,10 @@
 //! Copies a feed that is downloaded, within a size and a time. The caller speaks HTTP.
 
 use std::fs::File;
-use std::io::{ErrorKind, Read, Write as _};
+use std::io::{Cursor, ErrorKind, Read, Write as _};
 use std::time::{Duration, Instant};
 
+use crate::text::unpack_bytes;
 use crate::values::text::has_word;
 
 /// The bytes at the start of a feed that tell a web page from data.
@@ -100,6 +101,8 @@ impl FeedLimits {
 
 /// The content decides, because many shops send their CSV as `text/html`.
 fn is_web_page(head: &[u8]) -> bool {
+    let unpacked = unpack_bytes(Cursor::new(head.to_vec())).ok().filter(|bytes| bytes.was_packed);
+    let head = unpacked.as_ref().map_or(head, |bytes| bytes.start.as_slice());
     let head = String::from_utf8_lossy(head).to_lowercase();
     let Some(tags) = head.trim_start_matches('\u{feff}').trim_start().strip_prefix('<') else {
         return false;

@@ -30,6 +30,8 @@ pub struct ReadOptions {
     pub download: Option<Arc<File>>,
     /// The file of an upload. It is read in place of the path.
     pub remote: Option<RemoteFile>,
+    /// Whether a server sent the file, so that it may end early without an error.
+    pub is_feed: bool,
     /// The counter that shows how far the reader is.
     pub progress: ReadProgress,
 }

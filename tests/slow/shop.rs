@@ -125,11 +125,20 @@ async fn nightly_exports_change_only_what_they_name(cluster: &Cluster) {
         1
     );
     assert_eq!(read("gin").await["available"], false);
+    let products = write_products();
+    let lines = Vec::from_iter(products.lines());
+    for cut in [lines[..10].join("\n"), lines[..lines.len() - 4].join("\n") + "\nte"] {
+        let refusal = import(cluster, &cut, &["items", "--hide-missing"]).unwrap_err();
+        assert!(refusal.contains("--hide-at-most"), "{refusal}");
+    }
+    let private = "id,title,status\ntent-1,Tent,publish\ntent-2,Tent,private\nplan,Plan,private\n";
+    assert_eq!(import(cluster, private, &["items"]).unwrap()["hidden"], 1);
+    assert_eq!(read("tent-2").await["available"], false);
     for handle in ["tee", "linen-tee"] {
         import(
             cluster,
             &format!("handle,title,sku\n{handle},Tee,tee-S\n"),
-            &["items", "--hide-missing"],
+            &["items", "--hide-missing", "--hide-at-most", "10000"],
         )
         .unwrap();
         assert_eq!(read("tee-S").await["item"], handle);

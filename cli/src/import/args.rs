@@ -13,7 +13,7 @@ use encoding_rs::Encoding;
 use jiff::tz::TimeZone;
 
 use super::error::ImportError;
-use super::feed::fetch_feed;
+use super::feed::{fetch_feed, file_to_address};
 use super::upload::UploadBrowser;
 
 const TOKEN_HELP: &str = "Token with the scope `import` for events, or `items:write` for items. Give one for each domain. \
@@ -37,6 +37,9 @@ pub(crate) struct ItemArgs {
     /// Hide the catalog's items that the file lacks. Give it only a full export.
     #[arg(long)]
     pub(super) hide_missing: bool,
+    /// Most items that --hide-missing may hide. The default is a fifth of the available items, and at least 3.
+    #[arg(long, value_name = "ITEMS", requires = "hide_missing")]
+    pub(super) hide_at_most: Option<u64>,
     #[command(flatten)]
     pub(super) common: FileArgs,
 }
@@ -132,6 +135,7 @@ impl FileArgs {
     /// Returns the options that hold for any file of the same shop. It fetches a feed.
     pub(super) fn prepare_other_file(&self, file: &Path) -> Result<ReadOptions, ImportError> {
         Ok(ReadOptions {
+            is_feed: file_to_address(file).is_some(),
             encoding: self.encoding,
             date_order: self.dates,
             download: if self.browser.is_none() { fetch_feed(file)? } else { None },

@@ -25,6 +25,10 @@ pub(crate) enum ImportError {
         "the file has no titles, and --replace would clear them; leave it out, or name them with --column title=NAME"
     )]
     NoTitles,
+    #[error(
+        "the file lacks {missing} of the {available} available items, and may have ended early, so nothing was changed: export it again, or add --hide-at-most {missing} if it is whole"
+    )]
+    TooManyMissing { missing: u64, available: u64 },
     #[error("--home {home} can't be used: {reason}")]
     UnusableHome { home: String, reason: String },
     #[error("{0}{advice}", advice = advise_on(.0))]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bailiwick_import::{FeedError, FeedLimits};
 use reqwest::Url;
 use reqwest::blocking::Client;
+use reqwest::header::ACCEPT_ENCODING;
 use reqwest::redirect::Policy;
 
 use super::error::ImportError;
@@ -35,7 +36,7 @@ pub(super) fn fetch_feed(file: &Path) -> Result<Option<Arc<File>>, ImportError> 
 }
 
 /// A mistyped address such as `https:/host` counts too, so that no message shows it as a path.
-fn file_to_address(file: &Path) -> Option<String> {
+pub(super) fn file_to_address(file: &Path) -> Option<String> {
     let text = file.to_string_lossy();
     let is_address =
         text.contains("://") || text.starts_with("https:") || text.starts_with("http:");
@@ -73,8 +74,13 @@ fn download_feed(address: &str) -> Result<File, FeedError> {
     if is_local {
         builder = builder.no_proxy();
     }
-    let answer =
-        builder.build().and_then(|client| client.get(url).send()).map_err(describe_failure)?;
+    // The copy stays packed, and its reader unpacks only once.
+    let is_packed = [".gz", ".zst"].iter().any(|ending| url.as_str().contains(ending));
+    let encoding = if is_packed { "identity" } else { "gzip" };
+    let answer = builder
+        .build()
+        .and_then(|client| client.get(url).header(ACCEPT_ENCODING, encoding).send())
+        .map_err(describe_failure)?;
     match answer.status().as_u16() {
         200 => limits.copy_feed(answer),
         300..=399 => Err(FeedError::Redirect),

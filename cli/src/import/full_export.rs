@@ -1,4 +1,4 @@
-//! The changes that a full export implies for the items that it lacks: `--hide-missing`.
+//! The changes that a file implies for the items that it does not give: private ones, and `--hide-missing`.
 
 use bailiwick_import::{ItemFile, VariantIndex};
 use bailiwick_proto::v1;
@@ -8,6 +8,43 @@ use http::Method;
 use super::error::ImportError;
 use super::items::ITEMS_PATH;
 use super::retrying_client::RetryingClient;
+
+/// The share of the available items that a file may hide by default.
+const HIDDEN_PERCENT_MAX: u64 = 20;
+/// The number of items that it may hide in a catalog of any size.
+const HIDDEN_ITEMS_FREE: u64 = 3;
+
+fn is_missing(item: &v1::Item, file: &ItemFile) -> bool {
+    !item.skus.iter().chain([&item.item]).any(|id| file.has_id(id))
+}
+
+/// Refuses a file that would hide too many items. A table has no closing mark, so a cut one can look whole.
+pub(super) async fn check_missing_share(
+    router: &RetryingClient,
+    file: &ItemFile,
+    hidden_max: Option<u64>,
+) -> Result<(), ImportError> {
+    let mut available = 0;
+    let mut missing = 0;
+    let mut after = Some(String::new());
+    while let Some(last) = after {
+        let page = router.list_items(&last).await?;
+        for item in page.items.iter().filter(|item| item.available != Some(false)) {
+            available += 1;
+            missing += u64::from(is_missing(item, file));
+        }
+        after = page.next;
+    }
+    let default_max = if file.has_broken_end() {
+        0
+    } else {
+        HIDDEN_ITEMS_FREE.max(available * HIDDEN_PERCENT_MAX / 100)
+    };
+    if missing > hidden_max.unwrap_or(default_max) {
+        return Err(ImportError::TooManyMissing { missing, available });
+    }
+    Ok(())
+}
 
 /// Takes from each item the SKUs that the file gives to another, as after a product got a new handle.
 pub(super) async fn release_moved_skus(
@@ -26,14 +63,17 @@ pub(super) async fn release_moved_skus(
     patch_catalog(router, release).await
 }
 
-/// Hides the available items that have neither their id nor a SKU in the file. Returns their number.
-pub(super) async fn hide_missing(
+/// Hides the items that are no longer public. A full export also hides those of which it has neither the id nor a SKU.
+/// Returns their number.
+pub(super) async fn hide_items(
     router: &RetryingClient,
     file: &ItemFile,
+    is_full_export: bool,
 ) -> Result<u64, ImportError> {
     let hide = |item: &v1::Item| {
-        let is_missing = !item.skus.iter().chain([&item.item]).any(|id| file.has_id(id));
-        (is_missing && item.available != Some(false))
+        let is_gone = file.restricted_ids().contains(&item.item)
+            || (is_full_export && is_missing(item, file));
+        (is_gone && item.available != Some(false))
             .then(|| v1::PatchItemRequest { available: Some(false), ..Default::default() })
     };
     patch_catalog(router, hide).await

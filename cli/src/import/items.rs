@@ -11,7 +11,7 @@ use super::args::{FileArgs, ItemArgs};
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::dev_variants;
 use super::error::ImportError;
-use super::full_export::{hide_missing, release_moved_skus};
+use super::full_export::{check_missing_share, hide_items, release_moved_skus};
 use super::item_patch::row_to_patch;
 use super::output::{FileRow, ImportOutcome, ImportOutput};
 use super::progress::{create_bar, with_spinner};
@@ -84,6 +84,7 @@ pub(super) fn import_items(
     let bar = create_bar(file.row_count(), args);
     let prepare = async {
         if flags.hide_missing {
+            check_missing_share(&clients.first, &file, flags.hide_at_most).await?;
             release_moved_skus(&clients.first, &file).await?;
         }
         Ok(ItemSink::new(clients.first, bar.clone(), flags.replace))
@@ -95,8 +96,9 @@ pub(super) fn import_items(
     let mut hidden = None;
     // A file of which the catalog took nothing is the wrong file.
     let sink = sender.finish_with(async |sink| {
-        if flags.hide_missing && sink.upserted > 0 {
-            hidden = Some(hide_missing(&sink.router, &file).await?);
+        let is_full_export = flags.hide_missing && sink.upserted > 0;
+        if is_full_export || !file.restricted_ids().is_empty() {
+            hidden = Some(hide_items(&sink.router, &file, is_full_export).await?);
         }
         Ok(())
     })?;

@@ -219,7 +219,7 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
         ImportOutcome::DryRun => "This was a dry run. Nothing was sent.".to_owned(),
         ImportOutcome::Items { upserted, hidden: None } => format!("{upserted} stored."),
         ImportOutcome::Items { upserted, hidden: Some(hidden) } => {
-            format!("{upserted} stored, and {hidden} hidden that the file lacks.")
+            format!("{upserted} stored, and {hidden} hidden that the file lacks or keeps private.")
         }
         ImportOutcome::Events(StoredEvents {
             linked,

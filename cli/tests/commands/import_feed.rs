@@ -1,6 +1,7 @@
 //! Tests of `bailiwick import` with the address of a feed. Each address holds a secret.
 
 use axum::Router;
+use axum::http::HeaderMap;
 use axum::response::{Html, Redirect};
 use axum::routing::get;
 use bailiwick_base::TaskSupervisor;
@@ -15,6 +16,13 @@ async fn start_shop() -> String {
         .route("/s3cret/moved", get(async || Redirect::temporary("/s3cret/items")))
         .route("/s3cret/loop", get(async || Redirect::temporary("/s3cret/loop")))
         .route("/s3cret/private", get(async || Redirect::temporary("/login")))
+        .route("/s3cret/cut", get(async || "id,title,price\nmug,Mug,9\njug,Jug,1"))
+        .route(
+            "/s3cret/packing",
+            get(async |headers: HeaderMap| {
+                format!("id,title\nmug,{:?}\n", headers["accept-encoding"])
+            }),
+        )
         .route("/s3cret/empty", get(async || ""))
         .route("/login", get(async || Html("<!DOCTYPE html><form>Log in</form>")));
     TaskSupervisor::new().spawn("shop", async { axum::serve(listener, app).await.unwrap() });
@@ -36,6 +44,8 @@ async fn a_feed_is_imported_or_gets_a_clear_answer() {
     for (path, succeeds, expected) in [
         ("items", true, "Blue Mug"),
         ("moved", true, "Blue Mug"),
+        ("cut", true, "line 3: the last line has no line end"),
+        ("packing", true, "mug | gzip"),
         ("loop", false, "redirects too often"),
         ("private", false, "login page"),
         ("missing", false, "status 404"),

@@ -1,26 +1,31 @@
 //! Decides which column means what: by the caller's choice, by name, and by values.
 
 mod headerless;
+mod lookalikes;
 mod names;
 mod rivals;
 mod role;
+mod translation;
 mod vocabulary;
 
-pub(crate) use names::{count_known_names, fold_name, is_list_of_events};
+pub(crate) use lookalikes::is_like_limit;
+pub(crate) use names::{count_known_names, fold_name, is_list_of_events, translate_leaf};
 pub use role::{ColumnChoice, ColumnRole, FileContent};
-pub(crate) use vocabulary::{COLORS, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES, VAGUE_TOTALS};
+pub(crate) use translation::{translate_availability, translate_item_name, translate_name};
+pub(crate) use vocabulary::{
+    AGE_LIMITS, COLORS, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES, VAGUE_TOTALS,
+};
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use csv::StringRecord;
 
 use self::names::{ColumnName, select_vocabulary};
-use self::vocabulary::{NamePattern, VAGUE_NAMES};
+use self::vocabulary::{AGE_LABELS, NamePattern, VAGUE_NAMES};
 use crate::ReadError;
 use crate::formats::{ColumnNaming, Table, list_names};
 use crate::values::text::{fold_text, present_value};
-use crate::values::{kind, number, time, words};
+use crate::values::{age_limit, kind, number, time, words};
 
 /// The way in which a file is read, for the user to check.
 #[derive(Debug, Clone)]
@@ -54,7 +59,7 @@ impl ColumnMap {
         }
         let names: Vec<_> = table.names.iter().map(|name| ColumnName::new(name, content)).collect();
         for (role, patterns) in select_vocabulary(content) {
-            let columns = map.select_columns(table, &names, *role, patterns);
+            let columns = map.select_columns(table, content, &names, *role, patterns);
             if !columns.is_empty() {
                 map.0.entry(*role).or_insert(columns);
             }
@@ -65,16 +70,26 @@ impl ColumnMap {
     fn select_columns(
         &self,
         table: &Table,
+        content: FileContent,
         names: &[ColumnName],
         role: ColumnRole,
         patterns: &[NamePattern],
     ) -> Vec<usize> {
         use ColumnRole::*;
         let is_nested = table.naming == ColumnNaming::Paths;
+        let is_catalog = content == FileContent::Items;
         let mut candidates = Vec::new();
         for (column, name) in names.iter().enumerate().filter(|(column, _)| !self.is_used(*column))
         {
-            let Some(rank) = name.find_rank(patterns) else { continue };
+            let rank = if is_catalog && role != Item {
+                name.find_english_rank(patterns)
+            } else {
+                name.find_rank(patterns)
+            };
+            let Some(rank) = rank else { continue };
+            if has_unclear_limits(table, column, name, role) {
+                continue;
+            }
             let is_fit = has_fitting_values(table, column, role);
             let is_empty = table.sample_values(column).next().is_none();
             // A sparse column of ratings can start far below the sample.
@@ -91,7 +106,9 @@ impl ColumnMap {
                     Item => is_line_id || (is_empty && !is_nested && table.has_whole_sample()),
                     _ => !is_fit,
                 };
-                let closeness = Reverse((text.matches('.').count(), text.starts_with("g:")));
+                // An event is about its innermost part. The parts of an item have ids and names of their own.
+                let depth = text.matches('.').count() as isize;
+                let closeness = (if is_catalog { depth } else { -depth }, !text.starts_with("g:"));
                 candidates.push((is_doubtful, rank, closeness, column));
             }
         }
@@ -101,6 +118,9 @@ impl ColumnMap {
             role,
             Available
                 | Hidden
+                | Restricted
+                | MinAge
+                | Adult
                 | Sku
                 | Status
                 | Cancelled
@@ -115,6 +135,8 @@ impl ColumnMap {
         let is_twin = |rank: names::NameRank| match role {
             // The first two words for an id are `id` and `ids`.
             Item => (rank.0, rank.1) == (best_rank.0, best_rank.1) && rank.2 <= best_rank.2.max(1),
+            // The first three patterns are titles. The others, such as `description`, have roles of their own.
+            Title if is_catalog => rank == best_rank || rank.0 < 3,
             _ => rank == best_rank || matches!(role, Title | Quantity),
         };
         candidates.retain(|&(_, rank, _, column)| {
@@ -231,6 +253,29 @@ pub(crate) fn list_roles(content: FileContent) -> Vec<ColumnRole> {
     ColumnRole::ALL.iter().copied().filter(is_known).collect()
 }
 
+/// Returns whether the values leave open what a status or an age means. The import then asks.
+fn has_unclear_limits(table: &Table, column: usize, name: &ColumnName, role: ColumnRole) -> bool {
+    let values = || table.sample_values(column);
+    match role {
+        ColumnRole::Available => {
+            name.is_one_of("status productstatus itemstatus publicationstatus")
+                && values().filter_map(number::parse_number).any(|code| code > 2.0)
+                || name.is_one_of("privacy access")
+                    && values().all(|text| words::parse_flag(text).is_some())
+        }
+        ColumnRole::MinAge if name.is_one_of(AGE_LABELS) => {
+            values().filter(|text| age_limit::is_age_label(text)).count() * 2 <= values().count()
+        }
+        ColumnRole::MinAge if name.is_one_of(AGE_LIMITS) => false,
+        ColumnRole::MinAge if values().next().is_none() => table.has_whole_sample(),
+        ColumnRole::MinAge => {
+            !has_fitting_values(table, column, role)
+                || values().all(|text| words::parse_flag(text).is_some())
+        }
+        _ => false,
+    }
+}
+
 fn find_column(table: &Table, name: &str) -> Result<usize, ReadError> {
     let find = |is_same: &dyn Fn(&str) -> bool| table.names.iter().position(is_same);
     let folded = fold_text(name);
@@ -254,6 +299,8 @@ pub(crate) fn has_fitting_values(table: &Table, column: usize, role: ColumnRole)
         ColumnRole::Rating => number::parse_rating(value).is_some(),
         ColumnRole::Time => time::is_time(value),
         ColumnRole::PublishedAt => time::is_time(value) || time::parse_year(value).is_some(),
+        ColumnRole::MinAge => age_limit::parse_age_limit(value)
+            .is_some_and(|years| years <= age_limit::USUAL_YEARS_MAX),
         ColumnRole::Clock => time::is_clock(value),
         ColumnRole::Clicked => words::parse_flag(value).is_some(),
         ColumnRole::Available => words::parse_availability(value).is_some(),

@@ -2,8 +2,10 @@
 
 use csv::StringRecord;
 
+use super::translation::find_translation;
 use super::vocabulary::{
-    CONTAINERS, EVENT_LISTS, EVENT_NAMES, ITEM_NAMES, ITEMS, LINKS, NamePattern, Vocabulary,
+    CONTAINERS, EVENT_LISTS, EVENT_NAMES, ITEM_NAMES, ITEM_PARTS, ITEMS, LINKS, NamePattern,
+    VALUE_FIELDS, Vocabulary,
 };
 use super::{ColumnChoice, FileContent};
 use crate::values::text::{fold_text, has_word};
@@ -17,18 +19,28 @@ const NAME_BYTES_MAX: usize = 200;
 pub(super) type NameRank = (usize, usize, usize);
 
 /// The folded ways to read a name. `properties.products.sku` gives `sku` and `productsku`, among others.
-pub(super) struct ColumnName(Vec<String>);
+pub(super) struct ColumnName {
+    forms: Vec<String>,
+    /// The English name of an item's column, if a language has one of the forms.
+    english: Option<String>,
+}
 
 impl ColumnName {
     pub(super) fn new(name: &str, content: FileContent) -> Self {
         if name.len() > NAME_BYTES_MAX {
-            return Self(Vec::new());
+            return Self { forms: Vec::new(), english: None };
         }
-        let mut forms = vec![fold_name(name), fold_text(name)];
-        let parts: Vec<String> = name.split('.').map(fold_name).collect();
+        let mut forms = vec![fold_text(name), fold_name(name)];
+        let is_item = content == FileContent::Items;
+        let path = if is_item { strip_value_field(name) } else { name };
+        forms.push(fold_name(path));
+        let parts: Vec<String> = path.split('.').map(fold_name).collect();
+        let describes_item = is_item
+            && parts.last().is_some_and(|leaf| !has_word("id key code name title type", leaf));
         let is_container = |part: &String| {
             has_word(CONTAINERS, part)
                 || part == "product"
+                || (describes_item && has_word(ITEM_PARTS, part))
                 || (content == FileContent::Events && is_list_of_events(part))
         };
         if let [outer @ .., parent, leaf] = parts.as_slice()
@@ -46,20 +58,53 @@ impl ColumnName {
             .collect();
         forms.extend(bare);
         forms.dedup();
-        Self(forms)
+        let english = if is_item {
+            forms.iter().find_map(|form| find_translation(form, content))
+        } else {
+            None
+        };
+        Self { forms, english }
     }
 
+    /// Ranks a translation below all patterns. So a new language takes no ids from another column than before.
     pub(super) fn find_rank(&self, patterns: &[NamePattern]) -> Option<NameRank> {
-        patterns.iter().enumerate().find_map(|(at, pattern)| {
-            let (first, second) =
-                self.0.iter().filter_map(|form| match_pattern(pattern, form)).min()?;
-            Some((at, first, second))
+        rank_forms(&self.forms, patterns).or_else(|| {
+            let (at, first, second) = rank_forms(self.english.as_slice(), patterns)?;
+            Some((patterns.len() + at, first, second))
         })
     }
 
-    pub(super) fn is_one_of(&self, words: &str) -> bool {
-        self.0.iter().any(|form| has_word(words, form))
+    /// Ranks a translation like its English name.
+    pub(super) fn find_english_rank(&self, patterns: &[NamePattern]) -> Option<NameRank> {
+        let english = rank_forms(self.english.as_slice(), patterns);
+        english.into_iter().chain(rank_forms(&self.forms, patterns)).min()
     }
+
+    pub(super) fn is_one_of(&self, words: &str) -> bool {
+        self.forms.iter().chain(&self.english).any(|form| has_word(words, form))
+    }
+}
+
+fn rank_forms(forms: &[String], patterns: &[NamePattern]) -> Option<NameRank> {
+    patterns.iter().enumerate().find_map(|(at, pattern)| {
+        let (first, second) = forms.iter().filter_map(|form| match_pattern(pattern, form)).min()?;
+        Some((at, first, second))
+    })
+}
+
+/// Returns `price` for `price.amount`.
+fn strip_value_field(path: &str) -> &str {
+    match path.rsplit_once('.') {
+        Some((parent, leaf)) if has_word(VALUE_FIELDS, &fold_text(leaf)) => parent,
+        _ => path,
+    }
+}
+
+/// Returns the last part of the path of an item's field, folded and in English.
+pub(crate) fn translate_leaf(path: &str) -> String {
+    let leaf = strip_value_field(path).rsplit('.').next().unwrap_or_default();
+    // The dot in `Sale price (incl. VAT)` divides no path.
+    super::translate_item_name(if path.contains('(') { path } else { leaf })
 }
 
 fn match_pattern(pattern: &NamePattern, name: &str) -> Option<(usize, usize)> {

@@ -1,6 +1,7 @@
 //! The names that programs and languages give to columns.
 //!
 //! All words are folded: lower case, no accents, only letters and digits. An earlier word beats a later one.
+//! The whole names that shop programs use in other languages are in `languages/`.
 
 use self::NamePattern::{Exact, Pair};
 use super::ColumnRole::{self, *};
@@ -52,17 +53,27 @@ pub(super) const LINKS: [&str; 9] = ["", "de", "du", "d", "del", "do", "da", "di
 /// Fields whose children describe the record itself.
 pub(super) const CONTAINERS: &str = "properties eventproperties eventparams params data eventdata customdata \
     payload ecommerce attributes fields source node facts consent event events batch order orders detail";
+/// Fields of an item whose children describe it, except for their own id, name and type.
+pub(super) const ITEM_PARTS: &str = "offer offers param pricing inventory stock availability status details meta \
+    metadata restrictions control mediagroup";
+/// Fields that hold the value of their parent, as in `price.amount`.
+pub(super) const VALUE_FIELDS: &str = "value amount text rendered";
+/// Names of age limits, whatever their values.
+pub(crate) const AGE_LIMITS: &str = "minage minimumage agelimit requiredage fsk usk pegi";
+/// Names that stand for an age limit only above labels such as `PG-13`.
+pub(super) const AGE_LABELS: &str = "rating rated certificate certification mediarating";
 /// Lists that hold one event in each element, beside those named after [`ITEMS`].
 pub(super) const EVENT_LISTS: &str =
     "line orderitem orderline position event batch order rating review interaction";
 /// Names that count only if the values fit the role.
 pub(crate) const VAGUE_NAMES: &str = "type typ tipo art name action activity status state note nota voto rate score \
-    value eventvalue label data day created published visibility region";
+    value eventvalue label data day created published visibility region productstatus itemstatus \
+    publicationstatus privacy access public";
 /// Names of the sum of one line, or of a whole order.
 pub(crate) const VAGUE_TOTALS: &str =
     "totalprice total amount revenue gesamtpreis betrag umsatz montant importe";
 /// Names of prices that hold only during a sale.
-pub(crate) const SALE_PRICES: &str = "saleprice specialprice angebotspreis";
+pub(crate) const SALE_PRICES: &str = "saleprice specialprice";
 /// Names of columns that only lists of purchases have.
 pub(crate) const PURCHASE_HINTS: &str = "order purchase invoice bought bestell rechnung kauf commande achat pedido \
     compra ordine lineitem transaction quantity qty price preis prix precio prezzo prijs preco amount revenue \
@@ -270,10 +281,10 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
     (
         Sku,
         &[Exact(
-            "sku variantsku productnumber variantid variantbarcode productcodesku artikelnummer ugs reference referenceno ean ean13 gtin barcode id",
+            "sku variantsku productnumber variantid variantbarcode productcodesku reference referenceno ean ean13 gtin barcode id",
         )],
     ),
-    (Parent, &[Exact("parent parentid parentsku postparent ubergeordnetesprodukt")]),
+    (Parent, &[Exact("parent parentid parentsku postparent")]),
     (
         Children,
         &[Exact(
@@ -286,51 +297,43 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         &[Exact(
             "available isavailable availability instock isinstock stockstatus published ispublished \
         publishedononlinestore status poststatus active isactive enabled visible isvisible productvisible visibility \
-        visibilityincatalog catalogvisibility productonline verfugbar verfugbarkeit lieferbar aktiv vorratig \
-        veroffentlicht sichtbarkeitimkatalog disponible disponibilite disponibile disponivel enstock actif activo attivo \
-        publie publicado beschikbaar variantavailable availablefororder allowpurchases",
+        visibilityincatalog catalogvisibility productonline \
+        \
+        variantavailable availablefororder allowpurchases displaystatus productstatus itemstatus \
+        publicationstatus privacystatus privacy access public ispublic availableforsale",
         )],
     ),
     (
         Hidden,
         &[Exact(
-            "hidden ishidden deleted isdeleted discontinued archived disabled soldout outofstock",
+            "hidden ishidden deleted isdeleted discontinued archived disabled soldout outofstock draft isdraft",
         )],
     ),
     (
         Stock,
         &[Exact(
             "stock stockquantity stocklevel currentstock currentstocklevel variantinventoryqty \
-        variantinventoryquantity inventoryquantity inventory qty quantity bestand lagerbestand quantite existencias \
-        giacenza estoque voorraad остаток 库存 在庫 onhand",
+        variantinventoryquantity inventoryquantity inventory qty quantity \
+        onhand stockqty stockcount quantityinstock \
+        quantityavailable availablequantity totalinventory",
         )],
     ),
     (
         Backorder,
         &[Exact(
             "variantinventorypolicy backordersallowed allowbackorders backorders continuesellingwhenoutofstock \
-        inventorypolicy actionwhenoutofstock",
+        inventorypolicy actionwhenoutofstock unlimitedstock unlimitedstockflag",
         )],
     ),
     (
         Creator,
         &[Exact(
             "creator author authors bookauthor authorname artist artistname director brand brandname vendor \
-        manufacturer manufacturername autor auteur marke hersteller marque marca merk бренд 品牌",
+        manufacturer manufacturername autor auteur",
         )],
     ),
-    (
-        Language,
-        &[Exact(
-            "language lang languagecode originallanguage contentlanguage sprache langue idioma lingua taal",
-        )],
-    ),
-    (
-        Origin,
-        &[Exact(
-            "origin countryoforigin origincountry countryofmanufacture herkunft herkunftsland",
-        )],
-    ),
+    (Language, &[Exact("language lang languagecode originallanguage contentlanguage")]),
+    (Origin, &[Exact("origin countryoforigin origincountry countryofmanufacture")]),
     (
         PublishedAt,
         &[Exact(
@@ -350,31 +353,27 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         &[
             Exact(SALE_PRICES),
             Exact(
-                "variantprice price regularprice pricegross pricetaxincluded pricetaxexcluded regularerpreis preis \
-        verkaufspreis prix precio prezzo prijs preco цена 价格",
+                "variantprice price sellingprice regularprice pricevat pricegross pricetaxincluded pricetaxexcluded \
+       ",
             ),
         ],
     ),
     (
         RegularPrice,
-        &[Exact(
-            "variantcompareatprice compareatprice listprice originalprice oldprice streichpreis",
-        )],
+        &[Exact("variantcompareatprice compareatprice listprice originalprice oldprice")],
     ),
     (
         SaleStart,
         &[
             Pair("sale saleprice special specialprice", "start starts startdate from fromdate"),
-            Exact(
-                "datesalepricestarts dateonsalefrom salepricedatesfrom datumandemangebotspreisbeginnt",
-            ),
+            Exact("datesalepricestarts dateonsalefrom salepricedatesfrom"),
         ],
     ),
     (
         SaleEnd,
         &[
             Pair("sale saleprice special specialprice", "end ends enddate to todate until"),
-            Exact("datesalepriceends dateonsaleto salepricedatesto datumandemangebotspreisendet"),
+            Exact("datesalepriceends dateonsaleto salepricedatesto"),
         ],
     ),
     (SalePeriod, &[Exact("salepriceeffectivedate")]),
@@ -382,24 +381,51 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         Image,
         &[Exact(
             "image imagesrc imagelink imageurl images picture pictureurl thumbnail productimageurl covermediaurl \
-        internalimageurl variantimage variantimageurl bild bilder bildurl imagen",
+        internalimageurl variantimage variantimageurl imgurl imagehref thumbnailurl mediathumbnailurl \
+        itunesimagehref",
         )],
     ),
-    (Link, &[Exact("link url producturl productlink permalink")]),
+    (Link, &[Exact("link url producturl productlink permalink linkhref")]),
     (
         Description,
-        &[Exact(DESCRIPTIONS), Exact("body bodyhtml productdescription shortdescription")],
+        &[
+            Exact(DESCRIPTIONS),
+            Exact(
+                "body bodyhtml productdescription descriptionhtml longdescription shortdescription summary \
+            mediadescription itunessummary contentencoded content excerpt",
+            ),
+        ],
     ),
-    (Tags, &[Exact("tags tag keywords schlagworter etiquettes etiquetas")]),
-    (ProductType, &[Exact("type typ")]),
+    (Tags, &[Exact("tags tag tagname keywords")]),
+    (ProductType, &[Exact("type")]),
     (Size, &[Exact(SIZES)]),
     (Color, &[Exact(COLORS)]),
     (ExpiresAt, &[Exact("expiresat expirationdate expirydate")]),
     (
         MinAge,
-        &[Exact("minage minimumage agelimit requiredage mindestalter altersfreigabe fsk usk pegi")],
+        &[
+            Exact(AGE_LIMITS),
+            Exact(
+                "age agemin agefrom agerating agerestriction contentrating maturityrating suggestedminage \
+        audiencesuggestedminage esrb esrbrating mpaa mpaarating bbfc cero",
+            ),
+            Exact(AGE_LABELS),
+        ],
     ),
-    (Adult, &[Exact("adult isadult adultonly")]),
+    (
+        Adult,
+        &[Exact(
+            "adult isadult adultonly adultsonly isadultproduct agerestricted isagerestricted nsfw explicit \
+        isexplicit itunesexplicit",
+        )],
+    ),
+    (
+        Restricted,
+        &[Exact(
+            "private isprivate confidential suppressed staffonly membersonly postpassword contentprotected",
+        )],
+    ),
+    (Currency, &[Exact("pricecurrency pricecurrencycode currency currencycode currencyid")]),
     (BarredIn, &[Exact("barredin")]),
     (Sensitive, &[Exact("sensitive")]),
     (Vector, &[Exact("vector embedding")]),

@@ -21,7 +21,41 @@ const SEPARATORS: [(Separator, &str); 6] = [
     (Separator::Blanks, "blanks"),
 ];
 
+const OPEN_END: &str =
+    "the last line has no line end, so its last value may be cut; if it is whole, end the line";
+/// The fewest numbers of one form after which a shorter one counts as cut.
+const LIKE_NUMBERS_MIN: u64 = 10;
+
+/// The form of the numbers in the last column. After many like `120.50`, a final `12` was cut.
+#[derive(Default)]
+struct NumberEndings {
+    count: u64,
+    /// The fewest bytes after the leading digits.
+    bytes_min: Option<usize>,
+}
+
+impl NumberEndings {
+    fn measure_ending(cells: &StringRecord) -> Option<usize> {
+        let cell = cells.iter().next_back()?;
+        let ending = cell.trim_start_matches(|c: char| c.is_ascii_digit());
+        (ending.len() < cell.len()).then_some(ending.len())
+    }
+
+    fn add_row(&mut self, cells: &StringRecord) {
+        if let Some(bytes) = Self::measure_ending(cells) {
+            self.count += 1;
+            self.bytes_min = Some(self.bytes_min.unwrap_or(bytes).min(bytes));
+        }
+    }
+
+    fn is_cut(&self, cells: &StringRecord) -> bool {
+        self.count >= LIKE_NUMBERS_MIN
+            && Self::measure_ending(cells).is_some_and(|bytes| Some(bytes) < self.bytes_min)
+    }
+}
+
 struct DelimitedRows {
+    is_feed: bool,
     input: InputFile,
     separator: Separator,
     names: StringRecord,
@@ -59,7 +93,13 @@ pub(super) fn open_delimited(
         ColumnNaming::Header => format!("a table with {words}, header in line {}", first_line - 1),
         _ => format!("a table with {words}, without a header"),
     };
-    let rows = DelimitedRows { input, separator, names: header.names.clone(), first_line };
+    let rows = DelimitedRows {
+        is_feed: options.is_feed,
+        input,
+        separator,
+        names: header.names.clone(),
+        first_line,
+    };
     Ok(Table::new(format, header.names, header.naming, rows))
 }
 
@@ -67,9 +107,16 @@ impl RowSource for DelimitedRows {
     fn scan_rows(&self, visit: RowVisitor<'_>) -> Result<Option<u64>, ReadError> {
         let mut rows =
             RowSplitter::new(self.input.read_text(self.first_line)?, self.separator, &self.names);
+        let mut endings = NumberEndings::default();
         while let Some((line, problem)) = rows.next_row()? {
             let flow = match problem {
-                None => visit(line, Ok(rows.cells())),
+                None if rows.has_open_end() && (self.is_feed || endings.is_cut(rows.cells())) => {
+                    visit(line, Err(OPEN_END))
+                }
+                None => {
+                    endings.add_row(rows.cells());
+                    visit(line, Ok(rows.cells()))
+                }
                 Some(_) if is_remark(rows.cells().as_slice()) => continue,
                 Some(problem) => visit(line, Err(&format!("{problem}; {}", problem.advice()))),
             };

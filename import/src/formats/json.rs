@@ -12,6 +12,7 @@ use super::{continue_if, list_names};
 use crate::ReadError;
 use crate::columns::FileContent;
 use crate::text::{LINE_BYTES_MAX, TextLine, TextReader};
+use crate::values::number::mark_typed_number;
 
 /// Keys of lists that are parts of one record.
 const PART_LISTS: [&str; 6] =
@@ -90,6 +91,12 @@ fn find_layout(text: &mut TextReader, content: FileContent) -> Result<JsonLayout
     let Ok([shared]) = <[JsonFields; 1]>::try_from(documents) else {
         return Ok(JsonLayout::Sequence);
     };
+    // One item with a list of parts, such as its categories, is no envelope.
+    let has_any = |names: &[&str]| names.iter().any(|name| find_field(&shared, name).is_some());
+    let has_records = ["items", "products"].iter().any(|key| sizes.contains_key(*key));
+    if !is_events && !has_records && has_any(&["price", "sku"]) && has_any(&["title", "name"]) {
+        return Ok(JsonLayout::Sequence);
+    }
     let usual_key = if is_events { "events" } else { "items" };
     if shared.iter().any(|(name, _)| name == "blocked") {
         sizes.entry(usual_key.to_owned()).or_default();
@@ -221,6 +228,6 @@ fn parse_value(json: &str, depth: usize) -> serde_json::Result<NestedValue> {
             NestedValue::List(parts.into_iter().map(parse_part).collect::<Result<_, _>>()?)
         }
         Some(b'"') => NestedValue::Text(serde_json::from_str(json)?),
-        _ => NestedValue::Text(json.to_owned()),
+        _ => NestedValue::Text(mark_typed_number(json.to_owned())),
     })
 }

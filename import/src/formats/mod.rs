@@ -1,6 +1,8 @@
 //! Shows every format as one table: named columns, and rows of text.
 
 mod delimited;
+mod encoding;
+mod feed_fields;
 mod header;
 mod input;
 mod json;
@@ -178,13 +180,14 @@ fn open_text(
     let head = input.read_head()?;
     let first = head.first().ok_or(ReadError::NoRows)?.text.trim_start();
     let start = || head.iter().flat_map(|line| line.text.chars()).take(1000);
-    if start().filter(|c| c.is_control() && !matches!(c, '\t' | '\0' | '\u{1b}')).count() * 20
+    if start().filter(|c| c.is_ascii_control() && !matches!(c, '\t' | '\0' | '\u{1b}')).count() * 20
         > start().count()
     {
         return Err(ReadError::UnsupportedFormat("no text: export the data as CSV or JSON"));
     }
+    encoding::check_encoding(&input, &head, content)?;
     if first.starts_with('<') {
-        open_nested(xml::XmlRecords::open(input)?, content, options)
+        open_nested(xml::XmlRecords::open(input, content)?, content, options)
     } else if json::is_json(&head) {
         open_nested(json::JsonRecords::open(input, &head, content)?, content, options)
     } else {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use csv::StringRecord;
 
 use super::{ColumnNaming, LIST_SEPARATOR, RowSource, RowVisitor, Table};
-use crate::columns::{FileContent, is_list_of_events};
+use crate::columns::{FileContent, is_like_limit, is_list_of_events};
 use crate::{ReadError, ReadOptions};
 
 /// The deepest level of a record that is read.
@@ -63,8 +63,8 @@ pub(super) fn open_nested(
             Ok(None) => {}
             Ok(Some(record)) => walk_value(&record, &mut String::new(), &mut |path, value| {
                 if matches!(value, NestedValue::Text(_))
-                    && names.len() < COLUMNS_MAX
                     && !columns.contains_key(path)
+                    && has_room(names.len(), path)
                 {
                     columns.insert(path.to_owned(), names.len());
                     names.push_field(path);
@@ -84,6 +84,12 @@ pub(super) fn open_nested(
         ColumnNaming::Paths,
         NestedRows { records, content, columns },
     ))
+}
+
+/// Returns whether a further column is read. A feed's many parameters must not crowd out its fields or an age limit.
+fn has_room(column_count: usize, path: &str) -> bool {
+    column_count < COLUMNS_MAX
+        && (column_count < COLUMNS_MAX / 4 || !path.starts_with("param.") || is_like_limit(path))
 }
 
 /// Picks the items from a log of messages, as Metarank writes it. The `id` of such a record is that of its message.

@@ -8,10 +8,13 @@ use html_escape::decode_html_entities;
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
+use super::feed_fields::{FeedCategories, name_element};
 use super::input::InputFile;
 use super::nested::{DEPTH_MAX, NestedValue, RecordSource, RecordVisitor};
 use crate::ReadError;
+use crate::columns::{FileContent, fold_name};
 use crate::text::TextReader;
+use crate::values::text::has_word;
 
 /// The usual names of the element of one record.
 const RECORD_NAMES: [&str; 12] = [
@@ -29,6 +32,7 @@ const NESTING_MAX: usize = 256;
 
 pub(super) struct XmlRecords {
     input: InputFile,
+    content: FileContent,
     element: String,
 }
 
@@ -42,6 +46,8 @@ struct OpenElement {
     line: u64,
     name: String,
     text: String,
+    /// Whether the element only continues the text of its parent.
+    is_inline: bool,
     children: BTreeMap<String, Vec<NestedValue>>,
 }
 
@@ -55,7 +61,7 @@ struct XmlTokenizer {
 
 impl XmlRecords {
     /// Finds the element of the records: the first with a usual name, or else the outermost that repeats.
-    pub(super) fn open(input: InputFile) -> Result<Self, ReadError> {
+    pub(super) fn open(input: InputFile, content: FileContent) -> Result<Self, ReadError> {
         let mut tokens = XmlTokenizer::new(&input)?;
         let mut counts = BTreeMap::<(usize, String), usize>::new();
         let mut usual = None;
@@ -71,11 +77,11 @@ impl XmlRecords {
             }
             // An element without children or attributes is a field, whatever its name.
             if let Some((_, element)) = usual.take().filter(|(depth, _)| *depth < tokens.depth) {
-                return Ok(Self { input, element });
+                return Ok(Self { input, content, element });
             }
             if tokens.depth > 1 && RECORD_NAMES.contains(&lower.as_str()) {
                 if !children.is_empty() {
-                    return Ok(Self { input, element: name });
+                    return Ok(Self { input, content, element: name });
                 }
                 usual = Some((tokens.depth, name.clone()));
             }
@@ -83,7 +89,11 @@ impl XmlRecords {
         }
         let inner = counts.into_iter().filter(|((depth, _), _)| *depth > 1);
         let best = inner.min_by_key(|((depth, _), count)| (*count == 1, *depth, Reverse(*count)));
-        best.map(|((_, element), _)| Self { input, element }).ok_or(ReadError::NoRows)
+        best.map(|((_, element), _)| Self { input, content, element }).ok_or(ReadError::NoRows)
+    }
+
+    fn is_in_record(&self, open: &[OpenElement]) -> bool {
+        open.first().is_some_and(|outer| outer.name == self.element)
     }
 }
 
@@ -95,22 +105,45 @@ impl RecordSource for XmlRecords {
     fn scan_records(&self, visit: RecordVisitor<'_>) -> Result<Option<u64>, ReadError> {
         let mut tokens = XmlTokenizer::new(&self.input)?;
         let mut open: Vec<OpenElement> = Vec::new();
+        let mut categories = FeedCategories::default();
         while let Some(token) = tokens.next_token()? {
+            // Records can also stand inside their category.
+            if let XmlToken::Start(element) = &token
+                && element.name == self.element
+                && !self.is_in_record(&open)
+            {
+                open.clear();
+            }
+            let is_record = self.is_in_record(&open);
             let depth = open.len();
             match (token, open.last_mut()) {
-                (XmlToken::Start(element), None) if element.name == self.element => {
+                (XmlToken::Start(element), None)
+                    if element.name == self.element || element.name == "category" =>
+                {
                     open.push(element)
                 }
                 (XmlToken::Start(mut element), Some(parent)) => {
-                    if is_inline(&element.name, depth) {
+                    element.is_inline =
+                        is_inline(&element.name, depth) || is_prose(&element.name, parent);
+                    if element.is_inline {
                         element.text = std::mem::take(&mut parent.text);
+                        element.text.extend((!is_inline(&element.name, depth)).then_some(' '));
                     }
                     open.push(element);
                 }
                 (XmlToken::Text(text), Some(element)) => element.text.push_str(&text),
                 (XmlToken::End, Some(_)) => {
-                    let Some((line, record)) = close_element(&mut open) else { continue };
+                    let Some((line, mut record)) = close_element(&mut open, self.content) else {
+                        continue;
+                    };
                     tokens.renew_limit();
+                    if !is_record {
+                        categories.add_category(&record);
+                        continue;
+                    }
+                    if self.content == FileContent::Items {
+                        categories.complete_offer(&mut record);
+                    }
                     if visit(line, Ok(record)).is_break() {
                         break;
                     }
@@ -127,12 +160,16 @@ fn is_inline(name: &str, depth: usize) -> bool {
     depth > DEPTH_MAX || matches!(name, "b" | "i" | "em" | "strong" | "span" | "sup" | "sub")
 }
 
+/// Returns whether an element is HTML inside a description.
+fn is_prose(name: &str, parent: &OpenElement) -> bool {
+    has_word("p div br ul ol li a h1 h2 h3 h4", name)
+        && (parent.is_inline || has_word("description summary content", &fold_name(&parent.name)))
+}
+
 /// Closes the innermost element. Returns the record and its line if that was the outermost too.
-fn close_element(open: &mut Vec<OpenElement>) -> Option<(u64, NestedValue)> {
-    let OpenElement { line, name, text, children } = open.pop()?;
-    if is_inline(&name, open.len())
-        && let Some(parent) = open.last_mut()
-    {
+fn close_element(open: &mut Vec<OpenElement>, content: FileContent) -> Option<(u64, NestedValue)> {
+    let OpenElement { line, name, text, is_inline, children } = open.pop()?;
+    if is_inline && let Some(parent) = open.last_mut() {
         parent.text = text;
         return None;
     }
@@ -143,10 +180,13 @@ fn close_element(open: &mut Vec<OpenElement>) -> Option<(u64, NestedValue)> {
     if fields.is_empty() || !text.trim().is_empty() {
         fields.push((String::new(), NestedValue::Text(text.trim().to_owned())));
     }
-    match open.last_mut() {
-        None => return Some((line, NestedValue::Object(fields))),
-        Some(parent) => parent.children.entry(name).or_default().push(NestedValue::Object(fields)),
-    }
+    let element = NestedValue::Object(fields);
+    let Some(parent) = open.last_mut() else { return Some((line, element)) };
+    let (name, value) = match content {
+        FileContent::Items => name_element(name, element),
+        FileContent::Events => (name, element),
+    };
+    parent.children.entry(name).or_default().push(value);
     None
 }
 
@@ -214,6 +254,7 @@ fn open_element(line: u64, start: &BytesStart<'_>) -> OpenElement {
         line,
         name: start.name().0.to_owned(),
         text: String::new(),
+        is_inline: false,
         children: children.collect(),
     }
 }

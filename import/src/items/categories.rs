@@ -10,7 +10,7 @@ const NO_CATEGORY: &str = "nogenreslisted uncategorized uncategorised unkategori
 ///
 /// A comma divides only under a plural or a genre, because `Food, Beverages & Tobacco` is one category.
 pub(super) fn split_categories(cell: &str, column: &str) -> Vec<String> {
-    let name = crate::columns::fold_name(column);
+    let name = crate::columns::translate_item_name(column);
     let cell = html_escape::decode_html_entities(cell);
     let is_list = cell.contains([LIST_SEPARATOR, '|']);
     let has_commas = !is_list && (name.ends_with(['s', 'n']) || name == "genre");

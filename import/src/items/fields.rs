@@ -12,10 +12,11 @@ use super::variants::{ItemLimits, ProductGroup, RowFacts};
 use super::{ItemLayout, ItemRow, ItemValue};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
-use crate::columns::fold_name;
+use crate::columns::{AGE_LIMITS, translate_item_name};
 use crate::formats::LIST_SEPARATOR;
+use crate::values::age_limit::{is_age_label, parse_age_limit};
 use crate::values::id::unwrap_id;
-use crate::values::number::parse_number;
+use crate::values::number::{TYPED_MARK, parse_number};
 use crate::values::text::{fold_text, has_word, present_value, to_plain_line, to_plain_text};
 use crate::values::time::{parse_time, parse_year};
 use crate::values::words::{parse_flag, parse_language};
@@ -23,8 +24,7 @@ use crate::values::words::{parse_flag, parse_language};
 /// The start of the names of columns that become attributes.
 pub(super) const ATTRIBUTE_PREFIX: &str = "attributes.";
 /// The names of creators that are brands.
-const BRAND_NAMES: &str =
-    "brand brandname vendor manufacturer manufacturername marke hersteller marque marca merk";
+const BRAND_NAMES: &str = "brand brandname vendor manufacturer manufacturername";
 /// The start of a description says what a thing is. The rest would only fill the memory of each node.
 const DESCRIPTION_BYTES_MAX: usize = 2048;
 
@@ -58,6 +58,9 @@ impl ItemLayout {
         cells: &StringRecord,
         product: &mut Option<String>,
     ) -> Result<RowFacts, String> {
+        if self.is_internal_post(cells) {
+            return Err("an attachment, a menu or another internal record, not an item".to_owned());
+        }
         let has_title = self.columns.read_cells(cells, Title).next().is_some();
         let image = self.read_address(cells, Image).and_then(Result::ok);
         let row_type =
@@ -104,6 +107,9 @@ impl ItemLayout {
         if group.is_some() || parent.is_some() {
             offer.is_in_stock =
                 offer.is_in_stock.into_iter().chain(self.read_publication(cells, true)?).min();
+            if self.is_restricted(cells) {
+                offer.is_in_stock = Some(false);
+            }
         }
         Ok(RowFacts {
             number,
@@ -126,12 +132,40 @@ impl ItemLayout {
         names.find_map(|name| self.children.find_parent(name)).filter(|parent| *parent != id)
     }
 
+    /// Returns the highest age limit that a row names, also as an option.
+    fn read_min_age(&self, cells: &StringRecord) -> Result<u32, String> {
+        let mut min_age = 0;
+        for role in [MinAge, Adult] {
+            for (cell, name) in self.read_named_values(cells, role) {
+                for text in cell.split(LIST_SEPARATOR) {
+                    let years =
+                        if role == Adult { parse_adult_flag(text) } else { parse_age_limit(text) };
+                    let years = years.ok_or_else(|| {
+                        format!("`{name}` is not understood as {}", role.as_str())
+                    })?;
+                    min_age = min_age.max(years);
+                }
+            }
+        }
+        for (name, text) in self.read_options(cells) {
+            let english = translate_item_name(&name);
+            // The option `Age` is often a size of children's clothes.
+            let is_label = is_age_label(&text) || text == "18";
+            if has_word(AGE_LIMITS, &english)
+                || (is_label && has_word("age agerating agerestriction", &english))
+            {
+                let years = parse_age_limit(&text)
+                    .ok_or_else(|| format!("the option `{name}` is not understood as min_age"))?;
+                min_age = min_age.max(years);
+            }
+        }
+        Ok(min_age)
+    }
+
     fn read_limits(&self, cells: &StringRecord) -> Result<ItemLimits, String> {
-        let adult_age =
-            if self.parse_field(cells, Adult, parse_flag)? == Some(true) { 18 } else { 0 };
         let list = |role| self.read_values(cells, role).flat_map(split_list).map(str::to_owned);
         Ok(ItemLimits {
-            min_age: self.parse_field(cells, MinAge, parse_whole)?.unwrap_or(0).max(adult_age),
+            min_age: self.read_min_age(cells)?,
             barred_in: list(BarredIn).collect(),
             sensitive: list(Sensitive).filter(|text| !is_denial(text)).collect(),
         })
@@ -174,7 +208,7 @@ impl ItemLayout {
             .map(to_plain_text);
         let tags = Vec::from_iter(tags.filter(|tag| !tag.is_empty()));
         let has_brands =
-            has_word(BRAND_NAMES, &fold_name(self.columns.name_of(&self.table, Creator)));
+            has_word(BRAND_NAMES, &translate_item_name(self.columns.name_of(&self.table, Creator)));
         let known = [
             (Image, group.image.clone().map(ItemValue::Text)),
             (Link, link.map(ItemValue::Text)),
@@ -198,10 +232,11 @@ impl ItemLayout {
             if is_offer() {
                 continue;
             }
+            let cell = cell.replace(TYPED_MARK, "");
             let value = if cell.contains(LIST_SEPARATOR) {
                 ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect())
             } else {
-                ItemValue::Text(cell.to_owned())
+                ItemValue::Text(cell)
             };
             attributes.insert(name.to_owned(), Some(value));
         }
@@ -248,9 +283,9 @@ impl ItemLayout {
         let is_listed = if facts.is_grouped { None } else { self.read_publication(cells, false)? };
         let description =
             self.read_values(cells, Description).next().map(|text| text.replace("\\n", " "));
-        let mut categories = self
-            .read_named_values(cells, Category)
-            .map(|(text, name)| split_categories(text, name));
+        let mut categories = self.read_named_values(cells, Category).map(|(text, name)| {
+            split_categories(text, if self.has_category_lists { "categories" } else { name })
+        });
         let title = self
             .columns
             .read_cells(cells, Title)
@@ -281,6 +316,15 @@ impl ItemLayout {
             attributes: self.read_attributes(cells, group, link),
         })
     }
+}
+
+fn parse_adult_flag(text: &str) -> Option<u32> {
+    let is_adult = match fold_text(text).as_str() {
+        "clean" => false,
+        "explicit" => true,
+        _ => parse_flag(text)?,
+    };
+    Some(if is_adult { 18 } else { 0 })
 }
 
 fn parse_whole(text: &str) -> Option<u32> {

@@ -7,10 +7,10 @@ use jiff::Timestamp;
 
 use super::children::ChildIndex;
 use super::options::{OptionColumns, find_option_columns};
-use super::prices::list_sale_times;
+use super::prices::{DecimalSigns, list_sale_times};
 use super::stock::StockLayout;
 use crate::ColumnRole::{self, *};
-use crate::columns::{ColumnMap, FileContent, fold_name};
+use crate::columns::{ColumnMap, FileContent, translate_item_name};
 use crate::formats::{ColumnNaming, Table};
 use crate::values::date_survey::{DateSurvey, TimeRules};
 use crate::values::id::IdParser;
@@ -19,11 +19,11 @@ use crate::values::time::parse_time;
 use crate::{ReadError, ReadOptions};
 
 /// The columns that make a file without titles a list of changes.
-const CHANGING_ROLES: [ColumnRole; 9] =
-    [Stock, Available, Hidden, Price, MinAge, BarredIn, ExpiresAt, Image, Tags];
+const CHANGING_ROLES: [ColumnRole; 11] =
+    [Stock, Available, Hidden, Restricted, Price, MinAge, Adult, BarredIn, ExpiresAt, Image, Tags];
 const DATE_ROLES: [ColumnRole; 5] = [PublishedAt, ExpiresAt, SaleStart, SaleEnd, SalePeriod];
 /// The types by which shop programs tell how a product is stored or shipped.
-const PROGRAM_TYPES: &str = "simple variable variation grouped external configurable bundle virtual downloadable physical digital";
+const PROGRAM_TYPES: &str = "simple variable variation grouped external configurable bundle virtual downloadable physical digital vendormodel";
 
 /// A table of items with the meanings of its columns.
 pub(super) struct ItemLayout {
@@ -35,6 +35,13 @@ pub(super) struct ItemLayout {
     pub(super) children: ChildIndex,
     /// Magento's column that is blank in a product's own row, and names a store in its translations.
     pub(super) store_view: Option<usize>,
+    /// WordPress's column that tells content from attachments, menus and orders.
+    pub(super) post_type: Option<usize>,
+    /// The column by which Etsy's prices must be divided.
+    pub(super) price_divisor: Option<usize>,
+    /// Whether commas divide the categories under any name, as in WooCommerce's files.
+    pub(super) has_category_lists: bool,
+    pub(super) decimal_signs: DecimalSigns,
     pub(super) times: TimeRules,
     /// The time at which a sale must hold.
     pub(super) now: Timestamp,
@@ -70,6 +77,12 @@ impl ItemLayout {
         }
         settle_structure(&table, options, &mut columns);
         let stock = StockLayout::new(&table, options, &mut columns);
+        columns.check_unread_limits(
+            &table,
+            options,
+            &|role| stock.is_role_read(&table, &columns, role),
+            notes,
+        )?;
         let ids = IdParser::new(&table, &columns, Item, false);
         notes.extend(ids.to_note());
         let now = options.now.unwrap_or_else(Timestamp::now);
@@ -80,11 +93,16 @@ impl ItemLayout {
             options,
             notes,
         )?;
-        let store_view = table.names.iter().position(|name| fold_name(name) == "storeviewcode");
-        let store_view =
-            store_view.filter(|column| table.sample_values(*column).count() < table.sample.len());
+        let locate =
+            |wanted: &str| table.names.iter().position(|name| translate_item_name(name) == wanted);
+        let store_view = locate("storeviewcode")
+            .filter(|column| table.sample_values(*column).count() < table.sample.len());
         let options = find_option_columns(&table);
         Ok(Self {
+            post_type: locate("posttype"),
+            price_divisor: locate("pricedivisor"),
+            has_category_lists: locate("visibilityincatalog").is_some(),
+            decimal_signs: DecimalSigns::new(&table, &columns),
             table,
             columns,
             ids,
@@ -123,7 +141,7 @@ fn settle_structure(table: &Table, options: &ReadOptions, columns: &mut ColumnMa
         columns.remove_role(Children);
     }
     for (column, name) in table.names.iter().enumerate() {
-        if has_word("item itemtype", &fold_name(name))
+        if has_word("item itemtype", &translate_item_name(name))
             && has_only(column, "product variant sku image video rule")
         {
             columns.assign_if_free(RowType, column);

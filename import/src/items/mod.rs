@@ -1,5 +1,6 @@
 //! Files of items.
 
+mod access;
 mod categories;
 mod children;
 mod fields;
@@ -112,6 +113,9 @@ pub struct ItemFile {
     groups: ProductGroups,
     /// The ids of the rows that could not be read.
     unread_ids: BTreeSet<String>,
+    /// The ids of the products of which the public may see no row.
+    restricted_ids: BTreeSet<String>,
+    has_broken_end: bool,
     row_count: u64,
     notes: Vec<String>,
 }
@@ -128,8 +132,12 @@ impl ItemFile {
         let mut row_count = 0;
         let mut product = None;
         let mut ids = BTreeSet::new();
+        let mut restricted_ids = BTreeSet::new();
+        let mut public_groups = BTreeSet::new();
+        let mut has_broken_end = false;
         notes.extend(layout.table.scan_rows(&mut |_, cells| {
             row_count += 1;
+            has_broken_end = cells.is_err();
             ids.extend(
                 cells
                     .ok()
@@ -137,13 +145,22 @@ impl ItemFile {
                     .map(str::to_owned),
             );
             if let Ok(cells) = cells
-                && let Ok(facts) = layout.read_facts(row_count, cells, &mut product)
+                && let Ok(mut facts) = layout.read_facts(row_count, cells, &mut product)
             {
+                if facts.parent.is_none() && layout.is_restricted(cells) {
+                    restricted_ids.insert(facts.id.clone());
+                    // A public variant gives the product its texts.
+                    facts.has_title = false;
+                    facts.image = None;
+                } else if facts.is_grouped {
+                    public_groups.insert(facts.id.clone());
+                }
                 groups.add_row(facts);
             }
             ControlFlow::Continue(())
         })?);
         groups.join_variants(layout.children.list_offers());
+        restricted_ids.retain(|id| !public_groups.contains(id));
         ids.retain(|id| !groups.has_id(id));
         if !layout.columns.has_role(Title) {
             let effect = if layout.is_partial {
@@ -153,7 +170,15 @@ impl ItemFile {
             };
             notes.push(format!("No column has a title, so {effect}."));
         }
-        Ok(Self { layout, groups, unread_ids: ids, row_count, notes })
+        Ok(Self {
+            layout,
+            groups,
+            unread_ids: ids,
+            restricted_ids,
+            has_broken_end,
+            row_count,
+            notes,
+        })
     }
 
     /// Returns the way in which the file is read.
@@ -185,6 +210,16 @@ impl ItemFile {
     /// Returns whether any row has this id or SKU.
     pub fn has_id(&self, id: &str) -> bool {
         self.groups.has_id(id) || self.unread_ids.contains(id)
+    }
+
+    /// Returns the ids of the records that the public may not see. They give no items, but may have been public before.
+    pub fn restricted_ids(&self) -> &BTreeSet<String> {
+        &self.restricted_ids
+    }
+
+    /// Returns whether the last row is incomplete, as in a file that was cut.
+    pub fn has_broken_end(&self) -> bool {
+        self.has_broken_end
     }
 
     /// Returns the number of rows, good and bad.
@@ -241,7 +276,13 @@ impl ItemFile {
         cells: &StringRecord,
         remarks: &mut RowReport,
     ) -> Result<Option<ItemRow>, String> {
+        if facts.parent.is_none() && self.restricted_ids.contains(&facts.id) {
+            return Err(
+                "not public, so it is no item; if the catalog has it, it is hidden".to_owned()
+            );
+        }
         self.layout.check_price(line, cells, remarks);
+        self.layout.check_stock(line, cells, remarks);
         if let Some(parent) = &facts.parent {
             self.groups.find_parent(parent).ok_or(
                 "a variant whose product is not in the file; export both, or add --column parent=",

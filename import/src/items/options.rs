@@ -4,9 +4,9 @@ use csv::StringRecord;
 
 use super::ItemLayout;
 use crate::ColumnRole::*;
-use crate::columns::{COLORS, SIZES, fold_name};
+use crate::columns::{COLORS, SIZES, translate_item_name};
 use crate::formats::{LIST_SEPARATOR, Table};
-use crate::values::text::{fold_text, has_word, present_value, to_plain_text};
+use crate::values::text::{has_word, present_value, to_plain_text};
 
 /// The columns of one or more options.
 #[derive(Clone, Copy)]
@@ -22,7 +22,7 @@ pub(super) enum OptionColumns {
 }
 
 pub(super) fn find_option_columns(table: &Table) -> Vec<OptionColumns> {
-    let names = Vec::from_iter(table.names.iter().map(fold_name));
+    let names = Vec::from_iter(table.names.iter().map(translate_item_name));
     let locate = |wanted: &str| names.iter().position(|name| name == wanted);
     let find = |(value, own): (usize, &String)| match own.as_str() {
         "options" => Some(OptionColumns::Labeled(value)),
@@ -43,7 +43,8 @@ pub(super) fn find_option_columns(table: &Table) -> Vec<OptionColumns> {
 }
 
 pub(super) fn name_option(written: &str) -> String {
-    match fold_text(written) {
+    // `Size (EU)` and `Size (US)` stay two options.
+    match translate_item_name(&written.replace(['(', '['], " ")) {
         name if has_word(SIZES, &name) => "size".to_owned(),
         name if has_word(COLORS, &name) => "color".to_owned(),
         _ => to_plain_text(written).to_lowercase(),

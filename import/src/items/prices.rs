@@ -1,15 +1,17 @@
 //! Reads the price that a shop asks now. A sale price holds only between its dates.
 
+use std::collections::BTreeSet;
+
 use csv::StringRecord;
 
 use super::ItemLayout;
 use crate::ColumnRole::*;
 use crate::RowReport;
-use crate::columns::{ColumnMap, SALE_PRICES, fold_name};
-use crate::formats::LIST_SEPARATOR;
-use crate::values::currency::find_currency;
-use crate::values::number::parse_price;
-use crate::values::text::has_word;
+use crate::columns::{ColumnMap, SALE_PRICES, translate_leaf};
+use crate::formats::{ColumnNaming, LIST_SEPARATOR, Table};
+use crate::values::currency::{MILLI_CURRENCIES, WHOLE_CURRENCIES, find_currency};
+use crate::values::number::{self, parse_number, parse_price};
+use crate::values::text::{has_word, present_value};
 use crate::values::time::{WrittenTime, parse_time};
 
 /// The attribute for the price before a discount.
@@ -34,13 +36,38 @@ pub(super) fn list_sale_times(
     read_sale_dates(columns, cells).into_iter().flatten().filter_map(parse_time)
 }
 
-/// Returns the last part of a column's path, folded.
-fn fold_leaf(name: &str) -> String {
-    fold_name(name.rsplit('.').next().unwrap_or_default())
+/// The decimal signs that the clear prices in a file's first rows have.
+pub(super) struct DecimalSigns(BTreeSet<char>);
+
+impl DecimalSigns {
+    pub(super) fn new(table: &Table, columns: &ColumnMap) -> Self {
+        let columns = columns.columns_of(Price).iter().chain(columns.columns_of(RegularPrice));
+        let prices =
+            columns.flat_map(|column| table.sample_values(*column)).filter_map(parse_price);
+        Self(
+            prices
+                .filter(|price| !price.is_ambiguous)
+                .filter_map(|price| price.decimal_sign)
+                .collect(),
+        )
+    }
+
+    /// Returns whether the mark in a price like `1.299` is a decimal sign, if the file or the currency decides that.
+    fn is_decimal_sign(&self, mark: char, currency: Option<&str>) -> Option<bool> {
+        match currency {
+            Some(code) if has_word(WHOLE_CURRENCIES, code) => Some(false),
+            Some(code)
+                if has_word(MILLI_CURRENCIES, code) && (mark == '.' || !self.0.contains(&'.')) =>
+            {
+                Some(true)
+            }
+            _ => (self.0.len() == 1).then(|| self.0.contains(&mark)),
+        }
+    }
 }
 
 fn is_sale_price(name: &str) -> bool {
-    has_word(SALE_PRICES, &fold_leaf(name))
+    has_word(SALE_PRICES, &translate_leaf(name))
 }
 
 impl ItemLayout {
@@ -57,12 +84,44 @@ impl ItemLayout {
         Some(start.map_or(Some(true), has_begun)? & !end.map_or(Some(false), has_ended)?)
     }
 
+    /// Returns the first price in each column of a role, with the column's name. A typed number keeps its mark.
+    fn list_price_cells<'a>(
+        &'a self,
+        cells: &'a StringRecord,
+        role: crate::ColumnRole,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.columns.columns_of(role).iter().filter_map(|column| {
+            let text = cells.get(*column)?.split(LIST_SEPARATOR).next()?;
+            present_value(text).map(|_| (text, self.table.column_name(*column)))
+        })
+    }
+
+    /// Parses a price of a row. It stays ambiguous only if neither its currency nor the file decides.
+    fn resolve_price(&self, cells: &StringRecord, text: &str) -> Option<number::Price> {
+        let mut price = parse_price(text)?;
+        if price.is_ambiguous {
+            // Programs write no marks for thousands into JSON or XML.
+            let is_plain = self.table.naming == ColumnNaming::Paths && text.parse::<f64>().is_ok();
+            let is_decimal = self
+                .decimal_signs
+                .is_decimal_sign(price.decimal_sign?, self.read_currency(cells))
+                .or(is_plain.then_some(true));
+            price.is_ambiguous = is_decimal.is_none();
+            if is_decimal == Some(true) {
+                price.amount /= 1000.0;
+            }
+        }
+        let divisor = self.price_divisor.and_then(|column| parse_number(cells.get(column)?));
+        price.amount /= divisor.unwrap_or(1.0).max(1.0);
+        Some(price)
+    }
+
     /// Returns the prices that hold now, the sale price first. BigCommerce writes 0 for "no sale".
     fn list_valid_prices<'a>(
         &'a self,
         cells: &'a StringRecord,
     ) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.read_named_values(cells, Price).filter(move |(text, name)| {
+        self.list_price_cells(cells, Price).filter(move |(text, name)| {
             let is_zero = || parse_price(text).is_some_and(|price| price.amount == 0.0);
             !is_sale_price(name) || (!is_zero() && self.is_sale_on(cells) == Some(true))
         })
@@ -70,22 +129,24 @@ impl ItemLayout {
 
     /// Returns the price, and the price before a discount if that is higher.
     pub(super) fn read_prices(&self, cells: &StringRecord) -> (Option<f64>, Option<f64>) {
-        let parse = |text: &str| Some(parse_price(text.split(LIST_SEPARATOR).next()?)?.amount);
+        let parse = |text: &str| Some(self.resolve_price(cells, text)?.amount);
         let mut prices =
             self.list_valid_prices(cells).filter_map(|(text, name)| Some((parse(text)?, name)));
         let Some((price, name)) = prices.next() else { return (None, None) };
-        let others =
-            prices.filter(|(_, other)| is_sale_price(name) || fold_leaf(other) == "regularprice");
+        let others = prices
+            .filter(|(_, other)| is_sale_price(name) || translate_leaf(other) == "regularprice");
         let mut regular = others
             .map(|(amount, _)| amount)
-            .chain(self.read_values(cells, RegularPrice).filter_map(parse));
+            .chain(self.list_price_cells(cells, RegularPrice).filter_map(|(text, _)| parse(text)));
         (Some(price), regular.find(|amount| *amount > price))
     }
 
-    /// Returns the currency in the price's cell or in the name of its column.
+    /// Returns the currency in the price's cell, in a column of its own, or in the price's header.
     pub(super) fn read_currency(&self, cells: &StringRecord) -> Option<&'static str> {
         let (text, name) = self.list_valid_prices(cells).next()?;
-        find_currency(text).or_else(|| find_currency(name))
+        find_currency(text)
+            .or_else(|| self.read_values(cells, Currency).find_map(find_currency))
+            .or_else(|| find_currency(name))
     }
 
     /// Returns whether the file can tell of a discount, and so of its end.
@@ -109,7 +170,7 @@ impl ItemLayout {
             }
         }
         let first = self.list_valid_prices(cells).next();
-        match first.and_then(|(text, _)| text.split(LIST_SEPARATOR).next()).map(parse_price) {
+        match first.map(|(text, _)| self.resolve_price(cells, text)) {
             Some(None) => remarks.add_row(line, "the price is no number, and is left out"),
             Some(Some(price)) if price.is_ambiguous => {
                 remarks.add_row(

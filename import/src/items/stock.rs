@@ -4,8 +4,9 @@ use csv::StringRecord;
 
 use super::variants::{Offer, StockTracking};
 use super::{ItemLayout, ItemRow};
-use crate::ColumnRole::*;
-use crate::columns::{ColumnMap, fold_name};
+
+use crate::ColumnRole::{self, *};
+use crate::columns::{ColumnMap, translate_item_name, translate_leaf};
 use crate::formats::Table;
 use crate::values::number::{is_positive_count, parse_number};
 use crate::values::text::{fold_text, has_word};
@@ -14,10 +15,9 @@ use crate::{ReadOptions, RowReport};
 
 /// Names of a shop's own verdict on the stock.
 const VERDICTS: &str = "instock isinstock stockstatus";
-/// Names that stand for a count of pieces, or for a flag.
-const COUNTS_OR_FLAGS: &str =
-    "available verfugbar lieferbar disponible disponibile disponivel beschikbaar";
-/// Names of columns that are blank if nobody counts the stock.
+/// The name that stands for a count of pieces, or for a flag.
+const COUNT_OR_FLAG: &str = "available";
+/// Names of columns that are blank if the shop does not count the stock.
 const TRACKERS: &str =
     "variantinventorytracker inventorytracker variantsinventorymanagement inventorymanagement";
 
@@ -28,6 +28,8 @@ pub(super) struct StockLayout {
     /// Whether the file counts the pieces in each warehouse.
     is_inventory: bool,
     is_blank_untracked: bool,
+    /// Whether the shop's verdict beats the count. A product with variants has no pieces of its own.
+    prefers_verdict: bool,
     /// Magento's flag that puts the shop's default in the place of `manage_stock`.
     default_tracking: Option<usize>,
 }
@@ -36,13 +38,13 @@ impl StockLayout {
     /// Also decides which column holds the counts.
     pub(super) fn new(table: &Table, options: &ReadOptions, columns: &mut ColumnMap) -> Self {
         let is_named =
-            |column: usize, words| has_word(words, &fold_name(table.column_name(column)));
+            |column: usize, words| has_word(words, &translate_item_name(table.column_name(column)));
         let locate = |words| (0..table.names.len()).find(|column| is_named(*column, words));
-        let has_handles = fold_name(columns.name_of(table, Item)).contains("handle");
+        let has_handles = translate_item_name(columns.name_of(table, Item)).contains("handle");
         let is_inventory = has_handles && locate("location onhand").is_some();
         let has_counts = |column: &usize| {
             let mut numbers = table.sample_values(*column).filter_map(parse_number);
-            is_named(*column, COUNTS_OR_FLAGS)
+            is_named(*column, COUNT_OR_FLAG)
                 && (is_inventory || numbers.any(|number| number.abs() > 1.0))
         };
         if !options.is_chosen(Stock) {
@@ -52,15 +54,13 @@ impl StockLayout {
             {
                 columns.reassign_column(column, Stock);
             }
-            // A product with variants has no pieces of its own, so the shop's verdict beats the count.
-            if columns.columns_of(Available).iter().any(|column| is_named(*column, VERDICTS)) {
-                columns.remove_role(Stock);
-            }
         }
         Self {
             has_variant_rows: has_handles
+                || locate("displaystatus").is_some()
                 || table.names.iter().any(|name| name.contains("variants.")),
             is_inventory,
+            prefers_verdict: !options.is_chosen(Stock),
             is_blank_untracked: columns
                 .columns_of(Tracking)
                 .iter()
@@ -74,13 +74,37 @@ impl StockLayout {
         self.is_inventory || (self.has_variant_rows && *offer != Offer::default())
     }
 
+    /// Returns whether a column gives the stock, the status (`Available`), or another role.
+    pub(super) fn is_role_read(
+        &self,
+        table: &Table,
+        columns: &ColumnMap,
+        role: ColumnRole,
+    ) -> bool {
+        let mut names =
+            columns.columns_of(Available).iter().map(|column| table.column_name(*column));
+        match role {
+            Stock => {
+                columns.has_role(Stock)
+                    || names
+                        .any(|name| self.is_verdict(name) || translate_leaf(name) == COUNT_OR_FLAG)
+            }
+            Available => columns.has_role(Hidden) || names.any(|name| !self.is_verdict(name)),
+            _ => columns.has_role(role),
+        }
+    }
+
     /// Returns whether a column of availability tells the stock, and not whether the product is published.
     fn is_verdict(&self, column: &str) -> bool {
-        let name = fold_name(column);
+        let name = translate_leaf(column);
         has_word(VERDICTS, &name)
-            || has_word("availability variantsavailable variantavailable", &name)
-            || (self.has_variant_rows && has_word(COUNTS_OR_FLAGS, &name))
+            || has_word("availability variantavailable", &name)
+            || (self.has_variant_rows && has_word(COUNT_OR_FLAG, &name))
     }
+}
+
+fn parse_stock(text: &str) -> Option<bool> {
+    is_positive_count(text).or_else(|| parse_availability(text))
 }
 
 fn describe_problem(column: &str) -> String {
@@ -97,10 +121,17 @@ impl ItemLayout {
         let has_backorders = self.read_values(cells, Backorder).any(|text| {
             parse_flag(text) == Some(true) || has_word("continue notify", &fold_text(text))
         });
-        let has_pieces = |text| is_positive_count(text).or_else(|| parse_availability(text));
+        let is_unlimited = has_backorders
+            && translate_item_name(self.columns.name_of(&self.table, Backorder))
+                .starts_with("unlimited");
+        let has_verdict = self.stock.prefers_verdict
+            && self
+                .read_named_values(cells, Available)
+                .any(|(_, name)| has_word(VERDICTS, &translate_leaf(name)));
         let mut by_count = self
             .read_values(cells, Stock)
-            .filter_map(has_pieces)
+            .filter(|_| !has_verdict)
+            .filter_map(parse_stock)
             .max()
             .map(|has_pieces| has_pieces || has_backorders);
         let uses_default =
@@ -113,7 +144,7 @@ impl ItemLayout {
             // Magento then ignores its own verdict too.
             return Ok(Some(true));
         }
-        if is_untracked && (is_offer || by_count.is_some()) {
+        if is_unlimited || (is_untracked && (is_offer || by_count.is_some())) {
             by_count = Some(true);
         }
         let mut verdicts = Vec::from_iter(by_count);
@@ -123,6 +154,12 @@ impl ItemLayout {
             }
         }
         Ok(verdicts.into_iter().min())
+    }
+
+    pub(super) fn check_stock(&self, line: u64, cells: &StringRecord, remarks: &mut RowReport) {
+        if self.read_values(cells, Stock).any(|text| parse_stock(text).is_none()) {
+            remarks.add_row(line, "the stock is not understood, and is left out; write a number");
+        }
     }
 
     /// Returns whose stock counts for all variants of the row's product, as BigCommerce says it.
@@ -146,8 +183,10 @@ impl ItemLayout {
             if self.stock.is_verdict(name) || (is_variant && has_no_page) {
                 continue;
             }
-            // Magento writes 2 for a product that is switched off.
-            let is_off = text == "2" && has_word("productonline status", &fold_text(name));
+            // Magento and EC-CUBE write 2 for a product that is switched off. EC-CUBE's 3 is discontinued.
+            let leaf = translate_leaf(name);
+            let is_off = parse_number(text).is_some_and(|code| code > 1.0)
+                && (leaf == "productonline" || leaf.ends_with("status"));
             verdicts
                 .push(parse_availability(text).ok_or_else(|| describe_problem(name))? && !is_off);
         }
@@ -166,16 +205,9 @@ impl ItemLayout {
     ) {
         let Some(is_in_stock) = is_in_stock else { return };
         item.available &= is_in_stock;
-        let tells_publication = || {
-            let mut names = self
-                .columns
-                .columns_of(Available)
-                .iter()
-                .map(|column| self.table.column_name(*column));
-            self.columns.has_role(Hidden) || names.any(|name| !self.stock.is_verdict(name))
-        };
+
         if !item.skus.is_empty() {
-            if !self.is_partial && tells_publication() {
+            if !self.is_partial && self.stock.is_role_read(&self.table, &self.columns, Available) {
                 item.is_listed.get_or_insert(true);
             }
         } else if is_in_stock && self.stock.is_inventory && item.is_listed.is_none() {

@@ -2,8 +2,11 @@
 
 mod feeds;
 mod formats;
+mod item_limits;
+mod languages;
 mod limits;
 mod meanings;
+mod nested_items;
 #[cfg(feature = "parquet")]
 mod parquet_times;
 mod platforms;

@@ -10,7 +10,7 @@ fn read_catalog(file: &str) -> Result<(Vec<ItemRow>, ReadSummary), ReadError> {
 }
 
 /// Shows an item's id, its SKUs and its attributes. A minus marks what can't be bought.
-fn show_offer(row: &ItemRow) -> String {
+pub(super) fn show_offer(row: &ItemRow) -> String {
     let mark = |is_available| if is_available { "" } else { "-" };
     let skus =
         row.skus.iter().map(|(sku, own)| format!("{}{sku}", mark(own.available != Some(false))));
@@ -186,4 +186,24 @@ fn the_order_of_a_sales_date_is_asked_only_if_it_matters() {
         ReadOptions { now: "2026-03-20T12:00:00Z".parse().ok(), ..ReadOptions::default() };
     let shown = show_result(with_file(file, |path| read_items_with(path, &options)), show_offer);
     assert!(shown.contains("add --dates"), "{shown}");
+}
+
+#[test]
+fn a_number_is_guessed_only_if_nothing_decides_it() {
+    for (file, expected, is_guess) in [
+        (r#"{"id": "p0", "title": "Screw", "price": 1.125}"#, 1.125, false),
+        (r#"[{"id":1,"price":1.125},{"id":2,"price":"9,50"}]"#, 1.125, false),
+        (r#"[{"id":1,"price":"1.125"},{"id":2,"price":"9,50"}]"#, 1125.0, false),
+        (r#"{"id":1,"price":{"amount":1250,"divisor":100}}"#, 12.5, false),
+        ("<a><item id='1' price='12.990' currency='CLP'/></a>", 12990.0, false),
+        ("id,price\na,12.500 KWD", 12.5, false),
+        ("id;price;currency\na;12,500;TND", 12.5, false),
+        ("id,price\na,1.125\nb,0.75", 1.125, false),
+        ("id;price\na;1.125\nb;0,75", 1125.0, false),
+        ("id,price\na,1.125", 1125.0, true),
+    ] {
+        let (items, summary) = read_catalog(file).unwrap();
+        assert_eq!(items[0].attributes["price"], Some(ItemValue::Number(expected)), "{file}");
+        assert_eq!(summary.notes.concat().contains("two decimals"), is_guess, "{file}");
+    }
 }

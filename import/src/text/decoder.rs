@@ -26,6 +26,8 @@ pub struct TextReader {
     first_legacy_line: Option<u64>,
     /// Whether the file declares Windows-1252, or has shown bytes that are not UTF-8.
     is_legacy: bool,
+    /// Whether the last line has neither a line end nor a closing quote.
+    has_open_end: bool,
 }
 
 /// A line without its end.
@@ -71,7 +73,12 @@ impl TextReader {
             ended_with_cr: false,
             first_legacy_line: None,
             is_legacy,
+            has_open_end: false,
         })
+    }
+
+    pub(super) fn has_open_end(&self) -> bool {
+        self.has_open_end
     }
 
     pub(crate) fn line(&self) -> u64 {
@@ -92,6 +99,7 @@ impl TextReader {
         if limited.read_until(b'\n', &mut bytes).map_err(damaged)? == 0 {
             return Ok(None);
         }
+        self.has_open_end = !matches!(bytes.last(), Some(b'\n' | b'"'));
         bytes.pop_if(|last| *last == b'\n');
         let is_cut = bytes.len() > LINE_BYTES_MAX;
         if is_cut {

@@ -94,6 +94,11 @@ impl RowSplitter {
         &self.text
     }
 
+    /// Returns whether the text ends inside the last cell of the current row.
+    pub(crate) fn has_open_end(&self) -> bool {
+        self.returned.is_empty() && self.text.has_open_end()
+    }
+
     /// Returns the cells of the current row.
     pub fn cells(&self) -> &StringRecord {
         &self.cells

@@ -1,5 +1,6 @@
 //! Parsers of single cells. Their errors never repeat the cell, since it can be personal.
 
+pub(crate) mod age_limit;
 pub(crate) mod currency;
 pub(crate) mod date_survey;
 pub(crate) mod fee;

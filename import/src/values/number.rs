@@ -2,6 +2,21 @@
 
 use super::text::{fold_text, has_word, narrow_char};
 
+/// The blank after a number such as 1.125 that the file stores as a number, not as text. Its point is a decimal sign.
+pub(crate) const TYPED_MARK: char = '\u{2007}';
+
+/// Adds [`TYPED_MARK`] to a number whose point could be taken for a mark of thousands.
+pub(crate) fn mark_typed_number(mut number: String) -> String {
+    if number.split_once('.').is_some_and(|(whole, fraction)| is_like_thousands(whole, fraction)) {
+        number.push(TYPED_MARK);
+    }
+    number
+}
+
+fn is_like_thousands(whole: &str, fraction: &str) -> bool {
+    fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with(['0', '-'])
+}
+
 /// Parses a finite number. The decimal sign may be a comma.
 pub(crate) fn parse_number(text: &str) -> Option<f64> {
     let plain = || {
@@ -14,11 +29,22 @@ pub(crate) fn parse_number(text: &str) -> Option<f64> {
 pub(crate) struct Price {
     pub(crate) amount: f64,
     pub(crate) is_ambiguous: bool,
+    /// The decimal sign. In an ambiguous price, the mark that could be one.
+    pub(crate) decimal_sign: Option<char>,
 }
 
 /// Parses `1.299,00 €`, `$1,299.00`, `CHF 1'299.–` or `129.50 EUR`. The last mark is the decimal sign, unless it
 /// stands before each group of three digits.
 pub(crate) fn parse_price(text: &str) -> Option<Price> {
+    if text.contains(['e', 'E', TYPED_MARK])
+        && let Some(amount) = parse_number(text)
+    {
+        return (amount >= 0.0).then_some(Price {
+            amount,
+            is_ambiguous: false,
+            decimal_sign: None,
+        });
+    }
     let text: String = text
         .chars()
         .map(narrow_char)
@@ -26,23 +52,28 @@ pub(crate) fn parse_price(text: &str) -> Option<Price> {
         .collect();
     let (sign, rest) = text.split_at(text.find(|c: char| c.is_ascii_digit())?);
     let number = rest.trim_end_matches(|c: char| !c.is_ascii_digit());
-    if sign.contains(['-', '−'])
+    if sign.contains(['-', '−', '#'])
         || number.contains(|c: char| !c.is_ascii_digit() && !".,".contains(c))
     {
         return None;
     }
     let Some(at) = number.rfind(['.', ',']) else {
         let amount = if sign == "." { text.parse() } else { number.parse() };
-        return Some(Price { amount: amount.ok()?, is_ambiguous: false });
+        return Some(Price { amount: amount.ok()?, is_ambiguous: false, decimal_sign: None });
     };
     let (whole, fraction) = number.split_at(at);
     let (mark, fraction) = fraction.split_at(1);
-    let is_ambiguous = fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with('0');
+    let is_ambiguous = is_like_thousands(whole, fraction);
     let point =
         if is_ambiguous || (fraction.len() == 3 && whole.contains(mark)) { "" } else { "." };
     let is_grouped = whole.split(['.', ',']).skip(1).all(|group| (2..=3).contains(&group.len()));
     let amount = format!("{}{point}{fraction}", whole.replace(['.', ','], "")).parse().ok()?;
-    is_grouped.then_some(Price { amount, is_ambiguous })
+    let decimal_sign = if is_ambiguous || !point.is_empty() {
+        mark.chars().next()
+    } else {
+        ['.', ','].into_iter().find(|other| !mark.contains(*other))
+    };
+    is_grouped.then_some(Price { amount, is_ambiguous, decimal_sign })
 }
 
 /// Parses `4,5`, `4 stars`, `4/5` or `★★★★☆`.
@@ -76,7 +107,11 @@ pub(crate) fn is_positive_count(text: &str) -> Option<bool> {
 
 /// Writes a float. Beyond 15 digits it has an exponent, which shows that an id has lost digits.
 pub(crate) fn float_to_text(number: f64) -> String {
-    if number.abs() < 1e15 { number.to_string() } else { format!("{number:E}").replace('E', "E+") }
+    if number.abs() < 1e15 {
+        mark_typed_number(number.to_string())
+    } else {
+        format!("{number:E}").replace('E', "E+")
+    }
 }
 
 #[cfg(test)]
@@ -94,6 +129,7 @@ mod tests {
             "1299 EUR",
             "Rs. 1,299",
             "1299.0000",
+            "1.299E+03",
         ] {
             assert_eq!(parse(text), Some(1299.0), "{text}");
         }
@@ -101,6 +137,6 @@ mod tests {
             ["0,125", "1.299.000", "89,00 EUR"].map(parse),
             [Some(0.125), Some(1_299_000.0), Some(89.0)]
         );
-        assert_eq!(["on request", "10-20", "-5", "1.2.3"].map(parse), [None; 4]);
+        assert_eq!(["on request", "10-20", "-5", "1.2.3", "#DIV/0!"].map(parse), [None; 5]);
     }
 }

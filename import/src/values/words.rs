@@ -2,6 +2,7 @@
 
 use super::number::parse_number;
 use super::text::{fold_text, has_word};
+use crate::columns::translate_availability;
 
 const YES: &str = "true t yes y x ja j wahr oui vrai si sim verdadero vero waar tak да 是";
 const NO: &str = "false f no n nein falsch non faux nao falso nee onwaar nie нет 否";
@@ -13,7 +14,8 @@ const ON_OFFER: &str = "instock available availablefororder limitedavailability 
 const OFF_OFFER: &str = "outofstock soldout unavailable notavailable discontinued draft archived unlisted inactive \
     disabled unpublished private pending trash deleted offline hidden none notvisibleindividually inaktiv entwurf \
     ausverkauft vergriffen nichtauflager nichtlieferbar nichtverfugbar nichtvorratig versteckt epuise rupturedestock \
-    notstocked future scheduled indisponible inactif agotado nodisponible inactivo esaurito uitverkocht";
+    protected restricted internal confidential members membersonly staffonly \
+    invisible autodraft expired blocked notstocked future scheduled indisponible inactif agotado nodisponible inactivo esaurito uitverkocht";
 /// The stems of states in which an order is no purchase, each with the word for the report.
 const UNDONE_ORDERS: [(&str, &str); 3] = [
     (
@@ -61,6 +63,7 @@ pub(crate) fn parse_flag(text: &str) -> Option<bool> {
 
 /// Parses a flag, a number of pieces, a word, or an address such as `https://schema.org/InStock`.
 pub(crate) fn parse_availability(text: &str) -> Option<bool> {
+    let text = translate_availability(text);
     let by_word = || choose_side(text.rsplit('/').next()?, ON_OFFER, OFF_OFFER);
     parse_number(text).map(|pieces| pieces > 0.0).or_else(|| parse_flag(text)).or_else(by_word)
 }

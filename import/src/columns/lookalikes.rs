@@ -1,0 +1,166 @@
+//! Finds unread columns that look like an age limit, a status or a stock. Losing one shows an item to the wrong people.
+
+use std::ops::ControlFlow;
+
+use super::ColumnRole::{self, *};
+use super::{ColumnMap, translate_item_name, translate_leaf};
+use crate::formats::{Table, list_names};
+use crate::values::text::{fold_text, has_word, present_value};
+use crate::values::words::parse_flag;
+use crate::{ReadError, ReadOptions};
+
+/// A kind of column that limits who is shown an item.
+struct LimitKind {
+    meaning: &'static str,
+    role: ColumnRole,
+    /// The role whose empty choice leaves such columns out, and takes no other column away.
+    declining_role: ColumnRole,
+    /// Whole words of a name.
+    words: &'static str,
+    /// Parts of a name, for languages that join their words.
+    stems: &'static str,
+}
+
+const LIMIT_KINDS: [LimitKind; 3] = [
+    LimitKind {
+        meaning: "an age limit",
+        role: MinAge,
+        declining_role: MinAge,
+        words: "age ages adult adults adultos adultes mature nsfw fsk usk pegi esrb mpaa bbfc cero alter edad idade \
+            etaria wiek yas usia tuổi",
+        stems: "agelimit agerestrict agerating minage contentrating maturityrating parentalrating parentalguid over18 \
+            18plus alters jugend erwachsen leeftijd kijkwijzer aldersgr wiekow vekov korhatar varsta возраст взросл \
+            ηλικ 年齢 年龄 年齡 成人 アダルト 연령 성인",
+    },
+    LimitKind {
+        meaning: "a stock",
+        role: Stock,
+        declining_role: Stock,
+        words: "stock stocks instock inventory qty quantity availability soldout stok stoc",
+        stems: "onhand bestand lagerm lagerst verfugbar voorraad estoque existencia inventario giacenz disponib magazyn sklad \
+            keszlet остат наличи склад 在庫 库存 庫存 재고",
+    },
+    LimitKind {
+        meaning: "a status",
+        role: Available,
+        declining_role: Hidden,
+        words: "statut estado stato stav durum durumu visible visibility hidden published unpublished active inactive \
+            draft discontinued",
+        stems: "status sichtbar gesperrt freigegeben статус ステータス 公開 掲載 状态 狀態 상태",
+    },
+];
+/// Words that make a name about something else, as in `Tax status`, `Low stock amount` or Google's `age_group`.
+const OTHER_SUBJECTS: &str = "tax low max maximum group gruppe unit date at time year by scope code location policy \
+    threshold config attribute image images media comment comments ping review reviews author seller shipping \
+    order pack package per step increments bestandteile altersgruppe";
+
+/// Splits `minAge_18` into `min` and `age`.
+fn split_words(name: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(if letter.is_alphabetic() { letter } else { ' ' });
+    }
+    spaced.split_whitespace().map(fold_text).collect()
+}
+
+fn find_limit_kind(name: &str) -> Option<&'static LimitKind> {
+    let english = translate_item_name(name);
+    let mut words = split_words(name);
+    let is_option = english.starts_with("attribute") && english.ends_with("visible");
+    if is_option || has_word("taxstatus lowstockamount", &english) {
+        return None;
+    }
+    let has_other_subject = words.iter().any(|word| has_word(OTHER_SUBJECTS, word));
+    words.push(translate_leaf(name));
+    let kind = LIMIT_KINDS.iter().find(|kind| {
+        words.iter().any(|word| has_word(kind.words, word))
+            || kind.stems.split(' ').any(|stem| english.contains(stem))
+    })?;
+    let has_any = |known| words.iter().any(|word| has_word(known, word));
+    let is_other = match kind.role {
+        MinAge => has_any("group altersgruppe unit max maximum author"),
+        _ => has_other_subject || has_any("min minimum minimal"),
+    };
+    (!is_other).then_some(kind)
+}
+
+pub(crate) fn is_like_limit(name: &str) -> bool {
+    find_limit_kind(name).is_some()
+}
+
+/// Returns those of `columns` that have a value in any row. An age limit of 0 is none.
+fn select_filled(
+    table: &Table,
+    mut columns: Vec<usize>,
+    role: ColumnRole,
+) -> Result<Vec<usize>, ReadError> {
+    let is_blank = |text: &str| role == MinAge && parse_flag(text) == Some(false);
+    let mut blank = columns.clone();
+    blank.retain(|column| table.sample_values(*column).all(is_blank));
+    if !blank.is_empty() {
+        table.scan_rows(&mut |_, cells| {
+            blank.retain(|column| {
+                let value = cells.ok().and_then(|cells| present_value(cells.get(*column)?));
+                value.is_none_or(is_blank)
+            });
+            if blank.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+    }
+    columns.retain(|column| !blank.contains(column));
+    Ok(columns)
+}
+
+impl ColumnMap {
+    /// Asks about an unread limit. If another column or the caller has settled its kind, a note names it instead.
+    ///
+    /// `is_read` says whether a column gives the age limit, the stock or the status.
+    pub(crate) fn check_unread_limits(
+        &self,
+        table: &Table,
+        options: &ReadOptions,
+        is_read: &dyn Fn(ColumnRole) -> bool,
+        notes: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
+        for kind in &LIMIT_KINDS {
+            let LimitKind { meaning, role, declining_role, .. } = *kind;
+            let unread = (0..table.names.len()).filter(|column| {
+                !self.is_used(*column)
+                    && find_limit_kind(table.column_name(*column))
+                        .is_some_and(|own| own.role == role)
+            });
+            let unread = select_filled(table, unread.collect(), role)?;
+            let Some(&first) = unread.first() else { continue };
+            let names =
+                list_names(unread.iter().map(|column| table.column_name(*column)), usize::MAX);
+            if !(is_read(role) || options.is_chosen(role) || options.is_chosen(declining_role)) {
+                let advice = self.advise_on_limit(table, first, kind);
+                return Err(ReadError::UnreadLimit { meaning, columns: names, advice });
+            }
+            notes.push(format!(
+                "These columns look like {meaning}, and are not read as one: {names}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn advise_on_limit(&self, table: &Table, column: usize, kind: &LimitKind) -> String {
+        let has_flags = super::has_fitting_values(table, column, Clicked)
+            && table.sample_values(column).all(|text| parse_flag(text).is_some());
+        let role = if kind.role == MinAge && has_flags { Adult } else { kind.role };
+        let mut advice = "read it with".to_owned();
+        // A choice replaces the columns that the role has by their names.
+        for own in self.columns_of(role).iter().chain([&column]) {
+            advice += &format!(" --column '{}={}'", role.as_str(), table.column_name(*own));
+        }
+        if role == Available && has_flags {
+            advice += &format!(
+                " (or --column 'hidden={}' if yes hides the item)",
+                table.column_name(column)
+            );
+        }
+        format!("{advice}, or leave it out with --column {}=", kind.declining_role.as_str())
+    }
+}

@@ -1,0 +1,104 @@
+//! Gives a field of its own to each fact that a product feed writes as a parameter or as a reference.
+
+use std::collections::BTreeMap;
+
+use super::nested::{DEPTH_MAX, NestedValue};
+use crate::columns::fold_name;
+use crate::values::text::has_word;
+
+/// The elements that hold a name and a value.
+const PARAMETERS: &str =
+    "param parameter attribute attr property feature field postmeta productdetail customattribute";
+const CATEGORIES_MAX: usize = 50_000;
+/// The most bytes of a category's id, parent and name.
+const CATEGORY_BYTES_MAX: usize = 512;
+
+/// The categories that a YML feed lists before its offers, by id.
+#[derive(Default)]
+pub(super) struct FeedCategories(BTreeMap<String, FeedCategory>);
+
+struct FeedCategory {
+    name: String,
+    parent: String,
+}
+
+/// Returns the text of an element. Of several, the first counts.
+fn read_text(value: &NestedValue) -> Option<&str> {
+    match value {
+        NestedValue::Text(text) => Some(text.as_str()).filter(|text| !text.is_empty()),
+        NestedValue::List(list) => read_text(list.first()?),
+        NestedValue::Object(fields) => {
+            read_text(&fields.iter().find(|(name, _)| name.is_empty())?.1)
+        }
+    }
+}
+
+/// Returns the text of an attribute or a child that has one of the folded `names`.
+fn read_field<'a>(element: &'a NestedValue, names: &str) -> Option<&'a str> {
+    let NestedValue::Object(fields) = element else { return None };
+    read_text(&fields.iter().find(|(name, _)| has_word(names, &fold_name(name)))?.1)
+}
+
+/// Returns an element's name and value. `<param name="Age">18</param>` becomes `param.Age`.
+pub(super) fn name_element(name: String, element: NestedValue) -> (String, NestedValue) {
+    let folded = fold_name(&name);
+    if has_word(PARAMETERS, &folded)
+        && let Some(key) =
+            read_field(&element, "name key paramname metakey attributename attributeid")
+        && let Some(value) = read_field(&element, "value val metavalue attributevalue")
+            .or_else(|| read_text(&element))
+    {
+        let parent = if folded == "field" { "fields" } else { "param" };
+        return (format!("{parent}.{key}"), NestedValue::Text(value.to_owned()));
+    }
+    if folded == "age"
+        && let Some((age, unit)) = read_text(&element).zip(read_field(&element, "unit"))
+    {
+        return (name, NestedValue::Text(format!("{age} {unit}")));
+    }
+    // In Atom, only the link without a relation or with `alternate` leads to the page.
+    if folded == "link"
+        && let Some(relation) = read_field(&element, "rel").filter(|own| *own != "alternate")
+    {
+        return (format!("{name}.{relation}"), element);
+    }
+    (name, element)
+}
+
+impl FeedCategories {
+    pub(super) fn add_category(&mut self, element: &NestedValue) {
+        let parent = read_field(element, "parentid").unwrap_or_default();
+        if let Some(id) = read_field(element, "id")
+            && let Some(name) = read_text(element).or_else(|| read_field(element, "name"))
+            && self.0.len() < CATEGORIES_MAX
+            && id.len() + parent.len() + name.len() <= CATEGORY_BYTES_MAX
+        {
+            self.0.insert(
+                id.to_owned(),
+                FeedCategory { name: name.to_owned(), parent: parent.to_owned() },
+            );
+        }
+    }
+
+    /// Adds the path of a YML offer's category, its stock, and the title of an offer that has only a model.
+    pub(super) fn complete_offer(&self, offer: &mut NestedValue) {
+        let Some(id) = read_field(offer, "categoryid") else { return };
+        let levels = std::iter::successors(self.0.get(id), |own| self.0.get(&own.parent));
+        let mut path = Vec::from_iter(levels.take(DEPTH_MAX).map(|own| own.name.as_str()));
+        path.reverse();
+        let mut added = vec![("category", path.join(" > "))];
+        added.extend(read_field(offer, "count").map(|count| ("stock", count.to_owned())));
+        if read_field(offer, "name title").is_none() && read_field(offer, "model").is_some() {
+            let parts = ["typeprefix", "vendor", "model"]
+                .into_iter()
+                .filter_map(|part| read_field(offer, part));
+            added.push(("name", Vec::from_iter(parts).join(" ")));
+        }
+        if let NestedValue::Object(fields) = offer {
+            added.retain(|(_, text)| !text.is_empty());
+            fields.extend(
+                added.into_iter().map(|(name, text)| (name.to_owned(), NestedValue::Text(text))),
+            );
+        }
+    }
+}
