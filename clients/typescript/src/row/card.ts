@@ -74,6 +74,10 @@ function createLink(title: string, { href, src, hasPictures }: CardOptions): HTM
   const frame = createPart("span", "image");
   const picture = src && createPart("img", "image", { alt: "", loading: "lazy", src });
   if (picture) picture.onerror = () => picture.replaceWith(frame);
-  const content = [hasPictures && (picture ?? frame), createPart("span", "title", { dir: "auto" }, title)];
+  const name = createPart("span", "title", { dir: "auto" }, title);
+  // Many browsers can't hyphenate, so the type shrinks until the longest word fits the card.
+  const words = title.match(/[\p{Lu}\p{Ll}]+/gu) ?? [];
+  name.style.setProperty("--letters", String(Math.max(1, ...words.map((word) => word.length))));
+  const content = [hasPictures && (picture ?? frame), name];
   return href ? createPart("a", "link", { href }, ...content) : createPart("button", "link", {}, ...content);
 }

@@ -80,7 +80,13 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
   border-radius: calc(var(--radius) / 2);
   background: var(--tint);
 }
-[part=title] { justify-self: start; font-weight: 600; line-height: 1.3; hyphens: auto }
+[part=title] {
+  justify-self: start;
+  font-size: clamp(0.7em, (var(--card-width) - 1.7em) / var(--letters) / 0.64, 1em);
+  font-weight: 600;
+  line-height: 1.3;
+  hyphens: auto;
+}
 [part~=reason] { margin-bottom: 0.5em; line-height: 1.35; opacity: 0.85 }
 [part~=reason]::first-letter { text-transform: uppercase }
 [part~=less] { position: relative; z-index: 2; align-self: start; margin-top: auto }

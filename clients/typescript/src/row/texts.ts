@@ -53,8 +53,14 @@ export class RowTexts {
 
   chooseHeading(list: List | undefined): string {
     const isSubstitute = list?.notices.some(({ key }) => SUBSTITUTE_NOTICES.includes(key));
-    const ofRow = list && !isSubstitute ? this.find(`row.heading_${list.row}`) : undefined;
+    const ofRow = list && !isSubstitute ? this.#findHeading(list) : undefined;
     return this.#ofPage.heading ?? ofRow ?? this.get("row.heading");
+  }
+
+  /** A named row may have a heading of its own. A built-in row has another kind only in an experiment. */
+  #findHeading({ row, kind = row }: List): string | undefined {
+    const key = `row.heading_${row}`;
+    return (key in ENGLISH ? undefined : this.find(key)) ?? this.find(`row.heading_${kind}`);
   }
 
   explain(reasons: Schemas["Why"][]): string {
