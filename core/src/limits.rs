@@ -88,6 +88,8 @@ pub const VALUE_BYTES_MAX: usize = 64 << 10;
 pub const RECEIPT_LIFE_MS: i64 = 10 * 60 * 1000;
 /// The longest lifetime of a token, in seconds.
 pub const TOKEN_LIFE_S_MAX: u64 = 3600;
+/// The requests a second that each router takes from a server key, unless the key has its own quota.
+pub const KEY_QUOTA_DEFAULT: u32 = 1000;
 /// The longest time that a read with a revision waits for the replica, in milliseconds.
 pub const REVISION_WAIT_MS_MAX: u64 = 1000;
 /// The largest clock difference at which a node counts as ready, in milliseconds.

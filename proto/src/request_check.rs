@@ -85,6 +85,9 @@ checked_requests! {
     };
     ResolveHomesRequest: validate::validate_homes;
     ClusterStatusRequest: |_| Ok(());
+    ListServerKeysRequest: |_| Ok(());
+    CreateServerKeyRequest: |r| validate::validate_key_request(r).map(drop);
+    RevokeServerKeyRequest: |_| Ok(());
     LawStatusRequest: |_| Ok(());
     LawLogRequest: |_| Ok(());
     GetDraftRequest: |_| Ok(());

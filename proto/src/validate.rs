@@ -31,7 +31,10 @@ mod shop;
 mod text;
 mod time;
 
-pub use backend::{check_batch_size, count_asked_items, defer_batch_entry, validate_token_request};
+pub use backend::{
+    check_batch_size, count_asked_items, defer_batch_entry, validate_key_request,
+    validate_token_request,
+};
 pub use event::{
     CheckedEvent, EventBatch, ImportRow, OrderCurrencies, RATING_MAX, RATING_MIN, UndoTarget,
     check_guest_events, validate_events, validate_import_row,

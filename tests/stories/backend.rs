@@ -11,6 +11,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::erasure::{erase, settle};
+use crate::last_word::staff_client;
 use crate::{BINARY, cluster};
 
 /// Runs `bailiwick key`. Returns the last line that it prints, or its complaint.
@@ -233,4 +234,31 @@ async fn a_traveler_is_told_the_way_home() {
             expect_refusal(&cluster.anonymous_client("eu"), route, body, 401, "home_edge").await;
         assert_eq!(answer["home_edge"], cluster.router_url("eu"));
     }
+}
+
+#[tokio::test]
+async fn an_admin_makes_and_revokes_a_key_of_her_own_domain() {
+    let admin = staff_client("EU-DE", "cluster:admin", "eu").await;
+    let foreigner = staff_client("US", "cluster:admin", "eu").await;
+    let wanted = json!({"name": "by-admin", "scope": "recommend cluster:admin"});
+    assert_eq!(call(&foreigner, "POST /v1/keys", wanted.clone()).await.0, 403);
+    for (scope, status) in [("privacy:requests", 403), ("guardian", 400), ("", 400)] {
+        let other = json!({"name": "by-admin", "scope": scope});
+        assert_eq!(call(&admin, "POST /v1/keys", other).await.0, status, "{scope}");
+    }
+    let made = expect(&admin, "POST /v1/keys", wanted.clone()).await;
+    assert_eq!(call(&admin, "POST /v1/keys", wanted).await.0, 409);
+    let backend = connect("eu", made["secret"].as_str().unwrap()).await;
+    let wait_for_status = async |route: &str, status: u16| {
+        let look = || async {
+            let (found, answer) = call(&backend, route, Value::Null).await;
+            if found == status { Ok(()) } else { Err(answer.to_string()) }
+        };
+        eventually(route, Duration::from_secs(60), look).await;
+    };
+    wait_for_status("GET /v1/keys", 200).await;
+    wait_for_status("DELETE /v1/keys/by-admin", 403).await;
+    let revoked = expect(&admin, "DELETE /v1/keys/by-admin", Value::Null).await;
+    assert!(revoked["secret"].is_null());
+    wait_for_status("GET /v1/keys", 401).await;
 }

@@ -15,7 +15,7 @@ use crate::cluster;
 use crate::erasure::{erase, held_in, move_home, send, settle};
 use crate::merge::{create_users, merge};
 
-async fn staff_client(home: &str, scope: &str, at: &str) -> ApiClient {
+pub async fn staff_client(home: &str, scope: &str, at: &str) -> ApiClient {
     let cluster = cluster().await;
     let args = TokenArgs { scope: scope.into(), ..cluster.token_args("staff", home) };
     cluster.anonymous_client(at).with_token(&cluster.mint_token(&args)).unwrap()

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bailiwick_auth::{TokenScope, generate_server_key};
 use bailiwick_core::ids::{Issuer, NodeName, UnixMillis};
+use bailiwick_core::limits::KEY_QUOTA_DEFAULT;
 use bailiwick_proto::edge::KnownNode;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1::ServerKey;
@@ -18,7 +19,6 @@ use crate::setup::{OperationError, print_line};
 /// The time that a node gets to learn of a key. One that is down delays the command by as much.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(3);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
-const QUOTA_DEFAULT: u32 = 1000;
 
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
@@ -52,7 +52,7 @@ struct CreateArgs {
     #[arg(long)]
     client: Option<String>,
     /// The requests a second that each router takes from the key. Each list of a batch counts.
-    #[arg(long, default_value_t = QUOTA_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = KEY_QUOTA_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     quota: u32,
     /// The issuer whose users the key names. The default is the first one in [tokens].
     #[arg(long)]
@@ -165,7 +165,7 @@ impl OperatorSession {
             name,
             scope,
             client: None,
-            quota: QUOTA_DEFAULT,
+            quota: KEY_QUOTA_DEFAULT,
             users_of: None,
         })
         .await

@@ -9,7 +9,7 @@ use super::{BUCKETS, Tally, TallyKind};
 /// The chance that an interval ever misses the true lift.
 const ERROR_RATE: f64 = 0.05;
 /// The fewest reactions of an arm. Below it, the normal distribution is no guide.
-const REACTIONS_MIN: u64 = 20;
+pub const REACTIONS_MIN: u64 = 20;
 /// The interval is tightest at about eight times this many reactions. That is where a lift of 10 % shows.
 const MIXTURE_REACTIONS: f64 = 500.0;
 

@@ -10,7 +10,7 @@ mod tally;
 
 pub use census::{CensusCell, CensusPeriod, ItemSketch, day_to_month, release_cells};
 pub use floor::{NamedCells, OTHER, fold_small_cells};
-pub use lift::{LiftInterval, estimate_lift, estimate_revenue_lift};
+pub use lift::{LiftInterval, REACTIONS_MIN, estimate_lift, estimate_revenue_lift};
 pub use public_value::{ListMeasure, MeanEstimate, WidestGap, find_widest_gap, measure_list};
 pub use revenue::RevenueTally;
 pub use tally::{BUCKETS, PeopleSketch, Tally, TallyCounts, TallyKind};

@@ -11,6 +11,7 @@ mod export;
 mod grpc;
 pub(crate) mod grpc_service;
 mod items;
+mod key_management;
 mod law;
 mod learning;
 mod log_decision;

@@ -10,7 +10,7 @@ use bailiwick_proto::store::NamedRowRow;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::rows_server::Rows;
-use bailiwick_proto::validate::{parse_row_name, validate_row};
+use bailiwick_proto::validate::{RowKind, parse_row_name, validate_row};
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
@@ -34,8 +34,11 @@ grpc_service!(
             {
                 self.catalog_group()?.require_log_version(LogVersion::ROW_CHANGES)?;
             }
-            let definition =
-                Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
+            let name = parse_row_name("name", row.name.clone())?;
+            if name.parse::<RowKind>().is_ok() {
+                self.catalog_group()?.require_log_version(LogVersion::BUILT_IN_ROWS)?;
+            }
+            let definition = Some(v1::Row { name, ..row });
             let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
             let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
             let named =

@@ -30,6 +30,7 @@ use bailiwick_proto::v1::probe_server::ProbeServer;
 use bailiwick_proto::v1::recommendations_server::RecommendationsServer;
 use bailiwick_proto::v1::reports_server::ReportsServer;
 use bailiwick_proto::v1::rows_server::RowsServer;
+use bailiwick_proto::v1::server_keys_server::ServerKeysServer;
 use bailiwick_proto::v1::shops_server::ShopsServer;
 use bailiwick_proto::v1::tokens_server::TokensServer;
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -49,8 +50,12 @@ use crate::service::{
 /// Bytes before each message of a gRPC body: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 
-const OWN_ROUTER_SERVICES: [&str; 3] =
-    ["/bailiwick.v1.Person/", "/bailiwick.v1.Desk/", "/bailiwick.v1.Shops/"];
+const OWN_ROUTER_SERVICES: [&str; 4] = [
+    "/bailiwick.v1.Person/",
+    "/bailiwick.v1.Desk/",
+    "/bailiwick.v1.Shops/",
+    "/bailiwick.v1.ServerKeys/",
+];
 const WARM_UP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The services of a node.
@@ -103,6 +108,7 @@ impl NodeServices {
             .add_service(server!(RowsServer, self.items))
             .add_service(server!(ShopsServer, self.users))
             .add_service(server!(ClusterServer, self.cluster))
+            .add_service(server!(ServerKeysServer, self.operator))
             .add_service(server!(LawServer, self.law))
             .add_service(server!(LearningServer, self.training))
             .add_service(server!(ProbeServer, self.cluster))
@@ -150,7 +156,7 @@ fn watch_markers(net: Arc<NetMetrics>, request: Request) -> Request {
     })
 }
 
-/// Refuses the desk, the shop and a user's own controls to a router of another domain. It sees the tokens of travelers.
+/// Refuses the desk, the shop, server keys and a user's own controls to a router of another domain. It sees the tokens of travelers.
 async fn check_router(own: DomainId, request: Request, next: Next) -> Response {
     let caller = request.extensions().get::<PeerInfo>();
     if caller.is_some_and(|caller| caller.identity.domain != own)

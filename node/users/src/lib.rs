@@ -45,8 +45,8 @@ pub use read::{
     UserRecord,
 };
 pub use release::{
-    CountRelease, ItemPopularity, ListedItem, append_rough_items, release_popular_items,
-    release_shared_counts, share_counts,
+    CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, append_rough_items,
+    release_popular_items, release_shared_counts, share_counts,
 };
 pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
 pub use rows::counters::CountingPolicy;

@@ -837,6 +837,32 @@ pub struct ListsStamp {
     pub blends_ms: i64,
     #[prost(uint64, tag = "7")]
     pub blends_interactions: u64,
+    #[prost(message, optional, tag = "8")]
+    pub quality: ::core::option::Option<QualityResult>,
+}
+/// The latest test of the rows on held-back orders.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QualityResult {
+    /// The number of all orders at that time.
+    #[prost(uint64, tag = "1")]
+    pub order_count: u64,
+    /// The time of the first held-back order.
+    #[prost(int64, tag = "2")]
+    pub cut_ms: i64,
+    #[prost(message, repeated, tag = "3")]
+    pub rows: ::prost::alloc::vec::Vec<RowHits>,
+}
+/// As `RowQuality` of the public API.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RowHits {
+    #[prost(string, tag = "1")]
+    pub row: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub orders: u32,
+    #[prost(uint32, tag = "3")]
+    pub hits: u32,
+    #[prost(uint32, tag = "4")]
+    pub best_seller_hits: u32,
 }
 /// Asks a node of the same domain for its lists. It answers with the chunks of a SharedLists, or with none if it has
 /// the same lists.

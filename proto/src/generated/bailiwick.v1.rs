@@ -148,7 +148,7 @@ pub struct TextList {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Row {
-    /// Over HTTP, the path names the row.
+    /// Over HTTP, the path names the row. The name of a kind changes that built-in row.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub name: ::prost::alloc::string::String,
@@ -415,6 +415,9 @@ pub struct RecommendResponse {
     /// False if `PUT /v1/me/consent` would be refused, as for a home that no domain stores. Don't ask for consent then.
     #[prost(bool, optional, tag = "14")]
     pub can_store_consent: ::core::option::Option<bool>,
+    /// The kind of that row, such as `similar`. In an experiment it is that of the list's arm.
+    #[prost(string, optional, tag = "15")]
+    pub kind: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -553,6 +556,70 @@ pub struct ServerKey {
 #[serde(default)]
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListServerKeysRequest {}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateServerKeyRequest {
+    /// Small letters, digits and hyphens, such as shop.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+    /// Separated by spaces. The default is `recommend events person`. The caller must have any other scope itself.
+    #[prost(string, optional, tag = "2")]
+    pub scope: ::core::option::Option<::prost::alloc::string::String>,
+    /// The app, as the setting `clients` names it. The default is one of the service `general`.
+    #[prost(string, optional, tag = "3")]
+    pub client: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeServerKeyRequest {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServerKeyList {
+    /// The keys after the call, the oldest first.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub keys: ::prost::alloc::vec::Vec<ServerKeySummary>,
+    /// The key that the call has made. No later answer has it.
+    #[prost(string, optional, tag = "2")]
+    pub secret: ::core::option::Option<::prost::alloc::string::String>,
+    /// `not_backed_up` if a restore might still undo a revocation.
+    #[prost(message, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServerKeySummary {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// RFC 3339.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub created_at: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_revoked: bool,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEdgesRequest {}
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -654,6 +721,51 @@ pub struct Report {
     #[prost(bool, tag = "14")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub is_made_up: bool,
+    /// The built-in rows on the domain's latest orders, whatever `days` and `row` say.
+    #[prost(message, optional, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub quality: ::core::option::Option<QualityReport>,
+}
+/// A test of rows that have learned only from earlier orders.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QualityReport {
+    /// The number of items of each tested list.
+    #[prost(uint32, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub limit: u32,
+    /// The fewest orders behind a figure.
+    #[prost(uint32, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub orders_min: u32,
+    /// The day of the first held-back order. Absent without figures.
+    #[prost(string, optional, tag = "3")]
+    pub since: ::core::option::Option<::prost::alloc::string::String>,
+    /// The rows that enough orders could test.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub rows: ::prost::alloc::vec::Vec<RowQuality>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RowQuality {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub row: ::prost::alloc::string::String,
+    /// The tested orders. A known customer has at most one.
+    #[prost(uint32, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub orders: u32,
+    /// The orders of which the row had a further item.
+    #[prost(uint32, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub hits: u32,
+    /// The same for best sellers.
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub best_seller_hits: u32,
 }
 /// A reaction counts for the day of its list, and once for each item of that list.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -8035,6 +8147,447 @@ pub mod cluster_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "bailiwick.v1.Cluster";
     impl<T> tonic::server::NamedService for ClusterServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod server_keys_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The server keys of the edge's domain. Needs the scope `cluster:admin`.
+    #[derive(Debug, Clone)]
+    pub struct ServerKeysClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ServerKeysClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ServerKeysClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ServerKeysClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ServerKeysClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// GET /v1/keys
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListServerKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.ServerKeys/List",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.ServerKeys", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/keys
+        pub async fn create(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateServerKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.ServerKeys/Create",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.ServerKeys", "Create"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// `DELETE /v1/keys/{name}`
+        pub async fn revoke(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeServerKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.ServerKeys/Revoke",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.ServerKeys", "Revoke"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod server_keys_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ServerKeysServer.
+    #[async_trait]
+    pub trait ServerKeys: std::marker::Send + std::marker::Sync + 'static {
+        /// GET /v1/keys
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListServerKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status>;
+        /// POST /v1/keys
+        async fn create(
+            &self,
+            request: tonic::Request<super::CreateServerKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status>;
+        /// `DELETE /v1/keys/{name}`
+        async fn revoke(
+            &self,
+            request: tonic::Request<super::RevokeServerKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status>;
+    }
+    /// The server keys of the edge's domain. Needs the scope `cluster:admin`.
+    #[derive(Debug)]
+    pub struct ServerKeysServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ServerKeysServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ServerKeysServer<T>
+    where
+        T: ServerKeys,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.ServerKeys/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: ServerKeys>(pub Arc<T>);
+                    impl<
+                        T: ServerKeys,
+                    > tonic::server::UnaryService<super::ListServerKeysRequest>
+                    for ListSvc<T> {
+                        type Response = super::ServerKeyList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListServerKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ServerKeys>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.ServerKeys/Create" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateSvc<T: ServerKeys>(pub Arc<T>);
+                    impl<
+                        T: ServerKeys,
+                    > tonic::server::UnaryService<super::CreateServerKeyRequest>
+                    for CreateSvc<T> {
+                        type Response = super::ServerKeyList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateServerKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ServerKeys>::create(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.ServerKeys/Revoke" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeSvc<T: ServerKeys>(pub Arc<T>);
+                    impl<
+                        T: ServerKeys,
+                    > tonic::server::UnaryService<super::RevokeServerKeyRequest>
+                    for RevokeSvc<T> {
+                        type Response = super::ServerKeyList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeServerKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ServerKeys>::revoke(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ServerKeysServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.ServerKeys";
+    impl<T> tonic::server::NamedService for ServerKeysServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -123,6 +123,10 @@ pub(super) const LAW: RouteRules = RouteRules {
 pub(super) const LEARNING: RouteRules =
     RouteRules { is_local: true, timeout_seconds_min: 10, ..DEFAULTS };
 
+/// A route to server keys. Only its own nodes sign for a domain.
+pub(super) const SERVER_KEYS: RouteRules =
+    RouteRules { is_local: true, timeout_seconds_min: 10, ..DEFAULTS };
+
 /// A route of the desk. Staff answer only for the users of their own domain.
 pub(super) const DESK: RouteRules = RouteRules {
     access: AccessRule::Scoped(&[TokenScope::PrivacyRequests]),

@@ -17,8 +17,8 @@ use serde_json::Value;
 use super::messages::{AnswerDecoder, RequestReaders, decode_answer, decode_request};
 use super::rules::{
     APPROVE_DRAFTS, AUDIT, AccessRule, CATALOG, DEFAULTS, DESK, IMPORT_EVENTS, LAW, LEARNING,
-    OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, USER_CONTROLS, USER_DATA,
-    WRITE_DRAFTS,
+    OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, SERVER_KEYS, USER_CONTROLS,
+    USER_DATA, WRITE_DRAFTS,
 };
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -488,6 +488,21 @@ routes! {
     ReleaseModel, "release_model", POST "/v1/learning/release",
         "Learning/Release"(ReleaseModelRequest) -> LearningStatus,
         RouteRules { may_find_nothing: true, ..LEARNING };
+
+    /// Listing the server keys.
+    ListServerKeys, "list_server_keys", GET "/v1/keys",
+        "ServerKeys/List"(ListServerKeysRequest) -> ServerKeyList,
+        SERVER_KEYS;
+
+    /// Making a server key.
+    CreateServerKey, "create_server_key", POST "/v1/keys",
+        "ServerKeys/Create"(CreateServerKeyRequest) -> ServerKeyList,
+        SERVER_KEYS;
+
+    /// Revoking a server key.
+    RevokeServerKey, "revoke_server_key", DELETE "/v1/keys/{name}",
+        "ServerKeys/Revoke"(RevokeServerKeyRequest, path: name) -> ServerKeyList,
+        SERVER_KEYS;
 
     /// Echoing a message. Benchmarks use its latency as their baseline.
     Echo, "echo", POST "/v1/probe",

@@ -1,13 +1,14 @@
-//! Checks of the requests that only a server key may send.
+//! Checks of the requests that make a server key, or that only such a key may send.
 
 use std::collections::BTreeSet;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::NodeName;
 use bailiwick_core::limits::{
     BATCH_LIST_ITEMS_MAX, BATCH_LISTS_MAX, SLATE_ITEMS_DEFAULT, SLATE_ITEMS_MAX, TOKEN_LIFE_S_MAX,
 };
 
-use super::{ValidationResult, check_len};
+use super::{ValidationResult, check_len, parse_id};
 use crate::failure::Failure;
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -75,4 +76,28 @@ pub fn validate_token_request(
     let scopes = request.scope().split_ascii_whitespace().map(parse).collect::<Option<_>>();
     let words = "scope may have only recommend, events and person, separated by spaces";
     Ok((scopes.ok_or_else(|| Failure::invalid_field("scope", words))?, life_s))
+}
+
+/// Returns the scopes of a new server key.
+///
+/// # Errors
+/// A [`Failure`] that names the invalid field.
+pub fn validate_key_request(
+    request: &v1::CreateServerKeyRequest,
+) -> ValidationResult<BTreeSet<TokenScope>> {
+    parse_id::<NodeName>("name", &request.name)?;
+    let Some(words) = &request.scope else { return Ok(TokenScope::OF_USERS.into()) };
+    let refuse = |problem: &str| Failure::invalid_field("scope", format!("scope {problem}"));
+    let mut scopes = BTreeSet::new();
+    for word in words.split_ascii_whitespace() {
+        scopes.insert(word.parse::<TokenScope>().map_err(|error| refuse(&error.to_string()))?);
+    }
+    if scopes.contains(&TokenScope::Guardian) {
+        return Err(refuse("can't have `guardian`, since a key names no child"));
+    }
+    if scopes.is_empty() {
+        Err(refuse("is empty; name one, such as recommend"))
+    } else {
+        Ok(scopes)
+    }
 }

@@ -194,12 +194,12 @@ pub fn parse_row_name(path: &str, text: String) -> ValidationResult<String> {
 /// # Errors
 /// A [`Failure`] that names the invalid field.
 pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
-    if parse_row_name("name", found.name.clone())?.parse::<RowKind>().is_ok() {
-        let words =
-            format!("`{0}` is built in; choose another name, with the kind `{0}`", found.name);
+    let name = parse_row_name("name", found.name.clone())?;
+    let row = validate_definition(found)?;
+    if name.parse().is_ok_and(|built_in: RowKind| built_in != row.kind) {
+        let words = format!("`{name}` is built in and keeps its kind; choose another name");
         return Err(Failure::invalid_field("name", words));
     }
-    let row = validate_definition(found)?;
     let within = |failure: Failure| Failure {
         field: failure.field.map(|field| format!("experiment.{field}")),
         message: format!("in experiment: {}", failure.message),
@@ -343,6 +343,15 @@ fn validate_schedule(path: &str, found: v1::Schedule) -> ValidationResult<RowSch
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_built_in_row_keeps_its_kind() {
+        let define = |kind: &str| {
+            validate_row(&v1::Row { name: "cart".into(), kind: kind.into(), ..Default::default() })
+        };
+        assert_eq!(define("cart").unwrap().kind, RowKind::Cart);
+        assert!(define("new").unwrap_err().message.contains("keeps its kind"));
+    }
 
     #[test]
     fn breakfast_ends_at_eleven_and_a_night_spans_midnight() {

@@ -115,6 +115,8 @@ impl LogVersion {
     pub const PRIVATE_ATTRIBUTES: Self = Self(14);
     /// An impression keeps the reason of its card.
     pub const CARD_REASONS: Self = Self(14);
+    /// A built-in row can have a definition.
+    pub const BUILT_IN_ROWS: Self = Self(14);
     /// A pack takes a code from its ancestor.
     pub const SHARED_CODES: Self = Self(14);
     /// The reference and note of a case, and its deadline in an erasure.

@@ -216,6 +216,7 @@ pub(super) fn good_body(operation: Operation) -> &'static str {
         Operation::PatchItem => r#"{"available": false}"#,
         Operation::PatchItems => r#"{"item": "318", "available": false}"#,
         Operation::PutShop => r#"{"name": "Velo"}"#,
+        Operation::CreateServerKey => r#"{"name": "shop"}"#,
         Operation::PutRow => r#"{"kind": "new"}"#,
         Operation::ResizeVectors => r#"{"dimensions": 3}"#,
         Operation::ReleaseModel => {

@@ -126,6 +126,17 @@ impl<H: ShopHost> Shop<H> {
         if !is_revoked || self.host.revoke_key(&key_name).await {
             self.note_write(&key_name, AcknowledgedWrite::ServerKey { key, is_revoked });
         }
+        self.revoke_key_as_staff(&format!("staff-key-{round}")).await;
+        Some(())
+    }
+
+    /// Makes a key over the public API, and revokes it. A repeated request finds the name taken.
+    async fn revoke_key_as_staff(&self, name: &str) -> Option<()> {
+        let staff = self.staff(GERMANY);
+        let made = self.offer(&staff, Route::CreateServerKey, "", json!({"name": name})).await?;
+        self.offer(&staff, Route::RevokeServerKey, name, Value::Null).await?;
+        let key = text_at(&made, "/secret").to_owned();
+        self.note_write(name, AcknowledgedWrite::ServerKey { key, is_revoked: true });
         Some(())
     }
 }

@@ -26,6 +26,7 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
             "receipt",
             "signature",
             "token",
+            "secret",
             "data_page",
             "marker",
             "probe",

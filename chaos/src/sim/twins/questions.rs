@@ -3,6 +3,7 @@
 use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::routes::{AccessRule, CallEffect, Operation as Route, RouteClass};
+use bailiwick_testnode::APP;
 use serde_json::{Value, json};
 
 use super::catalog::{COMMON_ITEM, SECRET_ITEMS, event_to_line, name_order, name_souvenir};
@@ -157,6 +158,7 @@ impl ObserverClues {
             Route::PatchItem => json!({"available": false}),
             Route::PutShop => json!({"name": SCRATCH_NAME}),
             Route::PutRow => json!({"kind": "popular"}),
+            Route::CreateServerKey => json!({"name": SCRATCH_NAME, "client": APP}),
             Route::StartLearning => json!({"rounds": 1, "dimensions": 8, "seed": 1}),
             Route::ReleaseModel => json!({"model": "0".repeat(64), "by": "staff"}),
             _ => sign_statement(route, &self.audience, &self.draft, signed_at)

@@ -112,6 +112,7 @@ pub(super) struct Evidence<'a> {
     /// The trends, by the numbers of the lists.
     trends: Option<&'a ItemTrends>,
     floors: CountFloors,
+    can_use_model: bool,
 }
 
 impl<'a> Evidence<'a> {
@@ -119,7 +120,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn from_served(catalog: &'a CatalogView<'a>, floors: CountFloors) -> Self {
         match catalog.served_lists() {
             Some(served) => Self::from_lists(catalog, served, Some(&served.trends), floors),
-            None => Self { catalog, lists: None, trends: None, floors },
+            None => Self { catalog, lists: None, trends: None, floors, can_use_model: true },
         }
     }
 
@@ -130,7 +131,17 @@ impl<'a> Evidence<'a> {
         floors: CountFloors,
     ) -> Self {
         let users_min = served.lists.pair_users_min(floors.for_ordinary_items());
-        Self { catalog, lists: Some(ReleasedLists { served, users_min }), trends, floors }
+        Self {
+            catalog,
+            lists: Some(ReleasedLists { served, users_min }),
+            trends,
+            floors,
+            can_use_model: true,
+        }
+    }
+
+    pub(super) fn without_model(self) -> Self {
+        Self { can_use_model: false, ..self }
     }
 
     fn find_counts(&self) -> Option<&'a DomainLists> {
@@ -177,7 +188,7 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn model_number(&self, row: RowId) -> Option<u32> {
-        self.catalog.model_number(row, self.floors.support.item_min)
+        self.catalog.model_number(row, self.floors.support.item_min).filter(|_| self.can_use_model)
     }
 
     /// Returns the weights that were learned with the model.

@@ -12,6 +12,7 @@ mod notices;
 mod page;
 mod plan;
 mod popular;
+mod quality;
 mod reasons;
 mod row;
 mod scorer;
@@ -29,6 +30,8 @@ pub use kept::{KeptHistory, KeptValue};
 pub use notices::{check_against_catalog, list_notices};
 pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
+pub use quality::QualityTest;
+pub use row::find_row_kind;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
@@ -122,10 +125,18 @@ fn run_ranking<T>(catalog_len: usize, ranking: impl FnOnce() -> T) -> T {
 }
 
 fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
+    let evidence = Evidence::from_served(catalog, request.floors);
+    rank_row(request, RequestedRow::resolve(request, catalog), evidence)
+}
+
+fn rank_row(
+    request: &RecommendationInput<'_>,
+    row: RequestedRow<'_>,
+    evidence: Evidence<'_>,
+) -> RankingResult {
+    let catalog = evidence.catalog;
     // The ranking uses only the signals of the variant, even if more are granted. So the variant's name is true.
     let granted = request.decision.variant.required_signals();
-    let evidence = Evidence::from_served(catalog, request.floors);
-    let row = RequestedRow::resolve(request, catalog);
     let plan = RankingPlan::from_request(request, &row, &evidence, granted);
     if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
         return RankingResult::default();

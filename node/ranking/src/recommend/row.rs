@@ -35,15 +35,18 @@ pub(super) fn find_definition<'a>(
     query: &RecommendQuery,
     catalog: &'a CatalogView<'_>,
 ) -> Option<Cow<'a, NamedRow>> {
-    let built_in =
-        query.row.parse().map(|kind| Cow::Owned(NamedRow { kind, ..NamedRow::default() }));
-    built_in.ok().or_else(|| {
-        let row = catalog.named_rows().get(&query.row)?;
-        Some(Cow::Borrowed(match &row.experiment {
-            Some(experiment) if query.is_control => &experiment.control,
-            _ => row,
-        }))
-    })
+    let Some(row) = catalog.named_rows().get(&query.row) else {
+        return Some(Cow::Owned(NamedRow { kind: query.row.parse().ok()?, ..NamedRow::default() }));
+    };
+    Some(Cow::Borrowed(match &row.experiment {
+        Some(experiment) if query.is_control => &experiment.control,
+        _ => row,
+    }))
+}
+
+/// Returns the kind of the row that a query names, for the query's arm.
+pub fn find_row_kind(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<RowKind> {
+    find_definition(query, catalog).map(|row| row.kind)
 }
 
 /// Returns the signal that leads a row. `new` needs none, and the variant's name says what leads `for_you`.

@@ -24,8 +24,10 @@ use crate::shards::UserShard;
 pub(super) struct ListsDraft {
     /// The lists, with the blends of those before them.
     pub(super) lists: ServedLists,
-    users: Vec<UserHistory>,
-    release: CountRelease,
+    pub(super) items: Vec<ListedItem>,
+    pub(super) users: Vec<UserHistory>,
+    pub(super) counts: Vec<GroupCounts>,
+    pub(super) release: CountRelease,
     popularity: Vec<Arc<ItemPopularity>>,
 }
 
@@ -108,7 +110,7 @@ impl FederatedLearning {
         };
         let popular = share_counts(popularity.iter().map(Arc::as_ref), floors.k_min);
         let lists = ServedLists { numbering, lists, trends, blends, stamp, popular };
-        Ok(ListsDraft { lists, users, release, popularity })
+        Ok(ListsDraft { lists, items, users, counts, release, popularity })
     }
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after

@@ -25,32 +25,51 @@ pub(super) struct OrderSplit {
 impl OrderSplit {
     /// Returns `None` if either part would have too few orders.
     pub(super) fn from_users(users: &[UserHistory], numbering: &ItemNumbering) -> Option<Self> {
-        let orders = users.iter().flat_map(|user| split_orders(&user.purchases));
-        let mut times =
-            Vec::from_iter(orders.filter_map(|order| order.first()).map(|first| first.at));
-        times.sort_unstable();
-        let cut =
-            *times.get(times.len() - (times.len() / ORDERS_PER_HELD_BACK).min(HELD_BACK_MAX))?;
+        let mut times = list_order_times(users);
+        let cut = choose_cut(&mut times)?;
         let mut held_back = Vec::new();
         for user in users {
-            let dated = split_orders(&user.purchases)
-                .filter_map(|order| order.first().map(|first| (first.at, order)));
             let room = CUSTOMER_ORDERS_MAX.min(HELD_BACK_MAX - held_back.len());
-            for (at, order) in dated.filter(|(at, _)| *at >= cut).take(room) {
-                let mut items = Vec::from_iter(order.iter().map(|line| line.item));
-                items.sort_unstable_by_key(|item| {
-                    CounterRng::new(user.tag).draw_u64((*item).into())
-                });
-                items.dedup();
-                let history = list_interactions(&rewind_user(user, at), numbering);
-                held_back.push(HeldBackOrder { items, at, history });
-            }
+            held_back.extend(list_later_orders(user, cut, numbering).take(room));
         }
         if held_back.len().min(times.partition_point(|at| *at < cut)) < OrderLesson::ORDERS_MIN {
             return None;
         }
         Some(Self { earlier: users.iter().map(|user| rewind_user(user, cut)).collect(), held_back })
     }
+}
+
+pub(super) fn list_order_times(users: &[UserHistory]) -> Vec<UnixMillis> {
+    let orders = users.iter().flat_map(|user| split_orders(&user.purchases));
+    orders.filter_map(|order| order.first()).map(|first| first.at).collect()
+}
+
+/// Sorts the times of all orders, and returns that of the first held-back one.
+pub(super) fn choose_cut(times: &mut [UnixMillis]) -> Option<UnixMillis> {
+    times.sort_unstable();
+    times.get(times.len() - (times.len() / ORDERS_PER_HELD_BACK).min(HELD_BACK_MAX)).copied()
+}
+
+pub(super) fn shuffle_items(mut items: Vec<u32>, seed: u64) -> Vec<u32> {
+    items.sort_unstable_by_key(|item| CounterRng::new(seed).draw_u64((*item).into()));
+    items.dedup();
+    items
+}
+
+pub(super) fn list_later_orders(
+    user: &UserHistory,
+    cut: UnixMillis,
+    numbering: &ItemNumbering,
+) -> impl Iterator<Item = HeldBackOrder> {
+    split_orders(&user.purchases).filter_map(move |order| {
+        let at = order.first().map(|first| first.at).filter(|at| *at >= cut)?;
+        let items = shuffle_items(order.iter().map(|line| line.item).collect(), user.tag);
+        Some(HeldBackOrder {
+            items,
+            at,
+            history: list_interactions(&rewind_user(user, at), numbering),
+        })
+    })
 }
 
 /// Returns whether most histories of several items end with an order of several lines.
@@ -61,7 +80,7 @@ pub(super) fn are_histories_orders(users: &[UserHistory]) -> bool {
 }
 
 /// Returns a user's history before a moment. An item that was taken since stays only if it had been bought before.
-fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory {
+pub(super) fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory {
     let purchases =
         Vec::from_iter(user.purchases.iter().copied().take_while(|line| line.at < moment));
     let mut bought_at = BTreeMap::new();

@@ -6,6 +6,7 @@
 
 mod build;
 mod held_back;
+mod quality;
 mod transfer;
 
 use std::collections::BTreeMap;
@@ -134,8 +135,9 @@ impl ListsBuilder {
                 let stamp = &mut draft.lists.stamp;
                 stamp.blends_ms = built_ms;
                 stamp.blends_interactions = interactions;
+                stamp.quality = None;
             }
-            Ok(Arc::new(draft.lists))
+            learning.update_quality(draft).map(Arc::new)
         };
         let lists = learning.run_blocking(learn).await?;
         let serve = move |learning: &FederatedLearning| {

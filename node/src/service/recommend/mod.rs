@@ -22,8 +22,8 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
     HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput, ShownItems,
-    check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
-    recommend_items, unmet_constraints_to_proto,
+    check_against_catalog, explored_to_proto, find_row_kind, items_to_proto, list_notices,
+    main_parameters, recommend_items, unmet_constraints_to_proto,
 };
 use bailiwick_node_users::{append_rough_items, release_popular_items, release_shared_counts};
 use bailiwick_proto::caller::read_caller;
@@ -310,6 +310,7 @@ impl RecommendService {
             expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
             items: meter.run_stage(RequestStage::Explain, explain),
             row: query.row.clone(),
+            kind: find_row_kind(query, &catalog).map(|kind| kind.as_str().to_owned()),
             next_page: next_page.flatten(),
             notices,
             main_parameters: main_parameters(&ranking, &texts),

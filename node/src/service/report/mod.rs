@@ -8,9 +8,11 @@ mod made_up;
 
 use bailiwick_core::report::{RevenueTally, Tally, TallyKind};
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_ranking::recommend::QualityTest;
 use bailiwick_node_users::read::{read_revenue, read_tallies};
 use bailiwick_node_users::{StoredTally, TallyPeriod};
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{QualityResult, RowHits};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
@@ -119,8 +121,26 @@ impl EventService {
             Some((name, [row.kind, experiment.control.kind]))
         });
         let experiments = report_experiments(arms, &revenue, &running.collect(), terms);
-        Ok(v1::Report { experiments, ..sums.into_report() })
+        let result = catalog.served_lists().and_then(|lists| lists.stamp.quality.clone());
+        let quality = Some(report_quality(result.unwrap_or_default(), terms.k_min));
+        Ok(v1::Report { experiments, quality, ..sums.into_report() })
     }
+}
+
+/// Applies the floor again, since the law may have raised it after the test.
+fn report_quality(result: QualityResult, k_min: u32) -> v1::QualityReport {
+    let orders_min = QualityTest::find_orders_min(k_min);
+    let to_row = |RowHits { row, orders, hits, best_seller_hits }| v1::RowQuality {
+        row,
+        orders,
+        hits,
+        best_seller_hits,
+    };
+    let rows =
+        Vec::from_iter(result.rows.into_iter().filter(|row| row.orders >= orders_min).map(to_row));
+    let since =
+        u32::try_from(result.cut_ms / DAY_MS).ok().filter(|_| !rows.is_empty()).map(format_day);
+    v1::QualityReport { limit: QualityTest::LIST_ITEMS, orders_min, since, rows }
 }
 
 async fn read_cells(

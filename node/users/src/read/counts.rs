@@ -42,7 +42,7 @@ pub struct GroupCounts {
     pub(crate) pairs: Vec<([ItemId; 2], GroupCount)>,
     /// The same for kinds and pairs of kinds.
     pub(crate) kinds: Vec<(Vec<u64>, GroupCount)>,
-    /// The aggregate orders, by the day of their counting. Only their sums leave this crate.
+    /// The aggregate orders, by the day of their counting. Rankings read only their sums.
     pub(crate) baskets: Vec<CountedBasket>,
 }
 

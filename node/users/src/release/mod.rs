@@ -10,6 +10,7 @@
 mod item_sums;
 pub(crate) mod pair_sums;
 mod popular;
+mod rewind;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +26,7 @@ use self::pair_sums::WitnessedOrders;
 pub use self::popular::{
     ItemPopularity, append_rough_items, release_popular_items, release_shared_counts, share_counts,
 };
+pub use self::rewind::UnlinkedOrder;
 use crate::read::GroupCounts;
 use crate::training::{TrainingDataError, UserHistory};
 

@@ -6,7 +6,9 @@ use bailiwick_learning::{CountedItem, DomainOrders, Purchase};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::recommend::{HeldBackOrder, OrderLesson, choose_order_priors, list_notices};
+use crate::recommend::{
+    HeldBackOrder, OrderLesson, QualityTest, choose_order_priors, list_notices,
+};
 
 const GRINDER: u32 = 0;
 const BEANS: u32 = 10;
@@ -147,6 +149,35 @@ fn held_back_orders_overrule_the_prior() {
     };
     let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
     assert!(blend.weight(BlendPart::RecentTexts) > blend.weight(BlendPart::Orders), "{blend:?}");
+}
+
+/// Returns `row hits:best sellers' hits` for equal orders. Before them, all bought the grinder with beans.
+fn test_quality(items: &[u32], count: usize, k_min: u32) -> Vec<String> {
+    let to_order = |_| HeldBackOrder {
+        items: items.into(),
+        at: UnixMillis(DAY_MS),
+        history: vec![bought(BEANS, 1)],
+    };
+    let test = QualityTest {
+        lists: lists_of_orders(&vec![vec![vec![GRINDER, BEANS]]; 100]),
+        popular: Vec::from_iter((100..120).map(|item| (name(item), 1.0 / f64::from(item)))).into(),
+        orders: (0..count).map(to_order).collect(),
+        decision: decided(agreeing()),
+        location: "US".parse().unwrap(),
+        floors: CountFloors { k_min, ..CountFloors::default() },
+    };
+    let rows = test.count_hits(&roastery()).unwrap();
+    rows.iter().map(|row| format!("{} {}:{}", row.row, row.hits, row.best_seller_hits)).collect()
+}
+
+#[test]
+fn the_test_of_quality_reads_only_earlier_orders_and_keeps_the_floor() {
+    assert_eq!(test_quality(&[GRINDER, BEANS], 50, 20)[..2], ["together 50:0", "cart 50:0"]);
+    // Only the served lists know the filters.
+    assert_eq!(test_quality(&[GRINDER, FILTERS], 50, 20)[0], "together 0:0");
+    assert_eq!(test_quality(&[BEANS], 50, 20), ["again 50:0"]);
+    assert_eq!(test_quality(&[100], 50, 20)[1], "again 0:50");
+    assert!(test_quality(&[BEANS], 49, 20).is_empty() && test_quality(&[BEANS], 59, 60).is_empty());
 }
 
 #[test]

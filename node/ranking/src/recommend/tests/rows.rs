@@ -20,7 +20,7 @@ fn cafe(mut definition: Value) -> CatalogReplica {
         json!({"item": "wine", "title": "Red wine", "min_age": 18}),
     ];
     replica.put_items(dishes.map(from_json).into_iter().chain((0..30).map(item)));
-    definition["name"] = "menu".into();
+    definition.as_object_mut().unwrap().entry("name").or_insert("menu".into());
     let row = NamedRowRow {
         format: FORMAT,
         definition: Some(from_json(definition)),
@@ -97,6 +97,21 @@ fn a_pin_has_its_place_unless_a_block_or_an_age_limit_forbids_it() {
         "{items:?}"
     );
     assert!(!has(&ask(&cafe, &busy_history(), asked), "cake"));
+}
+
+#[test]
+fn a_built_in_row_has_its_pins_and_filter_until_its_definition_is_deleted() {
+    let filter = json!({"category": ["breakfast"]});
+    let pins = json!([{"item": "eggs"}]);
+    let mut cafe =
+        cafe(json!({"name": "for_you", "kind": "for_you", "filter": filter, "pins": pins}));
+    for asked in [json!({}), json!({"row": "for_you"})] {
+        let items = ask(&cafe, &liked(&[]), asked);
+        assert!(items.len() == 2 && items[0] == "eggs:pinned", "{items:?}");
+    }
+    assert_eq!(ask(&cafe, &liked(&[]), json!({"row": "new", "limit": 5})).len(), 5);
+    assert_eq!(cafe.apply(Change::DeleteNamedRow("for_you".into())).changed, 1);
+    assert_eq!(ask(&cafe, &liked(&[]), json!({"limit": 5})).len(), 5);
 }
 
 #[test]
