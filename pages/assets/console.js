@@ -3,6 +3,7 @@
 import { startDesk } from "./desk.js";
 import { find } from "./elements.js";
 import { ProductsPage } from "./products.js";
+import { startServerKeys } from "./server-keys.js";
 import { startShopForm } from "./shop-form.js";
 import { startRegulator } from "./regulator.js";
 import { forgetKey, openKey, signForm } from "./signing.js";
@@ -11,6 +12,7 @@ import { startUploads } from "./upload.js";
 const TYPING_PAUSE_MS = 250;
 const POLL_PAUSE_MS = 500;
 const CLUSTER_PAUSE_MS = 2000;
+const QUALITY_PAUSE_MS = 3000;
 const WATCH_MS_MAX = 3_600_000;
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -183,6 +185,21 @@ async function watchCluster(target) {
   }
 }
 
+/** Asks ever more rarely until the test of the rows has a result. */
+async function watchQuality(target) {
+  const load = createLoader(target);
+  for (let pause = QUALITY_PAUSE_MS; target.isConnected && !target.querySelector("li"); pause *= 1.3) {
+    await load("/console/products/quality");
+    await sleep(pause);
+  }
+}
+
+/** A person without the desk's scope sees no number. */
+async function countOpenRequests() {
+  const count = await callRouter("/console/open-requests").then(Number, () => 0);
+  find("#open-requests").textContent = count ? `${count} open` : "";
+}
+
 find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
 find("#notice").onclick = () => find("#notice").replaceChildren();
 if (find("#source")) startEditor(find("#source"));
@@ -190,10 +207,14 @@ if (find("#rule")) startRuleForm(find("#rule"), find("#source"));
 if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });
 if (find("#products")) new ProductsPage(callRouter).start();
 if (find("#shop-form")) startShopForm(find("#shop-form"), callRouter);
+if (find("#quality")) watchQuality(find("#quality"));
+if (find("#server-keys")) startServerKeys(callRouter);
+if (find("#cases")) new MutationObserver(countOpenRequests).observe(find("#cases"), { childList: true });
 if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#sign-report")) startRegulator(find("#sign-report"), { callRouter, parsePage });
 if (find("#upload")) startUploads({ fetchRouter, parsePage });
 if (find("#trial")) startTrial(find("#trial"));
 const effectLoaded = find("#effect") && createLoader(find("#effect"))(find("#effect").dataset.path);
 if (find("[data-changes-at]")) watchChange(find("[data-changes-at]").dataset.changesAt).catch(showNotice);
+countOpenRequests();
 startSigning().catch(showNotice);

@@ -1,12 +1,11 @@
-// The page Products: the search, the chosen product, and the preview of a row.
+// The page Products: the search, the chosen product, and the preview and the HTML of a row.
 
 import { Catalog, isHidden, nameProduct } from "./catalog.js";
-import { build, buildAction, find } from "./elements.js";
-import { RowEditor } from "./row-editor.js";
+import { build, buildAction, copyField, find } from "./elements.js";
+import { KINDS_WITH_PRODUCT, RowEditor } from "./row-editor.js";
 
 const PREVIEW_LENGTH = 8;
 const TYPING_PAUSE_MS = 200;
-const KINDS_WITH_PRODUCT = ["similar", "together", "related", "cart"];
 const ARMS = {
   main: "An experiment runs. This list is your row.",
   control: "An experiment runs. This list is the row that yours is compared with.",
@@ -20,6 +19,35 @@ function describeProduct(product) {
   const state = isHidden(product) ? "hidden" : product.available === false && "not available";
   const facts = [product.item, product.category?.at(-1), formatPrice(product.attributes)].filter(Boolean).join(" · ");
   return build("small", "", facts, " ", state ? build("span", "state", state) : "");
+}
+
+/** A product without a picture that loads gets an empty frame. */
+function buildPicture({ attributes }) {
+  const frame = build("span", "picture");
+  const [src] = [attributes?.image].flat();
+  if (/^https?:/i.test(src)) frame.append(Object.assign(new Image(), { src, alt: "", onerror: () => frame.replaceChildren() }));
+  return frame;
+}
+
+/** Shows the HTML of a row. `sample` has the attributes of a typical product. */
+function showSnippet({ name, kind }, item = "PRODUCT-ID", sample = {}) {
+  const { script } = find("#snippet").dataset;
+  const tag = document.createElement("bailiwick-row");
+  const notes = ["Paste it once. Later pins and filters hold without a change to your page."];
+  tag.setAttribute("row", name);
+  if (kind === "cart") {
+    tag.setAttribute("request", JSON.stringify({ context: { items: [item] } }));
+    notes.push(`Your template must put the ids in the cart in place of ${item}.`);
+  } else if (KINDS_WITH_PRODUCT.includes(kind)) {
+    tag.setAttribute("item", item);
+    notes.push(`On other product pages, put their id or SKU in place of ${item}.`);
+  }
+  if (/^[A-Z]{3}$/.test(sample.currency)) tag.setAttribute("currency", sample.currency);
+  else if (sample.price !== undefined) notes.push('For a currency sign, add an attribute such as currency="EUR".');
+  if (!sample.link && !sample.url) notes.push('Products without a link need a pattern such as link="/products/{item}".');
+  if (/\/(127\.0\.0\.1|localhost|\[::1\])[:/]/.test(script)) notes.push("This address works only on the router's own computer.");
+  find("#snippet").value = `<script src="${script}" defer></script>\n${tag.outerHTML}`;
+  find("#snippet-note").textContent = notes.join(" ");
 }
 
 export class ProductsPage {
@@ -41,8 +69,9 @@ export class ProductsPage {
     const query = new URLSearchParams(location.search);
     this.rowName = query.get("row");
     try {
-      await this.#showMatches();
-      if (query.get("item")) this.product = await this.catalog.fetchProduct(query.get("item"));
+      const [first] = (await this.catalog.search("")).products;
+      find("#no-products").hidden = Boolean(first);
+      if (first) this.product = await this.catalog.fetchProduct(query.get("item") || (await this.#findBestSeller()) || first.item);
     } catch (error) {
       const advice = error.status === 403 ? " This page needs the scopes items:write and recommend. Ask for them, and log in again." : "";
       Object.assign(find("#refusal"), { hidden: false, textContent: error.message + advice });
@@ -52,10 +81,7 @@ export class ProductsPage {
     this.#watchTyping(find("#pin").product, () => this.#suggestPins());
     find("#search").onsubmit = (event) => event.preventDefault();
     find("#row").onchange = ({ target: { value } }) => this.act(() => void (this.rowName = value));
-    find("#new-row").onclick = async () => {
-      await this.act(() => void (this.rowName = find("#definition").kind.value));
-      find("#definition").row.focus();
-    };
+    find("#copy-snippet").onclick = () => copyField(find("#snippet"));
     return this.act(() => "");
   }
 
@@ -79,6 +105,11 @@ export class ProductsPage {
       if (done === this.#lastStep) find("#products").ariaBusy = null;
     });
     return (this.#lastStep = done);
+  }
+
+  /** A failure shows in the preview, which makes the same call. */
+  #findBestSeller() {
+    return this.callApi("POST", "recommendations", { row: "popular", limit: 1 }).then(({ items }) => items?.[0]?.item, () => undefined);
   }
 
   #watchTyping(input, search) {
@@ -128,22 +159,23 @@ export class ProductsPage {
     find("#product").hidden = !product;
     if (!product) return;
     const title = Object.assign(build("h2", "", nameProduct(product)), { tabIndex: -1, dir: "auto" });
-    find("#product").replaceChildren(build("div", "", title, describeProduct(product)), this.#buildHideButton(product));
+    find("#product").replaceChildren(buildPicture(product), build("div", "", title, describeProduct(product)), this.#buildHideButton(product));
   }
 
-  #buildCard(row, card, position) {
+  #buildCard(card) {
     const name = nameProduct(card);
     const reasons = (card.why ?? []).map(({ text }) => build("small", "reason", text));
-    const pin = row.name ? buildAction("Pin", name, () => this.act(() => this.#editor.pin(card.item, position))) : "";
+    const pin = buildAction("Pin", name, () => this.act(() => this.#editor.pin(card.item)));
     const title = build("div", "", build("b", "", name), " ", build("span", "muted", formatPrice(card.attributes) ?? ""), ...reasons);
-    return build("li", "", title, build("span", "buttons", pin, this.#buildHideButton(card)));
+    return build("li", "", buildPicture(card), title, build("span", "buttons", pin, this.#buildHideButton(card)));
   }
 
   async #buildPreview(row) {
-    const item = this.product?.item;
-    if (!item && KINDS_WITH_PRODUCT.includes(row.kind)) return [build("p", "muted", "Choose a product to see this row.")];
+    const needsProduct = KINDS_WITH_PRODUCT.includes(row.kind);
+    const item = needsProduct ? this.product?.item : undefined;
+    if (needsProduct && !item) return [build("p", "muted", "Choose a product to see this row.")];
     const context = row.kind === "cart" ? { items: [item] } : { item };
-    const include = ["price", "currency"];
+    const include = ["price", "currency", "image"];
     const request = { row: this.rowName, context, include, limit: PREVIEW_LENGTH, revision: this.#revision };
     const { items = [], notices = [], arm } = await this.callApi("POST", "recommendations", request);
     // A catalog need not have the attributes that the preview includes.
@@ -153,7 +185,7 @@ export class ProductsPage {
       arm ? build("p", "alert calm", ARMS[arm]) : "",
       ...notices.filter((notice) => !isOwn(notice)).map(({ text }) => build("p", "alert", `${text}.`)),
       items.length
-        ? build("ol", "", ...items.map((card, index) => this.#buildCard(row, card, index + 1)))
+        ? build("ol", "", ...items.map((card) => this.#buildCard(card)))
         : build("p", "muted", "This row is empty."),
     ];
   }
@@ -161,15 +193,17 @@ export class ProductsPage {
   async #show() {
     const { rows = [] } = await this.callApi("GET", "rows");
     this.product &&= await this.catalog.fetchProduct(this.product.item);
-    find("#named-rows").replaceChildren(...rows.map(({ name }) => new Option(name)));
+    find("#named-rows").replaceChildren(...rows.filter(({ name, kind }) => name !== kind).map(({ name }) => new Option(name)));
     find("#row").value = this.rowName;
     find("#row").value ||= "together";
     this.rowName = find("#row").value;
     history.replaceState(null, "", `?${new URLSearchParams({ row: this.rowName, item: this.product?.item ?? "" })}`);
-    const row = rows.find(({ name }) => name === this.rowName) ?? { kind: this.rowName };
+    const stored = rows.find(({ name }) => name === this.rowName);
+    const row = stored ?? { name: this.rowName, kind: this.rowName };
+    showSnippet(row, this.product?.item, this.product?.attributes);
     this.#showProduct();
     const preview = this.#buildPreview(row).catch((error) => [build("p", "alert", error.message)]);
-    await Promise.all([this.#editor.show(row), this.#showMatches()]);
+    await Promise.all([this.#editor.show(row, Boolean(stored)), this.#showMatches()]);
     find("#preview").replaceChildren(...(await preview));
   }
 }

@@ -1,13 +1,24 @@
-// The forms that change a named row: its definition, its pins and its experiment.
+// The forms that change a row: its definition, its pins and its experiment.
 
 import { nameProduct } from "./catalog.js";
 import { build, buildAction, find } from "./elements.js";
 
+export const KINDS_WITH_PRODUCT = ["similar", "together", "related", "cart"];
 const RESTART_QUESTION = "This row has an experiment. A change begins it again, without its figures so far. Go on?";
 
 const toPath = (name) => `rows/${encodeURIComponent(name)}`;
 const isSamePin = (one, other) => one.item === other.item && String(one.with ?? []) === String(other.with ?? []);
+const isBuiltIn = (name) => [...find("#definition").kind.options].some(({ value }) => value === name);
 const nameKind = (kind) => [...find("#definition").kind.options].find(({ value }) => value === kind).text;
+
+/** Moves down the pins that would share a position with this one. Pins with times may share one on purpose. */
+function makeRoom(pins, pin) {
+  const isRival = (other) => other !== pin && !other.when && other.position === pin.position && String(other.with ?? []) === String(pin.with ?? []);
+  const rival = pins.find(isRival);
+  if (!rival) return;
+  rival.position += 1;
+  makeRoom(pins, rival);
+}
 
 /** Writes the form's fields into a row, and leaves all others as they are. */
 function applyDefinition(row, { kind, min, max, categories, fill }) {
@@ -35,20 +46,29 @@ export class RowEditor {
       page.act(() => change(event.target.elements), event.target.querySelector("output"));
     });
     connect("#definition", (fields) => this.#saveDefinition(fields));
-    connect("#pin", ({ product, position }) => this.pin(product.value.trim(), position.valueAsNumber));
+    connect("#pin", ({ product }) => this.pin(product.value.trim()));
     connect("#start-experiment", ({ kind, share }) => this.#changeRow("The experiment runs.", (row) => {
       row.experiment = { kind: kind.value, share: share.valueAsNumber / 100 };
     }));
     connect("#end-experiment", () => this.#changeRow("The experiment has ended. All users get your row.", (row) => {
       delete row.experiment;
     }));
-    find("#delete-row").onclick = () => page.act(() => this.#deleteRow());
+    for (const button of ["#delete-row", "#reset-row"]) find(button).onclick = () => page.act(() => this.#deleteRow());
+    find("#new-row").onclick = () => {
+      this.#showDefinition({ kind: find("#definition").kind.value });
+      for (const button of ["#delete-row", "#reset-row"]) find(button).hidden = true;
+      find("#definition").row.focus();
+    };
   }
 
   /** Reads the row afresh, so that a colleague's change stays. Returns `outcome`, unless the person backs out. */
   async #changeRow(outcome, edit) {
-    const path = toPath(this.#page.rowName);
-    const row = await this.#page.callApi("GET", path);
+    const name = this.#page.rowName;
+    const path = toPath(name);
+    const row = await this.#page.callApi("GET", path).catch((error) => {
+      if (error.status === 404 && isBuiltIn(name)) return { kind: name };
+      throw error;
+    });
     const wasTested = Boolean(row.experiment);
     edit(row);
     if (wasTested && row.experiment && !confirm(RESTART_QUESTION)) return "";
@@ -61,7 +81,7 @@ export class RowEditor {
     const outcome = `The row “${name}” is saved.`;
     if (fields.row.readOnly) return this.#changeRow(outcome, (row) => applyDefinition(row, fields));
     const { rows = [] } = await this.#page.callApi("GET", "rows");
-    if (rows.some((row) => row.name === name)) throw new Error(`There is a row “${name}” already. Choose another name.`);
+    if (isBuiltIn(name) || rows.some((row) => row.name === name)) throw new Error(`There is a row “${name}” already. Choose another name.`);
     const row = {};
     applyDefinition(row, fields);
     await this.#page.callApi("PUT", toPath(name), row);
@@ -71,21 +91,26 @@ export class RowEditor {
 
   async #deleteRow() {
     const name = this.#page.rowName;
-    if (!confirm(`Delete the row “${name}”? Pages that ask for it get an error.`)) return "";
+    const question = isBuiltIn(name)
+      ? `Reset the row “${name}”? It loses its pins, filters and experiment.`
+      : `Delete the row “${name}”? Pages that ask for it get an error.`;
+    if (!confirm(question)) return "";
     await this.#page.callApi("DELETE", toPath(name));
-    return `The row “${name}” is deleted.`;
+    return `The row “${name}” is ${isBuiltIn(name) ? "reset" : "deleted"}.`;
   }
 
   /** Pins the product with this id, SKU or title. If it is pinned already, it moves and keeps its times. */
-  async pin(text, position) {
+  async pin(text) {
+    const position = find("#pin").position.valueAsNumber || 1;
     const product = await this.#page.catalog.requireProduct(text);
-    const subject = find("#pin").only.checked ? this.#page.product : undefined;
+    const subject = find("#pin").only.checked && !find("#pin-subject").parentElement.hidden ? this.#page.product : undefined;
     const pin = { item: product.item, position, with: subject && [subject.item] };
     const condition = subject ? `, only with “${nameProduct(subject)}”` : "";
     return this.#changeRow(`“${nameProduct(product)}” is pinned at position ${position}${condition}.`, (row) => {
       const earlier = row.pins?.find((other) => isSamePin(other, pin));
       if (earlier) earlier.position = position;
       else row.pins = [...(row.pins ?? []), pin];
+      makeRoom(row.pins, earlier ?? pin);
     });
   }
 
@@ -113,13 +138,16 @@ export class RowEditor {
     const fields = find("#definition").elements;
     for (const [field, value] of Object.entries(values)) fields[field].value = value;
     fields.row.readOnly = name !== "";
+    fields.kind.disabled = isBuiltIn(name);
     fields.fill.checked = fill !== false;
   }
 
-  /** Shows a row. A built-in one has only a `kind`. */
-  async show(row) {
-    const { product } = this.#page;
-    const states = row.name ? ["named", row.experiment ? "tested" : "untested"] : ["built-in"];
+  /** Shows a row. A built-in one is stored only once it is changed. */
+  async show(row, isStored) {
+    // The HTML of other rows names no product, so a pin for one product would never show.
+    const product = KINDS_WITH_PRODUCT.includes(row.kind) ? this.#page.product : undefined;
+    const states = [row.experiment ? "tested" : "untested"];
+    if (isStored) states.push(isBuiltIn(row.name) ? "changed" : "named");
     for (const part of document.querySelectorAll("[data-for]")) part.hidden = !states.includes(part.dataset.for);
     this.#showDefinition(row);
     find("#pin-subject").textContent = product ? `“${nameProduct(product)}”` : "";

@@ -36,13 +36,14 @@ const PRODUCTS_SCRIPT: Asset = embed!("products.js", "text/javascript");
 const CATALOG_SCRIPT: Asset = embed!("catalog.js", "text/javascript");
 const ROW_EDITOR_SCRIPT: Asset = embed!("row-editor.js", "text/javascript");
 const SHOP_FORM_SCRIPT: Asset = embed!("shop-form.js", "text/javascript");
+const SERVER_KEYS_SCRIPT: Asset = embed!("server-keys.js", "text/javascript");
 const REGULATOR_SCRIPT: Asset = embed!("regulator.js", "text/javascript");
 const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 /// `<bailiwick-row>`, for the pages of other sites. `npm run build` in `clients/typescript` writes it.
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 17] = [
+pub const ASSETS: [Asset; 18] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
@@ -50,6 +51,7 @@ pub const ASSETS: [Asset; 17] = [
     CONSOLE_SCRIPT,
     SIGNING_SCRIPT,
     REGULATOR_SCRIPT,
+    SERVER_KEYS_SCRIPT,
     MY_DATA_SCRIPT,
     DESK_SCRIPT,
     UPLOAD_SCRIPT,

@@ -11,7 +11,7 @@ pub enum SiteKind {
     Production,
     /// `bailiwick dev`, which also has the shop.
     Development,
-    /// The admin port, for a person who is logged in.
+    /// The admin port, for a person who is logged in. Its pages bring their own tabs.
     Console,
     /// The admin port, for anybody.
     Entrance,
@@ -26,21 +26,7 @@ impl SiteKind {
             Self::Development => {
                 &[("/", "Shop"), ("/staff", "Console"), ("/docs", "API reference")]
             }
-            Self::Console => &[
-                ("/console", "Places"),
-                ("/console/drafts", "Drafts"),
-                ("/console/try", "Try it"),
-                ("/console/suspensions", "Suspensions"),
-                ("/console/keys", "Keys"),
-                ("/console/log", "Log"),
-                ("/console/requests", "Requests"),
-                ("/console/audit", "Regulator"),
-                ("/console/shop", "Shop"),
-                ("/console/products", "Products"),
-                ("/console/report", "Report"),
-                ("/console/cluster", "Cluster"),
-            ],
-            Self::Entrance => &[("/console", "Console")],
+            Self::Console | Self::Entrance => &[("/console", "Console")],
             Self::PublicLaw => &[("/law", "The law in force")],
         }
     }
@@ -57,11 +43,13 @@ pub(crate) struct PageFrame<'a> {
 
 impl PageFrame<'_> {
     pub(crate) fn render_around(&self, content: &Markup) -> String {
-        self.render_in_section(self.title, content)
+        let links = html! { @for (path, label) in self.site.links() {
+            a href=(path) aria-current=[(*label == self.title).then_some("page")] { (label) }
+        } };
+        self.render_with_links(&links, content)
     }
 
-    /// Renders a page that lies below the link with the label `section`.
-    pub(crate) fn render_in_section(&self, section: &str, content: &Markup) -> String {
+    pub(crate) fn render_with_links(&self, links: &Markup, content: &Markup) -> String {
         let page = html! {
             (DOCTYPE)
             html lang="en" {
@@ -77,11 +65,7 @@ impl PageFrame<'_> {
                     header.masthead {
                         a.skip href="#content" { "Skip to the content" }
                         span.brand { img src=(LOGO.path) alt="" width="26" height="26"; "Bailiwick" }
-                        nav aria-label="Pages" {
-                            @for (path, label) in self.site.links() {
-                                a href=(path) aria-current=[(*label == section).then_some("page")] { (label) }
-                            }
-                        }
+                        nav aria-label="Pages" { (links) }
                     }
                     main #content tabindex="-1" { (content) }
                     footer {

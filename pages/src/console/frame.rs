@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use super::StaffView;
+use super::tabs::render_tabs;
 use crate::assets::CONSOLE_SCRIPT;
 use crate::layout::{PageFrame, SiteKind};
 
@@ -40,6 +41,6 @@ impl StaffView {
             p #notice role="status" {}
         };
         PageFrame { site: SiteKind::Console, title, script: Some(CONSOLE_SCRIPT), footnotes: &[] }
-            .render_in_section(section, &content)
+            .render_with_links(&render_tabs(section, waiting.len()), &content)
     }
 }

@@ -4,9 +4,10 @@ use maud::{Markup, html};
 
 use super::StaffView;
 use super::parts::{render_intro, render_panel};
+use crate::assets::ROW_SCRIPT;
 
 /// The built-in rows, with their labels.
-const ROW_KINDS: [(&str, &str); 9] = [
+pub(super) const ROW_KINDS: [(&str, &str); 9] = [
     ("together", "Bought together"),
     ("similar", "Similar"),
     ("related", "Related"),
@@ -18,19 +19,22 @@ const ROW_KINDS: [(&str, &str); 9] = [
     ("again", "Again"),
 ];
 
-/// Renders the page.
-pub fn render_products(view: &StaffView) -> String {
+/// Renders the page. `edge_url` is the public address of the domain's routers.
+pub fn render_products(view: &StaffView, edge_url: Option<&str>) -> String {
     let lead =
         "Find a product, see its rows with their reasons, and change them. A change holds at once.";
     let content = html! {
         (render_intro(html! { "Products " em { "and their rows." } }, lead))
         p.alert #refusal role="alert" hidden {}
+        p.alert.calm #no-products hidden { "There are no products yet. " a href="/console/upload" { "Upload your export" } }
         #products .columns.mirrored aria-busy="true" {
             div { (render_panel("Find a product", render_search())) }
             div {
                 section.panel #product hidden {}
                 (render_panel("Preview", render_preview()))
                 (render_panel("Pins", render_pins()))
+                (render_panel("Put this row on your page", render_snippet(edge_url)))
+                (render_panel("How good are the rows?", html! { #quality {} }))
                 .thirds {
                     (render_panel("Definition", render_definition()))
                     (render_panel("Experiment", render_experiment()))
@@ -70,9 +74,8 @@ fn render_preview() -> Markup {
 
 fn render_pins() -> Markup {
     html! {
-        p.muted data-for="built-in" { "Pins need a row of your own. Give this one a name under Definition." }
-        ul.rows #pins data-for="named" {}
-        form #pin data-for="named" {
+        ul.rows #pins {}
+        form #pin {
             label { "Product to pin" input name="product" list="suggestions" required autocomplete="off"; }
             label { "Position" input name="position" type="number" min="1" value="1" required; }
             label.whole { input name="only" type="checkbox" checked; "Only with " span #pin-subject {} }
@@ -80,6 +83,16 @@ fn render_pins() -> Markup {
             output.whole {}
         }
         datalist #suggestions {}
+    }
+}
+
+fn render_snippet(edge_url: Option<&str>) -> Markup {
+    let edge = edge_url.unwrap_or("https://ROUTER").trim_end_matches('/');
+    html! {
+        @if edge_url.is_none() { p.alert { "This domain has no public address. Replace ROUTER with that of your router." } }
+        textarea #snippet readonly rows="3" aria-label="HTML of this row" data-script={ (edge) (ROW_SCRIPT.path) } {}
+        small #snippet-note {}
+        .buttons { button.button.primary #copy-snippet { "Copy the HTML" } }
     }
 }
 
@@ -96,6 +109,7 @@ fn render_definition() -> Markup {
             .buttons.whole {
                 button.button.primary { "Save the row" }
                 button.button #delete-row type="button" data-for="named" { "Delete the row" }
+                button.button #reset-row type="button" data-for="changed" { "Reset the row" }
             }
             output.whole {}
         }
@@ -104,7 +118,6 @@ fn render_definition() -> Markup {
 
 fn render_experiment() -> Markup {
     html! {
-        p.muted data-for="built-in" { "An experiment needs a row of your own." }
         form #start-experiment data-for="untested" {
             p.muted { "A share of the users gets a plain row instead, without your filter and pins. The report compares both." }
             label { "Compare with" select name="kind" { (render_kinds("popular")) } }

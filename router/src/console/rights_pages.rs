@@ -24,6 +24,7 @@ const EXPORT_BYTES_MAX: usize = 64 << 20;
 pub(super) fn build_routes() -> Router<Arc<Console>> {
     Router::new()
         .route("/console/requests", get(show_desk).post(open_case))
+        .route("/console/open-requests", get(count_open_cases))
         .route("/console/requests/{id}", post(answer_case))
         .route("/console/users/{action}", post(act_on_user))
         .route("/console/audit", get(show_audit).post(sign_report))
@@ -34,6 +35,11 @@ async fn show_desk(caller: LoggedIn) -> PageResult {
     let view = caller.fetch_view().await?;
     let shop = caller.fetch_shop().await.ok();
     caller.render(move || pages::render_desk(&view, &cases, shop.as_ref())).await
+}
+
+async fn count_open_cases(caller: LoggedIn) -> Result<String, ConsoleError> {
+    let cases: v1::DeskCases = caller.call(Request::get("/v1/requests"), Body::empty()).await?;
+    Ok(cases.open_count.to_string())
 }
 
 async fn open_case(

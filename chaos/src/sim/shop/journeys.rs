@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bailiwick_proto::routes::Operation as Route;
+use bailiwick_testnode::APP;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -133,7 +134,9 @@ impl<H: ShopHost> Shop<H> {
     /// Makes a key over the public API, and revokes it. A repeated request finds the name taken.
     async fn revoke_key_as_staff(&self, name: &str) -> Option<()> {
         let staff = self.staff(GERMANY);
-        let made = self.offer(&staff, Route::CreateServerKey, "", json!({"name": name})).await?;
+        let made = self
+            .offer(&staff, Route::CreateServerKey, "", json!({"name": name, "client": APP}))
+            .await?;
         self.offer(&staff, Route::RevokeServerKey, name, Value::Null).await?;
         let key = text_at(&made, "/secret").to_owned();
         self.note_write(name, AcknowledgedWrite::ServerKey { key, is_revoked: true });

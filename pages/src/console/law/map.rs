@@ -15,6 +15,8 @@ use crate::console::{LawView, PageQuery};
 /// The grid: `.` is sea, `+` is land, any other word is a pack. Packs without a cell get rows below it.
 const WORLD: &str = include_str!("world.txt");
 const COLUMNS: usize = 24;
+/// The map has three strips. A phone shows that of the router's place first, and the others smaller.
+const STRIP_COLUMNS: usize = 8;
 const CELL: usize = 42;
 
 /// A typical request of a resident. The map shows the answer of each place.
@@ -79,6 +81,10 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
         .map(|file| file.pack().as_str())
         .filter(|code| world.clone().all(|cell| cell != *code));
     let cells: Vec<_> = world.clone().chain(further).collect();
+    let find_strip = |index: usize| index % COLUMNS / STRIP_COLUMNS;
+    let here = law.packs.resolve_law(&law.location, &law.location, law.today);
+    let own_pack = here.location.resolution.as_pack().map(|file| file.pack().as_str());
+    let own_strip = cells.iter().position(|cell| Some(*cell) == own_pack).map_or(0, find_strip);
     let mut shades = BTreeMap::<_, Vec<_>>::new();
     for variant in BTreeSet::from_iter(places.iter().map(|file| lens.decide_variant(law, file))) {
         shades.entry(variant_to_shade(variant)).or_default().push(describe_variant(variant).name);
@@ -90,13 +96,15 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
                 button name="for" value=(choice.id) aria-pressed=(choice.id == lens.id) { (choice.label) }
             } }
         }
-        .scroller { svg.map role="group" aria-label="Map of places"
-            viewBox={ "0 0 " (COLUMNS * CELL) " " (cells.len().div_ceil(COLUMNS) * CELL) } {
-            @for (index, cell) in cells.iter().enumerate().filter(|(_, cell)| **cell != ".") {
-                g transform={ "translate(" (index % COLUMNS * CELL) " " (index / COLUMNS * CELL) ")" } {
-                    @match places.iter().find(|file| file.pack().as_str() == *cell) {
-                        Some(file) => { (render_tile(file, lens.decide_variant(law, file), pack_path)) }
-                        None => { path d="M7 7h29M7 21h29M7 35h29" {} }
+        .map role="group" aria-label="Map of places" { @for strip in 0..COLUMNS / STRIP_COLUMNS {
+            svg.own[strip == own_strip] role="group"
+                viewBox={ "0 0 " (STRIP_COLUMNS * CELL) " " (cells.len().div_ceil(COLUMNS) * CELL) } {
+                @for (index, cell) in cells.iter().enumerate().filter(|(at, cell)| find_strip(*at) == strip && **cell != ".") {
+                    g transform={ "translate(" (index % STRIP_COLUMNS * CELL) " " (index / COLUMNS * CELL) ")" } {
+                        @match places.iter().find(|file| file.pack().as_str() == *cell) {
+                            Some(file) => { (render_tile(file, lens.decide_variant(law, file), pack_path)) }
+                            None => { path d="M7 7h29M7 21h29M7 35h29" {} }
+                        }
                     }
                 }
             }

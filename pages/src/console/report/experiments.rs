@@ -1,5 +1,6 @@
 //! One experiment: the lift of the row over its control arm, for all users and for each group.
 
+use bailiwick_core::report::REACTIONS_MIN;
 use bailiwick_proto::v1::{ExperimentReport, ExperimentResult, Lift};
 use maud::{Markup, html};
 
@@ -16,7 +17,7 @@ fn render_lift(lift: Option<&Lift>) -> Markup {
     html! { @if let Some(lift) = lift {
         b { (percent(lift.estimate)) } " " (render_state(&lift.verdict)) (render_interval(lift))
         small { (percent(lift.low)) " to " (percent(lift.high)) }
-    } @else { span.muted { "too few" } } }
+    } @else { span.muted { "needs " (REACTIONS_MIN) " in each arm" } } }
 }
 
 fn format_lists(result: &ExperimentResult) -> String {
@@ -44,7 +45,7 @@ fn render_measures(result: &ExperimentResult) -> Markup {
     } }
 }
 
-pub(super) fn render_experiment(experiment: &ExperimentReport) -> Markup {
+pub(super) fn render_experiment(experiment: &ExperimentReport, k_min: u32) -> Markup {
     let title = format!("Experiment on {}", reveal_controls(&experiment.row));
     render_panel(
         &title,
@@ -66,7 +67,7 @@ pub(super) fn render_experiment(experiment: &ExperimentReport) -> Markup {
                         @for age in &experiment.age_bands { (render_group("Age ", age)) }
                     }))
                 }
-            } @else { p { "An arm has too few people so far." } }
+            } @else { p { "An arm has too few people so far. Each needs " (k_min) "." } }
         },
     )
 }

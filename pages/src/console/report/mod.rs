@@ -3,6 +3,7 @@
 mod experiments;
 mod numbers;
 pub(super) mod plots;
+pub(super) mod quality;
 
 use bailiwick_proto::v1::{Report, ReportLine};
 use maud::{Markup, html};
@@ -16,22 +17,68 @@ use super::{PageQuery, StaffView};
 
 const PERIODS: [&str; 4] = ["7", "30", "90", "180"];
 const COUNT_COLUMNS: [&str; 6] =
-    ["Revenue", "Clicks per 100 lists", "Purchases", "Clicks", "Impressions", "Lists"];
+    ["Revenue", "Purchases", "Clicks per 100 lists", "Clicks", "Impressions", "Lists"];
 
 /// Returns the clicks that 100 lists get.
 fn click_rate(line: &ReportLine) -> f64 {
     100.0 * line.clicks as f64 / line.lists.max(1) as f64
 }
 
+fn sum_lines<'a>(lines: impl IntoIterator<Item = &'a ReportLine>) -> ReportLine {
+    let mut sum = ReportLine::default();
+    for line in lines {
+        sum.lists += line.lists;
+        sum.impressions += line.impressions;
+        sum.clicks += line.clicks;
+        sum.purchases += line.purchases;
+        for (currency, amount) in &line.revenue {
+            *sum.revenue.entry(currency.clone()).or_default() += amount;
+        }
+    }
+    sum
+}
+
 fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Markup) -> Markup {
     let best = lines.iter().map(click_rate).fold(0.0, f64::max);
-    let rows = html! { @for line in lines { tr {
-        th scope="row" { (name(line)) }
-        td { (render_revenue(line)) }
-        td { (render_bar(click_rate(line), best)) (format!("{:.1}", click_rate(line))) }
-        @for count in [line.purchases, line.clicks, line.impressions, line.lists] { td { (format_count(count)) } }
-    } } };
+    let render_cells = |line: &ReportLine| {
+        html! {
+            td { (render_revenue(line)) }
+            td { (format_count(line.purchases)) }
+            @if line.lists == 0 {
+                td.muted colspan="4" { "too few people to show their lists and clicks" }
+            } @else {
+                td { (render_bar(click_rate(line), best)) (format!("{:.1}", click_rate(line))) }
+                @for count in [line.clicks, line.impressions, line.lists] { td { (format_count(count)) } }
+            }
+        }
+    };
+    let rows = html! {
+        @for line in lines { tr { th scope="row" { (name(line)) } (render_cells(line)) } }
+        tr.sum { th scope="row" { "Total" } (render_cells(&sum_lines(lines))) }
+    };
     html! { .sums { (render_table(title, &Vec::from_iter([title].into_iter().chain(COUNT_COLUMNS)), rows)) } }
+}
+
+/// Returns the variants with a line for the lists that have none there. So this table has the same total as the others.
+fn list_variants(report: &Report) -> Vec<ReportLine> {
+    let rest = sum_lines(report.rows.iter().filter(|line| line.purpose.is_some()));
+    let mut lines = report.variants.clone();
+    if rest != ReportLine::default() {
+        lines.push(ReportLine {
+            variant: Some("Mails, advertising and mixed groups".into()),
+            ..rest
+        });
+    }
+    lines
+}
+
+/// Says why there is no revenue.
+fn explain_missing_revenue(report: &Report) -> &'static str {
+    if report.days.iter().all(|day| day.purchases == 0) {
+        "No purchase has named a list yet. Your shop must send each purchase with the log_id of its list. Uploaded orders have none."
+    } else {
+        "These purchases came without a price, so there is no revenue. Send price and currency with each."
+    }
 }
 
 fn name_row(line: &ReportLine) -> Markup {
@@ -46,6 +93,7 @@ fn name_place(line: &ReportLine) -> Markup {
 fn render_figures(report: &Report, query: &PageQuery) -> Markup {
     let name_variant = |line: &ReportLine| render_named_variant(line.variant());
     html! {
+        @if report.revenue.is_empty() { p.alert.calm { (explain_missing_revenue(report)) } }
         .thirds {
             @for currency in report.revenue.keys() {
                 (render_revenue_days(report, currency))
@@ -54,16 +102,16 @@ fn render_figures(report: &Report, query: &PageQuery) -> Markup {
             (render_days("Clicks", report, |line| line.clicks))
             @if report.revenue.is_empty() { (render_days("Impressions", report, |line| line.impressions)) }
         }
-        @for experiment in &report.experiments { (render_experiment(experiment)) }
+        @for experiment in &report.experiments { (render_experiment(experiment, report.k_min)) }
         @if query.get("row").is_none_or(String::is_empty) {
             (render_panel("By row", render_lines("Row", &report.rows, name_row)))
         }
         (render_panel("By variant", html! {
             p.muted {
                 "Users who refuse get a less personal variant, as guests do. The gap between the variants estimates what "
-                "a refusal costs. These users differ in other ways too, so only an experiment proves a cause. Mails are left out."
+                "a refusal costs. These users differ in other ways too, so only an experiment proves a cause."
             }
-            (render_lines("Variant", &report.variants, name_variant))
+            (render_lines("Variant", &list_variants(report), name_variant))
         }))
         (render_panel("By place", render_lines("Place", &report.places, name_place)))
         details { summary { "Each day" } (render_lines("Day", &report.days, |line| html! { (line.day()) })) }
@@ -94,10 +142,29 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
             }
             @if report.days.is_empty() {
                 p.alert.calm {
-                    "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list."
+                    "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list, or a list has earned money."
                 }
-                @for experiment in &report.experiments { (render_experiment(experiment)) }
+                @for experiment in &report.experiments { (render_experiment(experiment, report.k_min)) }
             } @else { (render_figures(report, query)) }
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_table_has_the_same_total_and_a_reason_for_each_gap() {
+        let page = json!({"purchases": 12, "revenue": {"EUR": 700.1}});
+        let mail = json!({"purpose": "notification", "purchases": 1, "revenue": {"EUR": 79.25}});
+        let both = json!([page, mail]);
+        let report = json!({"rows": both, "places": both, "days": both, "variants": [page], "revenue": {"EUR": 779.35}});
+        let html = render_figures(&serde_json::from_value(report).unwrap(), &PageQuery::new())
+            .into_string();
+        assert_eq!(html.matches("779.35").count(), 5, "the headline and four tables");
+        assert_eq!(html.matches("too few people").count(), 12);
+    }
 }

@@ -1,10 +1,12 @@
 //! Plots as inline SVG. The numbers stand in tables too, so a screen reader skips the pictures.
 
+use std::collections::BTreeMap;
+
 use bailiwick_proto::v1::{Lift, Report, ReportLine};
 use jiff::civil::Date;
 use maud::{Markup, html};
 
-use super::numbers::format_count;
+use super::numbers::{format_amount, format_count};
 use crate::console::parts::render_panel;
 
 /// The lift that is drawn halfway to the edge. No larger one reaches it.
@@ -19,31 +21,34 @@ pub(super) fn render_days(
     render_columns(title, [&report.from, &report.until], &days)
 }
 
-/// Rounds the running sum, so that the days add up to the report's total.
 pub(super) fn render_revenue_days(report: &Report, currency: &str) -> Markup {
-    let mut sum = 0.0_f64;
-    let days = Vec::from_iter(report.days.iter().map(|line| {
-        let before = sum.round();
-        sum += line.revenue.get(currency).unwrap_or(&0.0);
-        (line.day(), (sum.round() - before) as u64)
-    }));
-    render_columns(&format!("Revenue, {currency}"), [&report.from, &report.until], &days)
+    let find_amount =
+        |revenue: &BTreeMap<String, f64>| revenue.get(currency).copied().unwrap_or_default();
+    let days = Vec::from_iter(
+        report.days.iter().map(|line| (line.day(), find_amount(&line.revenue).ceil() as u64)),
+    );
+    let total = format_amount(find_amount(&report.revenue));
+    render_plot(&format!("Revenue, {currency}"), &total, [&report.from, &report.until], &days)
 }
 
 /// Renders one column a day. A day without figures stays empty.
 pub(in crate::console) fn render_columns(
     title: &str,
-    [from, until]: [&str; 2],
+    period: [&str; 2],
     days: &[(&str, u64)],
 ) -> Markup {
+    render_plot(title, &format_count(days.iter().map(|(_, count)| count).sum()), period, days)
+}
+
+fn render_plot(title: &str, total: &str, [from, until]: [&str; 2], days: &[(&str, u64)]) -> Markup {
     let first = from.parse::<Date>().unwrap_or_default();
     let counts = days.iter().map(|(_, count)| *count);
     let number = |day: &str| day.parse().map_or(0, |day: Date| (day - first).get_days());
-    let peak = counts.clone().max().unwrap_or_default();
+    let peak = counts.max().unwrap_or_default();
     render_panel(
         title,
         html! {
-            p.total { (format_count(counts.sum())) " " small { "at most " (format_count(peak)) " a day" } }
+            p.total { (total) " " small { "at most " (format_count(peak)) " a day" } }
             svg.days viewBox={ "0 0 " (number(until) + 1) " 100" } preserveAspectRatio="none" aria-hidden="true" {
                 @for (day, count) in days {
                     @let height = 100.0 * *count as f64 / peak.max(1) as f64;

@@ -1,0 +1,54 @@
+//! The page that makes and revokes server keys. Its script fills it.
+
+use maud::html;
+
+use super::StaffView;
+use super::parts::{render_intro, render_panel};
+
+const USER_SCOPES: &str = "recommend events person";
+/// The scopes that a shop's programs need, with their uses.
+const USES: [(&str, &str); 4] = [
+    (USER_SCOPES, "Act for any customer: lists, events, consent and stored data"),
+    ("items:write", "Change products and rows"),
+    ("import", "Import past orders"),
+    ("reports:read", "Read the report"),
+];
+
+/// Renders the page.
+pub fn render_server_keys(view: &StaffView) -> String {
+    let lead = "A key lets your shop's server speak for its customers. A row for anonymous visitors needs none.";
+    let form = html! { form #new-key {
+        label {
+            "Name" input name="key" required autocomplete="off" placeholder="shop" maxlength="63";
+            small { "Small letters, digits and hyphens." }
+        }
+        fieldset {
+            legend { "The key may" }
+            @for (scope, words) in USES {
+                label { input type="checkbox" name="scope" value=(scope) checked[scope == USER_SCOPES]; (words) }
+            }
+        }
+        details {
+            summary { "For one of several apps" }
+            label { "Registered app (--client)" input name="client" autocomplete="off"; }
+        }
+        button.button.primary { "Make the key" }
+        output {}
+    } };
+    let content = html! {
+        (render_intro(html! { "Keys " em { "for your servers." } }, lead))
+        p.alert #refusal role="alert" hidden {}
+        #server-keys .columns.mirrored aria-busy="true" {
+            div { (render_panel("New key", form)) }
+            div {
+                section.panel.verdict #made-key hidden {
+                    label { "Your new key" textarea #secret readonly rows="2" autocomplete="off" {} }
+                    p.muted { "It is shown only now. Keep it on your server, and never put it into a page." }
+                    .buttons { button.button.primary #copy-key { "Copy the key" } }
+                }
+                (render_panel(&format!("Keys of domain {}", view.status.domain), html! { ul.rows #key-list {} }))
+            }
+        }
+    };
+    view.render_page("Server keys", "Server keys", &content)
+}

@@ -1,0 +1,51 @@
+//! The console's tabs, grouped by job.
+
+use maud::{Markup, html};
+
+struct TabGroup {
+    job: &'static str,
+    /// The path below `/console`, and the label.
+    tabs: &'static [(&'static str, &'static str)],
+}
+
+const GROUPS: [TabGroup; 4] = [
+    TabGroup {
+        job: "Selling",
+        tabs: &[
+            ("/upload", "Upload"),
+            ("/products", "Products"),
+            ("/report", "Report"),
+            ("/shop", "Shop"),
+        ],
+    },
+    TabGroup { job: "Privacy", tabs: &[("/requests", "Requests"), ("/audit", "Regulator")] },
+    TabGroup {
+        job: "Law",
+        tabs: &[
+            ("", "Places"),
+            ("/drafts", "Drafts"),
+            ("/try", "Try it"),
+            ("/suspensions", "Suspensions"),
+            ("/keys", "Keys"),
+            ("/log", "Log"),
+        ],
+    },
+    TabGroup { job: "System", tabs: &[("/cluster", "Cluster"), ("/server-keys", "Server keys")] },
+];
+
+/// Renders the tabs. The script adds the number of open requests, so that no page waits for the users groups.
+pub(super) fn render_tabs(current: &str, waiting_drafts: usize) -> Markup {
+    html! { @for TabGroup { job, tabs } in GROUPS {
+        .tab-group role="group" aria-label=(job) {
+            span.label aria-hidden="true" { (job) }
+            ul { @for &(path, label) in tabs { li {
+                a href={ "/console" (path) } aria-current=[(label == current).then_some("page")] { (label) }
+                @match path {
+                    "/drafts" if waiting_drafts > 0 => { span.tab-count { (waiting_drafts) " to approve" } }
+                    "/requests" => { span.tab-count #open-requests {} }
+                    _ => {}
+                }
+            } } }
+        }
+    } }
+}
