@@ -26,41 +26,103 @@ pub struct Candidate {
     pub source_scores: Vec<SourceScore>,
 }
 
-/// The scores of one source, in the order of a table's rows.
-struct ScoreColumn {
-    source: &'static str,
-    scores: Vec<Option<(f32, Option<Signal>)>>,
+/// The place for one source's score of one candidate.
+#[derive(Clone, Copy, Default)]
+pub struct ScoreCell {
+    /// Without a score, this is 0 or the source's [bound](CandidateSource::score_bound).
+    score: f32,
+    signal: Option<Signal>,
+    has_score: bool,
 }
 
-/// All candidates of a ranking: a row for each item, and a column for each source.
+impl ScoreCell {
+    /// Computes the score, unless the cell has one.
+    #[inline]
+    pub fn fill_with(&mut self, compute: impl FnOnce() -> Option<SourceScore>) {
+        if !self.has_score {
+            *self = match compute() {
+                Some(SourceScore { score, signal, .. }) => Self { score, signal, has_score: true },
+                None => Self::default(),
+            };
+        }
+    }
+}
+
+/// Candidates of a ranking: a row for each item, and a column for each source.
 pub struct CandidateTable {
     rows: Vec<RowId>,
-    columns: Vec<ScoreColumn>,
+    source_names: Vec<&'static str>,
+    /// The columns, one after the other.
+    cells: Vec<ScoreCell>,
 }
 
 impl CandidateTable {
-    /// Creates the table of what sources have found, and lets each score the rows that only others brought.
+    /// Creates the table of the rows that sources have found. Cheap sources score the rows that only others brought.
+    /// Expensive ones give them their bound, until [`Self::replace_bounds`].
     pub(super) fn new(found: &[(RowId, SourceScore)], sources: &[&dyn CandidateSource]) -> Self {
         let mut rows = Vec::from_iter(found.iter().map(|(row, _)| *row));
         rows.sort_unstable();
         rows.dedup();
-        let mut columns = Vec::new();
-        for run in found.chunk_by(|(_, one), (_, next)| one.source == next.source) {
+        let column_count = sources.len() + 1;
+        let cells = Vec::with_capacity(column_count * rows.len());
+        let mut table = Self { rows, source_names: Vec::with_capacity(column_count), cells };
+        // Equal names nearly always have one address. If they don't, a run only ends early.
+        for run in found.chunk_by(|(_, one), (_, next)| std::ptr::eq(one.source, next.source)) {
             let Some((_, first)) = run.first() else { continue };
-            let cells = find_column(&mut columns, first.source, rows.len());
+            let (rows, cells) = table.open_column(first.source);
             for (row, score) in run {
-                // A source that is asked twice can return a row twice.
-                let cell = rows.binary_search(row).ok().and_then(|place| cells.get_mut(place));
-                cell.map(|cell| cell.get_or_insert((score.score, score.signal)));
+                if let Some(cell) = rows.binary_search(row).ok().and_then(|at| cells.get_mut(at)) {
+                    cell.fill_with(|| Some(score.clone()));
+                }
             }
         }
         for source in sources {
-            let cells = find_column(&mut columns, source.name(), rows.len());
-            for (cell, row) in cells.iter_mut().zip(&rows).filter(|(cell, _)| cell.is_none()) {
-                *cell = source.score(*row).map(|score| (score.score, score.signal));
+            let (rows, cells) = table.open_column(source.name());
+            let Some(bound) = source.score_bound() else {
+                source.score_rows(rows, cells);
+                continue;
+            };
+            for cell in cells {
+                cell.score = if cell.has_score { cell.score } else { bound };
             }
         }
-        Self { rows, columns }
+        table
+    }
+
+    /// Returns the rows, and the cells of a source. It adds a missing column.
+    fn open_column(&mut self, source: &'static str) -> (&[RowId], &mut [ScoreCell]) {
+        let known = self.source_names.iter().position(|name| *name == source);
+        let start = known.unwrap_or(self.source_names.len()) * self.rows.len();
+        let end = start + self.rows.len();
+        if known.is_none() {
+            self.source_names.push(source);
+            self.cells.resize(end, ScoreCell::default());
+        }
+        (&self.rows, self.cells.get_mut(start..end).unwrap_or_default())
+    }
+
+    fn list_columns(&self) -> impl Iterator<Item = (&'static str, &[ScoreCell])> {
+        self.source_names.iter().copied().zip(self.cells.chunks(self.rows.len().max(1)))
+    }
+
+    /// Lets the expensive sources score all rows.
+    pub(super) fn replace_bounds(&mut self, sources: &[&dyn CandidateSource]) {
+        for source in sources.iter().filter(|source| source.score_bound().is_some()) {
+            let (rows, cells) = self.open_column(source.name());
+            source.score_rows(rows, cells);
+        }
+    }
+
+    /// Returns a table of some of the rows.
+    pub(super) fn select_rows(&self, mut rows: Vec<RowId>) -> Self {
+        rows.sort_unstable();
+        let places = Vec::from_iter(rows.iter().map(|row| self.rows.binary_search(row).ok()));
+        let mut cells = Vec::with_capacity(self.source_names.len() * rows.len());
+        for (_, column) in self.list_columns() {
+            let selected = places.iter().map(|place| column.get((*place)?).copied());
+            cells.extend(selected.map(Option::unwrap_or_default));
+        }
+        Self { rows, source_names: self.source_names.clone(), cells }
     }
 
     /// Returns the rows, ascending.
@@ -68,13 +130,13 @@ impl CandidateTable {
         &self.rows
     }
 
-    /// Returns the weighted sum of each row's scores. It adds them in the order of [`Self::list_scores`].
+    /// Returns the weighted sum of each row's scores and bounds. It adds them in the order of [`Self::list_scores`].
     pub fn sum_scores(&self, weigh_source: impl Fn(&str) -> f32) -> Vec<f32> {
         let mut sums = vec![0.0; self.rows.len()];
-        let weighted = self.columns.iter().map(|column| (column, weigh_source(column.source)));
-        for (column, weight) in weighted.filter(|(_, weight)| *weight != 0.0) {
-            for (sum, cell) in sums.iter_mut().zip(&column.scores) {
-                *sum += weight * cell.map_or(0.0, |(score, _)| score);
+        let weighted = self.list_columns().map(|(source, cells)| (cells, weigh_source(source)));
+        for (cells, weight) in weighted.filter(|(_, weight)| *weight != 0.0) {
+            for (sum, cell) in sums.iter_mut().zip(cells) {
+                *sum += weight * cell.score;
             }
         }
         sums
@@ -83,21 +145,9 @@ impl CandidateTable {
     /// Returns the scores of a row.
     pub fn list_scores(&self, row: RowId) -> impl Iterator<Item = SourceScore> {
         let place = self.rows.binary_search(&row).ok();
-        self.columns.iter().filter_map(move |ScoreColumn { source, scores }| {
-            let (score, signal) = (*scores.get(place?)?)?;
-            Some(SourceScore { source, signal, score, explanation_item: None })
+        self.list_columns().filter_map(move |(source, cells)| {
+            let ScoreCell { score, signal, has_score } = *cells.get(place?)?;
+            has_score.then_some(SourceScore { source, signal, score, explanation_item: None })
         })
     }
-}
-
-/// Returns the cells of a source's column, which it adds if it is missing.
-fn find_column<'a>(
-    columns: &'a mut Vec<ScoreColumn>,
-    source: &'static str,
-    row_count: usize,
-) -> &'a mut [Option<(f32, Option<Signal>)>] {
-    if columns.iter().all(|column| column.source != source) {
-        columns.push(ScoreColumn { source, scores: vec![None; row_count] });
-    }
-    columns.iter_mut().find(|column| column.source == source).map_or(&mut [], |it| &mut it.scores)
 }

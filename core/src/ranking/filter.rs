@@ -150,18 +150,20 @@ impl CandidateFilter for ExcludedRowsFilter {
 }
 
 /// The verdicts that one ranking remembers. A row takes the place of another with the same remainder.
-const KEPT_VERDICTS: usize = 2048;
+const KEPT_VERDICTS: usize = 1024;
 
 /// Returns the check of a row by all filters. Most rows are checked by several sources, so it remembers its verdicts.
 pub(super) fn combine_filters(
     filters: &[Box<dyn CandidateFilter + '_>],
     catalog: &dyn ItemLookup,
 ) -> impl Fn(RowId) -> bool {
-    let verdicts = vec![Cell::new(None); KEPT_VERDICTS];
+    // An entry is the row's quotient plus 1, followed by one bit for the verdict.
+    let verdicts = vec![Cell::new(0_u32); KEPT_VERDICTS];
     move |row| {
         let kept = verdicts.get(row as usize % KEPT_VERDICTS);
-        if let Some((_, is_allowed)) = kept.and_then(Cell::get).filter(|(own, _)| *own == row) {
-            return is_allowed;
+        let tag = row / KEPT_VERDICTS as RowId + 1;
+        if let Some(entry) = kept.map(Cell::get).filter(|entry| entry >> 1 == tag) {
+            return entry & 1 == 1;
         }
         let open_since = catalog.open_since(row);
         let item = LazyCell::new(|| catalog.metadata(row));
@@ -170,7 +172,7 @@ pub(super) fn combine_filters(
                 let verdict = open_since.and_then(|since| filter.is_open_row_allowed(row, since));
                 verdict.unwrap_or_else(|| item.is_some_and(|item| filter.is_allowed(row, item)))
             });
-        kept.inspect(|kept| kept.set(Some((row, is_allowed))));
+        kept.inspect(|kept| kept.set((tag << 1) | u32::from(is_allowed)));
         is_allowed
     }
 }

@@ -20,6 +20,7 @@ mod pins;
 mod pipeline;
 mod score_weights;
 mod scorer;
+mod selection;
 mod similarity;
 mod slate;
 mod source;
@@ -30,7 +31,7 @@ pub use attributes::{AttributeCondition, AttributeFilter, AttributeRef, Attribut
 pub use blend::{Blend, BlendPart, Blends, FitScale, FitScales, Occasion};
 pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
-pub use candidate::{Candidate, CandidateTable, SourceScore};
+pub use candidate::{Candidate, CandidateTable, ScoreCell, SourceScore};
 pub(crate) use constraints::is_row_from;
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
 pub use exploration::{ExplorationOptions, ExploredRow};

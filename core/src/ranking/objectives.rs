@@ -113,7 +113,7 @@ impl ObjectiveContext {
         self.relevance_weight() < 1.0
     }
 
-    fn has_creator_limit(&self) -> bool {
+    pub(super) fn has_creator_limit(&self) -> bool {
         self.objectives.creator_share_max < Ratio::ONE
     }
 

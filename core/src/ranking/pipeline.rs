@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::filter::combine_filters;
 use super::pins::{append_later_pins, list_later_pins, place_pins};
-use super::slate::compose_slate;
+use super::selection::{SlateSelection, select_slate};
 use super::{
     Candidate, CandidateFilter, CandidateScorer, CandidateSource, CandidateTable,
     ExplorationOptions, ExploredRow, ItemLookup, ObjectiveContext, PinnedRow, RankingParameter,
@@ -33,6 +33,13 @@ pub struct RankingRequest {
     pub exploration: ExplorationOptions,
     /// The items with fixed places. A slate with pins is not explored.
     pub pins: Vec<PinnedRow>,
+}
+
+impl RankingRequest {
+    /// Returns the most candidates of one source, and the length of the shortlist.
+    pub(super) fn candidates_max(&self) -> usize {
+        self.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN)
+    }
 }
 
 /// The rows that sources have brought, each with its source's score.
@@ -80,12 +87,14 @@ pub struct RankingResult {
     pub explored_rows: Vec<ExploredRow>,
     /// Whether further items pass the filters.
     pub has_more: bool,
+    /// The number of candidates that the slate has no room for.
+    pub spare_count: usize,
 }
 
 /// Ranks items and composes a slate.
 ///
 /// 1. Each source whose signals are granted brings candidates, and the filters drop some.
-/// 2. Each source also scores the candidates that other sources brought.
+/// 2. Each source also scores the candidates that other sources brought. An expensive one scores only the best.
 /// 3. The scorer combines the scores, and the slate is composed from the best candidates.
 /// 4. The sources that only order score the slate's items.
 pub fn rank_items(
@@ -105,13 +114,13 @@ pub fn rank_items(
     };
     let queried_sources = context.sources.iter().map(|source| source.name()).collect();
     let later_pins = list_later_pins(request, &keep);
-    let is_minor = |name: &str| scorer.is_minor(name);
+    let count_kept = |name: &str, most| scorer.count_candidates(name, most);
     let eligible = EligibleRows { keep: &keep, later_pins: &later_pins };
     let (table, failures) =
-        score_candidates(request, &context.sources, &is_minor, eligible, catalog);
+        score_candidates(request, &context.sources, &count_kept, eligible, catalog);
     build_result(
         &context,
-        &table,
+        table,
         &later_pins,
         RankingResult { queried_sources, failures, ..Default::default() },
     )
@@ -127,7 +136,8 @@ pub fn collect_scores(
     let keep = combine_filters(filters, catalog);
     let sources = select_granted(request, sources);
     let eligible = EligibleRows { keep: &keep, later_pins: &[] };
-    let (table, _) = score_candidates(request, &sources, &|_| false, eligible, catalog);
+    let (mut table, _) = score_candidates(request, &sources, &|_, most| most, eligible, catalog);
+    table.replace_bounds(&sources);
     let to_candidate = |&row| Candidate { row, source_scores: table.list_scores(row).collect() };
     table.rows().iter().map(to_candidate).collect()
 }
@@ -150,17 +160,17 @@ struct EligibleRows<'a> {
 fn score_candidates(
     request: &RankingRequest,
     sources: &[&dyn CandidateSource],
-    is_minor: &dyn Fn(&str) -> bool,
+    count_kept: &dyn Fn(&str, usize) -> usize,
     EligibleRows { keep, later_pins }: EligibleRows<'_>,
     catalog: &dyn ItemLookup,
 ) -> (CandidateTable, Vec<SourceFailure>) {
     let choosing: Vec<_> =
         sources.iter().copied().filter(|source| !source.only_reorders()).collect();
-    let wanted = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
+    let wanted = request.candidates_max();
     let mut candidates = FoundRows::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
     let failures = collect_candidates(
         &choosing,
-        SourceQuota { most: wanted, is_minor },
+        SourceQuota { most: wanted, count_kept },
         keep,
         None,
         &mut candidates,
@@ -173,21 +183,20 @@ fn score_candidates(
 /// The number of candidates that one source may add. A minor source adds fewer than `most`.
 struct SourceQuota<'a> {
     most: usize,
-    is_minor: &'a dyn Fn(&str) -> bool,
+    count_kept: &'a dyn Fn(&str, usize) -> usize,
 }
 
 /// Asks the sources for candidates and adds them to `candidates`. Returns the errors of those that could not answer.
 fn collect_candidates(
     sources: &[&dyn CandidateSource],
-    SourceQuota { most, is_minor }: SourceQuota<'_>,
+    SourceQuota { most, count_kept }: SourceQuota<'_>,
     keep: &dyn Fn(RowId) -> bool,
     mut passing_rows: Option<BTreeSet<RowId>>,
     candidates: &mut FoundRows,
 ) -> Vec<SourceFailure> {
     let mut failures = Vec::new();
     for source in sources {
-        // One row more than a slate shows that there is a next page.
-        let kept = if is_minor(source.name()) { most / OVERSAMPLE + 1 } else { most };
+        let kept = count_kept(source.name(), most);
         let wanted = if source.searches_all_rows() { most } else { kept };
         let filter = RowFilter::new(keep).with_passing_rows(passing_rows.as_ref());
         let mut found = match source.find_candidates(wanted, &filter) {
@@ -225,39 +234,13 @@ fn backfill_origin(
         if there < wanted.min(catalog.origin_rows_max(place)) {
             let _ = collect_candidates(
                 sources,
-                SourceQuota { most: wanted, is_minor: &|_| false },
+                SourceQuota { most: wanted, count_kept: &|_, most| most },
                 &|row| local(row) && keep(row),
                 None,
                 candidates,
             );
         }
     }
-}
-
-/// Returns the best candidates, best first, with enough candidates from each place to fill its quota.
-fn select_shortlist(
-    request: &RankingRequest,
-    catalog: &dyn ItemLookup,
-    mut scored: Vec<(RowId, f32)>,
-) -> Vec<(RowId, f32)> {
-    let compare = |a: &(RowId, f32), b: &(RowId, f32)| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0));
-    let most = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
-    if request.constraints.origin_quotas.0.is_empty() && scored.len() > most {
-        scored.select_nth_unstable_by(most, compare);
-        scored.truncate(most);
-    }
-    scored.sort_unstable_by(compare);
-    if scored.len() <= most {
-        return scored;
-    }
-    let mut listed: BTreeSet<RowId> = scored.iter().take(most).map(|(row, _)| *row).collect();
-    for (place, share) in &request.constraints.origin_quotas.0 {
-        let local = scored.iter().map(|(row, _)| *row);
-        let local = local.filter(|row| is_row_from(catalog, *row, place));
-        listed.extend(local.take(share.ceil_count(request.limit)));
-    }
-    scored.retain(|(row, _)| listed.contains(row));
-    scored
 }
 
 /// Adds the missing scores of a row, from the sources that did not bring it.
@@ -285,20 +268,25 @@ struct RankingContext<'a> {
 
 fn build_result(
     context: &RankingContext<'_>,
-    table: &CandidateTable,
+    table: CandidateTable,
     later_pins: &[RowId],
     mut result: RankingResult,
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
-    let scored = context.scorer.score_table(table);
-    let candidate_count = scored.len();
-    let scored = select_shortlist(request, *catalog, scored);
-    let slate =
-        compose_slate(*catalog, &scored, request.limit, &request.constraints, &request.objectives);
+    let SlateSelection { slate, tables, candidate_count } =
+        select_slate(request, table, &context.sources, context.scorer, *catalog);
     let mut rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
-    let mut candidates: CandidateMap =
-        rows.iter().map(|row| (*row, table.list_scores(*row).collect())).collect();
-    result.has_more = candidate_count > rows.len();
+    let mut candidates = CandidateMap::new();
+    for row in &rows {
+        let mut scores = Vec::with_capacity(context.sources.len());
+        for table in &tables {
+            scores.extend(table.list_scores(*row));
+        }
+        candidates.insert(*row, scores);
+    }
+    result.items.reserve(rows.len());
+    result.spare_count = candidate_count.saturating_sub(rows.len());
+    result.has_more = result.spare_count > 0;
     result.failures.extend(context.order_slate(&mut rows, &mut candidates));
     let mut pinned = place_pins(request, *catalog, context.keep, &mut rows);
     pinned.extend(append_later_pins(later_pins, request.limit, &mut rows));
@@ -347,7 +335,7 @@ impl RankingContext<'_> {
         let mut found = FoundRows::new();
         let failures = collect_candidates(
             &ordering,
-            SourceQuota { most: rows.len(), is_minor: &|_| false },
+            SourceQuota { most: rows.len(), count_kept: &|_, most| most },
             &is_chosen,
             Some(chosen.clone()),
             &mut found,

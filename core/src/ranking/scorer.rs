@@ -24,9 +24,15 @@ pub trait CandidateScorer {
     /// first.
     fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)>;
 
-    /// Returns whether a source weighs too little to lift many items into a slate. It then brings fewer candidates.
-    fn is_minor(&self, _source: &str) -> bool {
-        false
+    /// Returns whether [`Self::score_table`] keeps every row, and scores it whatever the other rows are. A higher score
+    /// of a source must never lower the result.
+    fn can_score_batches(&self) -> bool {
+        true
+    }
+
+    /// Returns the number of candidates that a source brings, at most `most`. A slate has at most a quarter of `most`.
+    fn count_candidates(&self, _source: &str, most: usize) -> usize {
+        most
     }
 
     /// Returns the weights of the sources in `used`, scaled to a sum of 1, largest first.

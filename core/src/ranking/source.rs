@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use super::{RowId, SourceScore};
+use super::{RowId, ScoreCell, SourceScore};
 use crate::policy::SignalSet;
 
 /// The most rows that a source may look at in one search. Without this bound, a filter that matches nothing would
@@ -45,6 +45,7 @@ impl<'a> RowFilter<'a> {
     }
 
     /// Returns whether a row passes. Once the budget is spent, no row does.
+    #[inline]
     pub fn allows(&self, row: RowId) -> bool {
         let Some(rest) = self.rows_left.get().checked_sub(1) else { return false };
         self.rows_left.set(rest);
@@ -94,6 +95,19 @@ pub trait CandidateSource {
     ///
     /// The default is `None`, for a source that only brings candidates.
     fn score(&self, _row: RowId) -> Option<SourceScore> {
+        None
+    }
+
+    /// Writes the [scores](Self::score) of a batch of rows into their cells.
+    fn score_rows(&self, rows: &[RowId], cells: &mut [ScoreCell]) {
+        for (row, cell) in rows.iter().zip(cells) {
+            cell.fill_with(|| self.score(*row));
+        }
+    }
+
+    /// Returns the highest score to expect of a row that the source has not brought, if its scores are expensive. The
+    /// source then scores only the rows that would reach the slate with this score.
+    fn score_bound(&self) -> Option<f32> {
         None
     }
 

@@ -13,6 +13,7 @@ use crate::policy::{OriginQuotas, Ratio, Signal, SignalSet};
 mod exploration;
 mod objectives;
 mod search_budget;
+mod selection;
 
 /// A catalog of a few items with vectors. Item `n` is called `item-n`.
 #[derive(Debug, Default)]

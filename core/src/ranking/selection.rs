@@ -1,0 +1,109 @@
+//! The way from the table of candidates to a slate, with as few expensive scores as possible.
+//!
+//! A candidate's bound is its score if each expensive source gives it the most that it can. A candidate whose bound is
+//! below the scores of a full slate needs no expensive score.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use super::{
+    CandidateScorer, CandidateSource, CandidateTable, ItemLookup, RankingRequest, RowId, Slate,
+    compose_slate, is_row_from,
+};
+
+/// The candidates beyond a slate that are scored in any case. A search is approximate, and so is its bound.
+const SPARE_CANDIDATES: usize = 20;
+
+/// A slate, with the scores of its items.
+pub(super) struct SlateSelection {
+    pub(super) slate: Slate,
+    /// Tables without bounds. Each item of the slate is in one of them.
+    pub(super) tables: Vec<CandidateTable>,
+    pub(super) candidate_count: usize,
+}
+
+/// Chooses the slate. Objectives, and minimums that the best candidates miss, need the scores of all candidates.
+pub(super) fn select_slate(
+    request: &RankingRequest,
+    mut table: CandidateTable,
+    sources: &[&dyn CandidateSource],
+    scorer: &dyn CandidateScorer,
+    catalog: &dyn ItemLookup,
+) -> SlateSelection {
+    let RankingRequest { limit, constraints, objectives, .. } = request;
+    if scorer.can_score_batches() && !objectives.has_weights() && !objectives.has_creator_limit() {
+        let best = select_by_score(*limit, &table, sources, scorer);
+        let rows = Vec::from_iter(best.slate.items.iter().map(|(row, _)| *row));
+        if constraints.find_unmet(catalog, &rows).is_empty() {
+            return best;
+        }
+    }
+    table.replace_bounds(sources);
+    let scored = scorer.score_table(&table);
+    let candidate_count = scored.len();
+    let shortlist = select_shortlist(request, catalog, scored);
+    let slate = compose_slate(catalog, &shortlist, *limit, constraints, objectives);
+    SlateSelection { slate, tables: vec![table], candidate_count }
+}
+
+/// Finds the `limit` highest scores. It scores batches of candidates, those with the highest bounds first.
+fn select_by_score(
+    limit: usize,
+    table: &CandidateTable,
+    sources: &[&dyn CandidateSource],
+    scorer: &dyn CandidateScorer,
+) -> SlateSelection {
+    let mut bounds = scorer.score_table(table);
+    let candidate_count = bounds.len();
+    let mut tables = Vec::new();
+    let mut items = Vec::new();
+    let mut batch_len = limit.saturating_add(SPARE_CANDIDATES);
+    while !bounds.is_empty() {
+        if bounds.len() > batch_len {
+            bounds.select_nth_unstable_by(batch_len, compare_scored);
+        }
+        let rows = bounds.drain(..batch_len.min(bounds.len())).map(|(row, _)| row);
+        let mut batch = table.select_rows(rows.collect());
+        batch.replace_bounds(sources);
+        items.extend(scorer.score_table(&batch));
+        items.sort_unstable_by(compare_scored);
+        items.truncate(limit);
+        bounds.retain(|bound| items.last().is_some_and(|last| compare_scored(bound, last).is_lt()));
+        tables.push(batch);
+        batch_len = batch_len.saturating_mul(2);
+    }
+    SlateSelection {
+        slate: Slate { items, unmet_constraints: Vec::new() },
+        tables,
+        candidate_count,
+    }
+}
+
+fn compare_scored(a: &(RowId, f32), b: &(RowId, f32)) -> Ordering {
+    b.1.total_cmp(&a.1).then(a.0.cmp(&b.0))
+}
+
+/// Returns the best candidates, best first, with enough candidates from each place to fill its quota.
+fn select_shortlist(
+    request: &RankingRequest,
+    catalog: &dyn ItemLookup,
+    mut scored: Vec<(RowId, f32)>,
+) -> Vec<(RowId, f32)> {
+    let most = request.candidates_max();
+    if request.constraints.origin_quotas.0.is_empty() && scored.len() > most {
+        scored.select_nth_unstable_by(most, compare_scored);
+        scored.truncate(most);
+    }
+    scored.sort_unstable_by(compare_scored);
+    if scored.len() <= most {
+        return scored;
+    }
+    let mut listed: BTreeSet<RowId> = scored.iter().take(most).map(|(row, _)| *row).collect();
+    for (place, share) in &request.constraints.origin_quotas.0 {
+        let local = scored.iter().map(|(row, _)| *row);
+        let local = local.filter(|row| is_row_from(catalog, *row, place));
+        listed.extend(local.take(share.ceil_count(request.limit)));
+    }
+    scored.retain(|(row, _)| listed.contains(row));
+    scored
+}
