@@ -39,7 +39,7 @@ pub use lists::{
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;
-pub use math::select::top_items;
+pub use math::select::{BestItems, top_items};
 pub use neighbors::ItemNeighbors;
 pub use neighbors::scores::NeighborScores;
 pub use review::{

@@ -1,10 +1,12 @@
 //! The scores of items for one user: the sum of the lists of the user's items.
 
 use crate::ItemNeighbors;
-use crate::math::select::select_shown;
+use crate::math::select::{BestItems, select_shown};
 
-/// The slots of a table at first, and the factor by which it grows once half of them are taken.
-const SLOTS_MIN: usize = 1024;
+/// The entries that a new table has room for: if their number is unknown, and at most.
+const USUAL_CAPACITY: usize = 512;
+const FIRST_CAPACITY_MAX: usize = 2048;
+/// The factor by which a table grows once half of its slots are taken.
 const GROWTH_FACTOR: usize = 4;
 
 /// The scores of one user. They are personal data, so there is no `Debug`.
@@ -30,9 +32,15 @@ struct ScoreEntry {
 
 impl NeighborScores {
     pub(crate) fn new(item_count: usize) -> Self {
-        let entries = Vec::with_capacity(SLOTS_MIN / 2);
+        Self::with_capacity(item_count, USUAL_CAPACITY)
+    }
+
+    /// Creates scores with room for the items of `share_count` shares.
+    pub(crate) fn with_capacity(item_count: usize, share_count: usize) -> Self {
+        let capacity = share_count.min(item_count).clamp(1, FIRST_CAPACITY_MAX);
+        let entries = Vec::with_capacity(capacity);
         let mut scores = Self { slots: Vec::new(), item_count, entries, unit: 1.0 };
-        scores.resize_slots(SLOTS_MIN);
+        scores.resize_slots((2 * capacity).next_power_of_two());
         scores
     }
 
@@ -92,9 +100,14 @@ impl NeighborScores {
         taken: impl IntoIterator<Item = (u32, f32)>,
         users_min: u32,
     ) -> Self {
-        let mut scores = Self::new(neighbors.item_count());
+        Self::sum_weighted_lists(neighbors, &Vec::from_iter(taken), users_min)
+    }
+
+    fn sum_weighted_lists(neighbors: &ItemNeighbors, taken: &[(u32, f32)], users_min: u32) -> Self {
+        let share_count = taken.iter().map(|(by, _)| neighbors.neighbors_of(*by).len()).sum();
+        let mut scores = Self::with_capacity(neighbors.item_count(), share_count);
         // The history fixes the order of additions, so every node computes the same bits.
-        for (by, weight) in taken {
+        for &(by, weight) in taken {
             for (item, nearness) in neighbors.supported_neighbors(by, users_min) {
                 scores.add_share(item, weight * nearness, by);
             }
@@ -118,7 +131,7 @@ impl NeighborScores {
         if best > 0.0 { best } else { f32::INFINITY }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add_share(&mut self, item: u32, share: f32, by: u32) {
         self.add_entry(ScoreEntry { item, sum: share, share_max: share, explanation_item: by });
     }
@@ -132,7 +145,7 @@ impl NeighborScores {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_entry(&mut self, new: ScoreEntry) {
         let slot = self.find_slot(new.item);
         let Some(place) = self.slots.get_mut(slot) else { return };
@@ -165,6 +178,11 @@ impl NeighborScores {
     /// Returns the `most` best items that `shown` accepts, best first.
     pub fn top_items(&self, most: usize, shown: impl Fn(u32) -> bool) -> Vec<(u32, f32)> {
         select_shown(self.scores(), most, shown)
+    }
+
+    /// Sorts the `most` best items, for any number of filters.
+    pub fn sort_best(&self, most: usize) -> BestItems {
+        BestItems::new(self.scores(), most)
     }
 
     /// Returns all items with a score.

@@ -8,6 +8,7 @@ mod alternatives;
 mod features;
 mod heads;
 mod kinds;
+mod masks;
 mod query;
 mod scores;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use bailiwick_core::ranking::ItemMetadata;
 
 use self::features::{ItemFeatures, TextFeature, draw_chance};
 use self::heads::{HeadCounts, list_changed_words};
+use self::masks::FeatureMasks;
 use self::titles::TitleIndex;
 use self::words::fold_text;
 
@@ -38,6 +40,7 @@ pub struct TextIndex {
     items: Vec<ItemFeatures>,
     /// The items' scales again. A search reads thousands of them, and the features of few.
     scales: Vec<f32>,
+    masks: FeatureMasks,
     /// The items of each feature, ascending.
     items_by_feature: HashMap<TextFeature, Vec<u32>>,
     /// The number of items with a feature.
@@ -78,12 +81,17 @@ impl TextIndex {
         self.items.resize_with(self.items.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.items.len(), 0.0);
         self.scales.get_mut(item as usize).into_iter().for_each(|scale| *scale = new.scale);
+        self.masks.set_item(item, &new.features);
         let Some(old) = self.items.get_mut(item as usize) else { return };
         for feature in old.features.iter().filter(|feature| !new.has(**feature)) {
             remove_item(&mut self.items_by_feature, *feature, item);
         }
         for feature in new.features.iter().filter(|feature| !old.has(**feature)) {
-            insert_item(self.items_by_feature.entry(*feature).or_default(), item);
+            let items = self.items_by_feature.entry(*feature).or_default();
+            insert_item(items, item);
+            if items.len() == FEATURE_ITEMS_MAX + 1 && feature.weight() > 0.0 {
+                self.masks.add_feature(*feature, items);
+            }
         }
         self.described_count += usize::from(new.list_weighted().next().is_some());
         self.described_count -= usize::from(old.list_weighted().next().is_some());
@@ -233,5 +241,27 @@ mod tests {
         let index = shelf();
         let scores = index.score_history([(2, 1.0), (1, -1.0)], 5, |item| item == 0 || item == 3);
         assert_eq!((scores.top_items(), scores.score(0)), (&[][..], 0.0));
+    }
+
+    #[test]
+    fn masks_follow_changed_items_and_change_no_score() {
+        let mut index = TextIndex::default();
+        for number in 0..2400 {
+            let creator = format!("Author {}", number % 2);
+            let category = ["Crime", "Poems", "Travel"][number as usize % 3];
+            index.set_item(
+                number % 1801,
+                (number % 50 != 0).then_some(&book("", &creator, category)),
+            );
+        }
+        assert_eq!(index.masks.item_to_mask(1).count_ones(), 2);
+        let without_masks = TextIndex { masks: FeatureMasks::default(), ..index.clone() };
+        let [masked, plain] = [index, without_masks].map(|index| {
+            let scores = index.score_history([(1, 1.0), (3, 0.5)], 10, |_| true);
+            Vec::from_iter(
+                (0..1801).map(|item| (scores.score(item), scores.explanation_item(item))),
+            )
+        });
+        assert!(masked == plain && masked[1].0 > 0.0);
     }
 }

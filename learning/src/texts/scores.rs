@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 
 use super::features::TextFeature;
 use super::{FEATURE_ITEMS_MAX, TextIndex};
-use crate::math::select::{select_best, select_shown};
+use crate::math::select::{BestItems, select_best, select_shown};
 use crate::neighbors::scores::NeighborScores;
 
 /// The most items of common features that are looked at, if rare features bring too few.
 const COMMON_ITEMS_MAX: usize = 2000;
 /// The most items of a history that are read, newest first.
 const HISTORY_ITEMS_MAX: usize = 100;
+/// The items with rare features that are sorted in advance. A list of 20 reads 200 that its filters accept.
+const SORTED_ITEMS_MAX: usize = 256;
 /// The least similarity that scores 1. Items that share only what nearly all items have stay far below it.
 const SIMILARITY_MIN: f32 = 0.3;
 
@@ -29,23 +31,49 @@ impl TextIndex {
 
     /// Returns the first step of [`Self::score_history`], which no filter changes.
     pub fn sum_history(&self, taken: impl IntoIterator<Item = (u32, f32)>) -> TextSums {
-        let mut rare = NeighborScores::new(self.items.len());
-        let mut common = Vec::new();
-        let taken = Vec::from_iter(taken.into_iter().take(HISTORY_ITEMS_MAX));
-        let unit_min = SIMILARITY_MIN * taken.iter().map(|(_, weight)| *weight).fold(0.0, f32::max);
-        for share in self.sum_features(&taken) {
-            match self.items_of(share.feature) {
-                items if items.len() > FEATURE_ITEMS_MAX => common.push(share),
-                items => {
-                    items.iter().for_each(|item| rare.add_share(*item, share.weight, share.by))
-                }
-            }
-        }
-        let common_places = CommonPlaces::new(&common);
-        TextSums { rare, common, common_places, unit_min }
+        self.sum_items(&Vec::from_iter(taken.into_iter().take(HISTORY_ITEMS_MAX)))
     }
 
-    /// Returns its second step.
+    fn sum_items(&self, taken: &[(u32, f32)]) -> TextSums {
+        let mut rare_shares = Vec::new();
+        let mut common = Vec::new();
+        let unit_min = SIMILARITY_MIN * taken.iter().map(|(_, weight)| *weight).fold(0.0, f32::max);
+        for share in self.sum_features(taken) {
+            let items = self.items_of(share.feature);
+            if items.len() > FEATURE_ITEMS_MAX {
+                common.push(share);
+            } else {
+                rare_shares.push((share, items));
+            }
+        }
+        let share_count = rare_shares.iter().map(|(_, items)| items.len()).sum();
+        let mut rare = NeighborScores::with_capacity(self.items.len(), share_count);
+        for (share, items) in rare_shares {
+            for item in items {
+                rare.add_share(*item, share.weight, share.by);
+            }
+        }
+        // The history's own items are among the best, and filters drop them.
+        let best_rare = BestItems::new(self.scale_sums(&rare), SORTED_ITEMS_MAX + taken.len());
+        let masks = Vec::from_iter(common.iter().map(|it| self.masks.feature_to_mask(it.feature)));
+        let lookup = if masks.contains(&0) {
+            CommonLookup::Places(Box::new(CommonPlaces::new(&common)))
+        } else {
+            CommonLookup::Masks(masks)
+        };
+        TextSums { rare, best_rare, common, lookup, unit_min }
+    }
+
+    fn scale_sums(&self, sums: &NeighborScores) -> impl Iterator<Item = (u32, f32)> {
+        sums.scores().map(|(item, sum)| (item, sum * self.scale_of(item)))
+    }
+
+    #[inline]
+    fn scale_of(&self, item: u32) -> f32 {
+        self.scales.get(item as usize).copied().unwrap_or_default()
+    }
+
+    /// Returns the second step of [`Self::score_history`].
     pub fn score_sums<'a>(
         &'a self,
         sums: Cow<'a, TextSums>,
@@ -114,14 +142,23 @@ impl CommonPlaces {
     }
 }
 
+/// The way to the common features that an item shares with a history.
+#[derive(Clone)]
+enum CommonLookup {
+    /// The mask of each feature, if all have one.
+    Masks(Vec<u64>),
+    Places(Box<CommonPlaces>),
+}
+
 /// The features of one user's history, added up. They are personal data, so there is no `Debug`.
 #[derive(Clone)]
 pub struct TextSums {
     /// The sums over the history's rare features.
     rare: NeighborScores,
+    best_rare: BestItems,
     /// The history's common features, ascending.
     common: Vec<FeatureShare>,
-    common_places: CommonPlaces,
+    lookup: CommonLookup,
     /// The least similarity that may score 1.
     unit_min: f32,
 }
@@ -129,7 +166,10 @@ pub struct TextSums {
 impl TextSums {
     /// Returns the bytes on the heap.
     pub fn count_bytes(&self) -> usize {
-        self.rare.count_bytes() + self.common.capacity() * size_of::<FeatureShare>()
+        self.rare.count_bytes()
+            + self.best_rare.count_bytes()
+            + size_of::<CommonPlaces>()
+            + self.common.capacity() * size_of::<FeatureShare>()
     }
 }
 
@@ -155,38 +195,58 @@ impl TextScores<'_> {
 
     /// Returns the history item that has most in common with an item.
     pub fn explanation_item(&self, item: u32) -> Option<u32> {
-        let common = self.list_common(item).filter(|share| share.weight > 0.0);
-        let heaviest = common.max_by(|a, b| a.weight.total_cmp(&b.weight));
-        self.sums.rare.explanation_item(item).or(heaviest.map(|share| share.by))
+        self.sums.rare.explanation_item(item).or_else(|| {
+            let mut heaviest: Option<FeatureShare> = None;
+            self.visit_common(item, |share| {
+                if share.weight > 0.0 && heaviest.is_none_or(|other| share.weight >= other.weight) {
+                    heaviest = Some(*share);
+                }
+            });
+            heaviest.map(|share| share.by)
+        })
     }
 
     fn similarity(&self, item: u32) -> f32 {
-        let common: f32 = self.list_common(item).map(|share| share.weight).sum();
-        (self.sums.rare.score(item) + common) * self.scale_of(item)
+        let mut common = 0.0;
+        self.visit_common(item, |share| common += share.weight);
+        (self.sums.rare.score(item) + common) * self.index.scale_of(item)
     }
 
+    /// Visits the common features that an item shares with the history, ascending.
     #[inline]
-    fn scale_of(&self, item: u32) -> f32 {
-        self.index.scales.get(item as usize).copied().unwrap_or_default()
-    }
-
-    fn list_common(&self, item: u32) -> impl Iterator<Item = &FeatureShare> {
-        let TextSums { common, common_places, .. } = &*self.sums;
-        let own = if common.is_empty() { None } else { self.index.items.get(item as usize) };
-        let features = own.map_or(&[][..], |own| &own.features);
-        features.iter().filter_map(|feature| common_places.find_share(common, *feature))
+    fn visit_common(&self, item: u32, mut visit: impl FnMut(&FeatureShare)) {
+        let common = &self.sums.common;
+        match &self.sums.lookup {
+            CommonLookup::Masks(masks) => {
+                let own = self.index.masks.item_to_mask(item);
+                for (share, mask) in common.iter().zip(masks) {
+                    if own & mask != 0 {
+                        visit(share);
+                    }
+                }
+            }
+            CommonLookup::Places(places) => {
+                let features =
+                    self.index.items.get(item as usize).map_or(&[][..], |own| &own.features);
+                features
+                    .iter()
+                    .filter_map(|feature| places.find_share(common, *feature))
+                    .for_each(visit);
+            }
+        }
     }
 
     fn find_best(&self, wanted: usize, shown: impl Fn(u32) -> bool) -> Vec<(u32, f32)> {
-        let scaled = self.sums.rare.scores().map(|(item, sum)| (item, sum * self.scale_of(item)));
-        let mut found = select_shown(scaled, wanted.saturating_mul(2), &shown);
+        let most = wanted.saturating_mul(2);
+        let search_all = || select_shown(self.index.scale_sums(&self.sums.rare), most, &shown);
+        let mut found = self.sums.best_rare.select_shown(most, &shown).unwrap_or_else(search_all);
         if found.len() < wanted {
             let mut common = self.sums.common.clone();
             common.sort_by(|a, b| b.weight.total_cmp(&a.weight));
             let items =
                 common.iter().flat_map(|share| self.index.items_of(share.feature).iter().rev());
             let items = items.take(COMMON_ITEMS_MAX).filter(|item| shown(**item));
-            found.extend(items.take(wanted.saturating_mul(2)).map(|item| (*item, 0.0)));
+            found.extend(items.take(most).map(|item| (*item, 0.0)));
             found.sort_unstable_by_key(|(item, _)| *item);
             found.dedup_by_key(|(item, _)| *item);
         }
