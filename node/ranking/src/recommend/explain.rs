@@ -1,11 +1,11 @@
 //! Explanations of a slate: the items in the answer, and for each item the signals that brought it.
 
-use bailiwick_core::policy::{ClosedEnum as _, Signal};
+use bailiwick_core::policy::ClosedEnum as _;
 use bailiwick_core::ranking::{
     AttributeRef, BlendPart, ExplorationOptions, ExploredRow, ItemLookup, ItemMetadata, Occasion,
-    PinnedRow, RankingParameter, RankingResult, ScoredItem, SourceScore, UnmetConstraint,
+    PinnedRow, RankingParameter, RankingResult, RowId, ScoredItem, SourceScore, UnmetConstraint,
 };
-use bailiwick_languages::TextCatalog;
+use bailiwick_languages::{TextCatalog, fill_placeholders};
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::RecommendQuery;
@@ -35,30 +35,43 @@ pub fn items_to_proto(
 ) -> Vec<v1::RankedItem> {
     let mask = catalog.attribute_mask(query.attribute_access);
     let include = Vec::from_iter(query.include.iter().filter(|name| mask.is_visible(name)));
-    let explainer = SlateExplainer { catalog, history, disclosure, texts };
-    ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, &include)).collect()
+    let mut explainer =
+        SlateExplainer { catalog, history, disclosure, texts, known_reasons: Vec::new() };
+    let mut items = Vec::with_capacity(ranking.items.len());
+    items.extend(ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, include)));
+    items
 }
 
-/// A reason before its text is written.
+/// A reason before its text is written. It borrows all its parts.
+#[derive(Clone, Copy)]
 struct ChosenReason<'a> {
-    signal: Option<Signal>,
+    /// The sentence, with a placeholder if it names the seed.
+    template: &'a str,
+    signal: &'static str,
     key: &'static str,
     seed: Option<&'a ItemMetadata>,
 }
 
 impl ChosenReason<'_> {
-    fn to_proto(&self, texts: &TextCatalog) -> v1::Why {
+    fn to_proto(self) -> v1::Why {
         let title = self.seed.and_then(find_title);
         let mut why = v1::Why {
-            signal: self.signal.map_or("editorial", |signal| signal.as_str()).into(),
+            signal: self.signal.into(),
             from: self.seed.map(|seed| seed.id.as_str().into()),
             key: self.key.into(),
-            text: texts.format_reason(self.key, title).unwrap_or_default(),
+            text: match title {
+                Some(title) => fill_placeholders(self.template, &[("title", title)]),
+                None => self.template.into(),
+            },
             ..v1::Why::default()
         };
         why.values.extend(title.map(|title| ("title".into(), title.into())));
         why
     }
+}
+
+fn name_signal(score: &SourceScore) -> &'static str {
+    score.signal.map_or("editorial", |signal| signal.as_str())
 }
 
 fn find_title(item: &ItemMetadata) -> Option<&str> {
@@ -70,22 +83,26 @@ struct SlateExplainer<'a> {
     history: &'a UserHistory,
     disclosure: HistoryDisclosure,
     texts: &'a TextCatalog,
+    /// The reasons so far, by their seed and source. Most items of a slate share a few.
+    known_reasons: Vec<(Option<RowId>, &'static str, ChosenReason<'a>)>,
 }
 
-impl SlateExplainer<'_> {
-    fn item_to_proto(&self, item: &ScoredItem, include: &[&String]) -> Option<v1::RankedItem> {
+impl<'a> SlateExplainer<'a> {
+    fn item_to_proto(&mut self, item: &ScoredItem, include: &[&String]) -> Option<v1::RankedItem> {
         let metadata = self.catalog.metadata(item.row)?;
         let is_reason = |(score, share): &&(SourceScore, f32)| {
             ScoredItem::is_reason(*share, item.score)
                 || [ExplorationOptions::NAME, PinnedRow::NAME, source_table::BOOST]
                     .contains(&score.source)
         };
-        let mut reasons: Vec<ChosenReason<'_>> = Vec::new();
+        let mut why: Vec<v1::Why> = Vec::new();
         for (score, _) in item.contributions.iter().filter(is_reason) {
-            let reason = self.choose_reason(score);
-            let name = |reason: &ChosenReason<'_>| (reason.signal, reason.key);
-            if reasons.iter().all(|earlier| name(earlier) != name(&reason)) {
-                reasons.push(reason);
+            let reason = self.find_reason(score);
+            if !why
+                .iter()
+                .any(|earlier| earlier.key == reason.key && earlier.signal == reason.signal)
+            {
+                why.push(reason.to_proto());
             }
         }
         let score = f64::from(item.score);
@@ -97,12 +114,23 @@ impl SlateExplainer<'_> {
             item: metadata.id.as_str().into(),
             score,
             title,
-            why: reasons.iter().map(|reason| reason.to_proto(self.texts)).collect(),
+            why,
             attributes: attributes.collect(),
         })
     }
 
-    fn choose_reason(&self, score: &SourceScore) -> ChosenReason<'_> {
+    fn find_reason(&mut self, score: &SourceScore) -> ChosenReason<'a> {
+        for (seed, source, reason) in &self.known_reasons {
+            if *seed == score.explanation_item && *source == score.source {
+                return ChosenReason { signal: name_signal(score), ..*reason };
+            }
+        }
+        let reason = self.choose_reason(score);
+        self.known_reasons.push((score.explanation_item, score.source, reason));
+        reason
+    }
+
+    fn choose_reason(&self, score: &SourceScore) -> ChosenReason<'a> {
         let fit = FitKind::from_name(score.source);
         let is_personal = fit.is_some_and(|fit| fit.occasion == Occasion::Profile);
         let can_name_item = !is_personal || self.disclosure == HistoryDisclosure::Named;
@@ -117,7 +145,8 @@ impl SlateExplainer<'_> {
             }
             None => choose_key_without_title(score.source),
         };
-        ChosenReason { signal: score.signal, key, seed }
+        let template = self.texts.find_in_section("reason", key).unwrap_or_default();
+        ChosenReason { template, signal: name_signal(score), key, seed }
     }
 }
 
@@ -187,9 +216,15 @@ mod tests {
             SourceScore { source: "profile", signal: None, score: 1.0, explanation_item: Some(0) };
         let disclosure = HistoryDisclosure::Named;
         let texts = &TextCatalog::default();
-        SlateExplainer { catalog: &catalog.view(), history: &history, disclosure, texts }
-            .choose_reason(&score)
-            .to_proto(texts)
+        SlateExplainer {
+            catalog: &catalog.view(),
+            history: &history,
+            disclosure,
+            texts,
+            known_reasons: Vec::new(),
+        }
+        .choose_reason(&score)
+        .to_proto()
     }
 
     #[test]

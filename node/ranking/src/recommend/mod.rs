@@ -17,6 +17,7 @@ mod reasons;
 mod row;
 mod scorer;
 mod seeds;
+mod shared;
 mod source_table;
 mod sources;
 
@@ -110,7 +111,10 @@ pub fn recommend_items(
     if request.decision.variant == AlgorithmVariant::Silent {
         return RankingResult::default();
     }
-    run_ranking(catalog.len(), || rank_catalog(request, catalog))
+    let rank = |request: &RecommendationInput<'_>| {
+        run_ranking(catalog.len(), || rank_catalog(request, catalog))
+    };
+    shared::find_shared_slate(request, catalog, &rank).unwrap_or_else(|| rank(request))
 }
 
 /// Runs a ranking. In a large catalog, the calling thread first hands its other tasks to another thread. Among them are

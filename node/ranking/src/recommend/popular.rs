@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::kept::KeptValue;
+use super::shared::SharedSlates;
 use crate::catalog::CatalogView;
 
 /// The age at which a cached list is computed again.
@@ -56,6 +57,8 @@ pub(super) struct PopularRows {
     pub(super) ranked: Vec<(RowId, f32)>,
     by_category: OnceLock<HashMap<String, Vec<RowId>>>,
     uncounted: OnceLock<Vec<RowId>>,
+    /// The slates that rest on these rows.
+    pub(super) slates: SharedSlates,
 }
 
 impl PopularRows {

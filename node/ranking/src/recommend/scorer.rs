@@ -118,6 +118,19 @@ impl BlendScorer<'_> {
         Self { limit: request.query.limit, can_fill: row.can_fill(request), ..self }
     }
 
+    fn has_turns(&self) -> bool {
+        self.blend.powers.get(FitScale::Variety) >= TURNS_VARIETY_MIN
+    }
+
+    /// Returns whether a source weighs too little to lift many items into a slate.
+    fn is_minor(&self, source: &str) -> bool {
+        let ScoreSums { fits, others } = self.find_weight(source);
+        // Momentum lifts items from far down a list.
+        let lift = 1.0 + MOMENTUM_LIFT * self.blend.powers.get(FitScale::Momentum);
+        (fits + others) * lift
+            < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { NO_SEEDS_SHARE }
+    }
+
     /// Returns the kind and the sum of the fits, for a candidate that completes the seeds.
     fn weigh_complement(
         &self,
@@ -228,18 +241,19 @@ impl CandidateScorer for BlendScorer<'_> {
         if !self.can_fill {
             candidates.retain(|(row, _)| table.list_scores(*row).any(|it| is_backing(kind, &it)));
         }
-        if self.blend.powers.get(FitScale::Variety) >= TURNS_VARIETY_MIN {
+        if self.has_turns() {
             let _ = self.turn_factors.set(self.weigh_turns(table, &candidates));
         }
         candidates.into_iter().map(|(row, sums)| (row, self.combine_sums(row, sums))).collect()
     }
 
-    fn is_minor(&self, source: &str) -> bool {
-        let ScoreSums { fits, others } = self.find_weight(source);
-        // Momentum lifts items from far down a list.
-        let lift = 1.0 + MOMENTUM_LIFT * self.blend.powers.get(FitScale::Momentum);
-        (fits + others) * lift
-            < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { NO_SEEDS_SHARE }
+    fn can_score_batches(&self) -> bool {
+        self.can_fill && !self.has_turns()
+    }
+
+    fn count_candidates(&self, source: &str, most: usize) -> usize {
+        // One row more than a slate shows that there is a next page.
+        if self.is_minor(source) { most / 4 + 1 } else { most }
     }
 
     fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {

@@ -44,6 +44,7 @@ mod orders;
 mod private_attributes;
 mod rare_items;
 mod rows;
+mod shared;
 mod sources;
 mod texts;
 

@@ -4,19 +4,39 @@ use std::borrow::Cow;
 use std::sync::OnceLock;
 
 use bailiwick_core::ranking::{BlendPart, RowFilter, RowId, ScoreWeights};
-use bailiwick_learning::NeighborScores;
+use bailiwick_learning::{BestItems, NeighborScores};
 
 use super::RowScores;
 use crate::recommend::evidence::{Evidence, NeighborKind, ReleasedLists};
 use crate::recommend::seeds::SeedItems;
 
+/// The best items of a sum that are sorted in advance, besides one for each seed. A list of 20 reads 100 of them.
+const SORTED_ITEMS: usize = 140;
+
+/// The sum of some lists, with its best items.
+#[derive(Clone)]
+struct SortedSums {
+    all: NeighborScores,
+    best: BestItems,
+}
+
+impl SortedSums {
+    fn new(all: NeighborScores, seeds: &SeedItems) -> Self {
+        Self { best: all.sort_best(SORTED_ITEMS + seeds.items.len()), all }
+    }
+
+    fn select_shown(&self, most: usize, shown: &dyn Fn(u32) -> bool) -> Vec<(u32, f32)> {
+        self.best.select_shown(most, shown).unwrap_or_else(|| self.all.top_items(most, shown))
+    }
+}
+
 /// The sums of the seeds' lists, before any is scaled.
 #[derive(Default)]
 pub(super) struct ListSums {
-    next: OnceLock<NeighborScores>,
-    adjacent: OnceLock<NeighborScores>,
-    orders: OnceLock<NeighborScores>,
-    baskets: OnceLock<NeighborScores>,
+    next: OnceLock<SortedSums>,
+    adjacent: OnceLock<SortedSums>,
+    orders: OnceLock<SortedSums>,
+    baskets: OnceLock<SortedSums>,
     taste: OnceLock<Vec<(NeighborScores, f32)>>,
 }
 
@@ -25,15 +45,15 @@ impl ListSums {
         let latest = [&self.next, &self.adjacent, &self.orders, &self.baskets]
             .into_iter()
             .filter_map(OnceLock::get);
-        let taste = self.taste.get().into_iter().flatten().map(|(sums, _)| sums);
-        latest.chain(taste).map(NeighborScores::count_bytes).sum()
+        let taste = self.taste.get().into_iter().flatten().map(|(sums, _)| sums.count_bytes());
+        latest.map(|sums| sums.all.count_bytes() + sums.best.count_bytes()).chain(taste).sum()
     }
 }
 
 /// The sum of the seeds' lists of one kind.
 pub(super) struct ListScores<'a> {
     lists: ReleasedLists<'a>,
-    sums: Cow<'a, NeighborScores>,
+    sums: Cow<'a, SortedSums>,
     /// The sum that scores 1.
     unit: f32,
 }
@@ -48,10 +68,11 @@ impl<'a> ListScores<'a> {
         let served = evidence.lists?;
         let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
         let number = |(row, weight)| Some((served.row_to_number(row)?, weight));
-        let sum_latest = |kept: &'a OnceLock<NeighborScores>, kind, most, fade| {
+        let sum_latest = |kept: &'a OnceLock<SortedSums>, kind, most, fade| {
             let latest = seeds.latest_rows(most, fade).filter_map(number);
-            let sums = kept.get_or_init(|| served.sum_lists(kind, latest));
-            (Cow::Borrowed(sums), sums.find_unit(shown))
+            let sums = kept.get_or_init(|| SortedSums::new(served.sum_lists(kind, latest), seeds));
+            let best = sums.select_shown(1, &shown).pop();
+            (Cow::Borrowed(sums), best.map_or(f32::INFINITY, |(_, sum)| sum))
         };
         let ListSums { next, adjacent, orders, baskets, taste } = &seeds.sums.lists;
         let (sums, unit) = match part {
@@ -69,25 +90,27 @@ impl<'a> ListScores<'a> {
                 let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
                 let weights = learned.unwrap_or(ScoreWeights::DEFAULT);
                 let taken = seeds.weighted_rows().filter_map(number);
-                (Cow::Owned(served.score_taste(weights, taken, taste, shown)), 1.0)
+                let mix = served.score_taste(weights, taken, taste, shown);
+                (Cow::Owned(SortedSums::new(mix, seeds)), 1.0)
             }
         };
-        Some(Self { lists: served, sums, unit })
+        // An infinite unit makes every score 0.
+        unit.is_finite().then_some(Self { lists: served, sums, unit })
     }
 }
 
 impl RowScores for ListScores<'_> {
     fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
         let shown = |item| self.lists.number_to_row(item).is_some_and(|row| filter.allows(row));
-        let best = self.sums.top_items(wanted, shown).into_iter();
+        let best = self.sums.select_shown(wanted, &shown).into_iter();
         Ok(best.filter_map(|(item, _)| self.lists.number_to_row(item)).collect())
     }
 
     fn score(&self, row: RowId) -> f32 {
-        self.lists.row_to_number(row).map_or(0.0, |item| self.sums.score(item) / self.unit)
+        self.lists.row_to_number(row).map_or(0.0, |item| self.sums.all.score(item) / self.unit)
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.lists.number_to_row(self.sums.explanation_item(self.lists.row_to_number(row)?)?)
+        self.lists.number_to_row(self.sums.all.explanation_item(self.lists.row_to_number(row)?)?)
     }
 }

@@ -1,6 +1,7 @@
 //! The sources that fit items to seeds. Each pair of an occasion and a part of the blend is one source.
 
 mod lists;
+mod memo;
 mod search;
 mod vectors;
 
@@ -10,11 +11,12 @@ use std::sync::OnceLock;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
-    BlendPart, CandidateSource, RowFilter, RowId, SourceError, SourceScore,
+    BlendPart, CandidateSource, Occasion, RowFilter, RowId, ScoreCell, SourceError, SourceScore,
 };
 use bailiwick_learning::{AlternativeScores, TextScores, TextSums};
 
 use self::lists::{ListScores, ListSums};
+use self::memo::{MemoizedScores, ScoreMemo};
 pub(super) use self::search::SearchBounds;
 use self::vectors::{ModelQuery, ModelScores, VectorQuery, VectorScores};
 use super::evidence::Evidence;
@@ -29,6 +31,8 @@ pub(super) struct SeedSums {
     recent_texts: OnceLock<TextSums>,
     model: OnceLock<Option<ModelQuery>>,
     vectors: OnceLock<Option<VectorQuery>>,
+    model_memo: ScoreMemo,
+    vectors_memo: ScoreMemo,
 }
 
 impl SeedSums {
@@ -36,9 +40,16 @@ impl SeedSums {
         let texts = [&self.texts, &self.recent_texts].into_iter().filter_map(OnceLock::get);
         texts.map(TextSums::count_bytes).sum::<usize>()
             + self.lists.count_bytes()
+            + self.model_memo.count_bytes()
+            + self.vectors_memo.count_bytes()
             + self.model.get().and_then(Option::as_ref).map_or(0, ModelQuery::count_bytes)
             + self.vectors.get().and_then(Option::as_ref).map_or(0, VectorQuery::count_bytes)
     }
+}
+
+/// Returns a positive score with the source and the signal of `label`.
+fn attach_score(label: &SourceScore, score: f32) -> Option<SourceScore> {
+    (score > 0.0).then_some(SourceScore { score, ..*label })
 }
 
 /// The scores of all rows by one part, for one set of seeds.
@@ -48,6 +59,13 @@ trait RowScores {
 
     /// Returns the score of a row, from 0 to about 1.
     fn score(&self, row: RowId) -> f32;
+
+    /// Writes the scores of a batch of rows into their cells.
+    fn score_rows(&self, label: &SourceScore, rows: &[RowId], cells: &mut [ScoreCell]) {
+        for (row, cell) in rows.iter().zip(cells) {
+            cell.fill_with(|| attach_score(label, self.score(*row)));
+        }
+    }
 
     /// Returns the seed that speaks most for a row.
     fn explanation_item(&self, row: RowId) -> Option<RowId>;
@@ -92,6 +110,8 @@ pub(super) struct FitSource<'a> {
     has_word_parts: bool,
     /// The scores. They are computed once it is known which rows may be shown.
     scores: OnceCell<Option<Box<dyn RowScores + 'a>>>,
+    /// The lowest score of the first search.
+    lowest_score: OnceCell<Option<f32>>,
 }
 
 impl<'a> FitSource<'a> {
@@ -110,6 +130,7 @@ impl<'a> FitSource<'a> {
             only_reorders,
             has_word_parts: false,
             scores: OnceCell::new(),
+            lowest_score: OnceCell::new(),
         }
     }
 
@@ -126,8 +147,14 @@ impl<'a> FitSource<'a> {
         let texts = evidence.catalog.texts();
         let shown = |row| filter.allows(row);
         Some(match self.kind.part {
-            BlendPart::Model => Box::new(ModelScores::new(evidence, seeds, bounds)?),
-            BlendPart::Vectors => Box::new(VectorScores::new(evidence.catalog, seeds, bounds)?),
+            BlendPart::Model => self.memoize_scores(
+                Box::new(ModelScores::new(evidence, seeds, bounds)?),
+                &seeds.sums.model_memo,
+            ),
+            BlendPart::Vectors => self.memoize_scores(
+                Box::new(VectorScores::new(evidence.catalog, seeds, bounds)?),
+                &seeds.sums.vectors_memo,
+            ),
             BlendPart::Texts => {
                 let sums =
                     seeds.sums.texts.get_or_init(|| texts.sum_history(seeds.weighted_rows()));
@@ -145,11 +172,24 @@ impl<'a> FitSource<'a> {
         })
     }
 
-    fn source_score(&self, score: f32) -> SourceScore {
+    /// Only the seeds of a profile outlast their request.
+    fn memoize_scores(
+        &self,
+        inner: Box<dyn RowScores + 'a>,
+        memo: &'a ScoreMemo,
+    ) -> Box<dyn RowScores + 'a> {
+        if self.seeds.occasion == Occasion::Profile {
+            Box::new(MemoizedScores { inner, memo })
+        } else {
+            inner
+        }
+    }
+
+    fn build_label(&self) -> SourceScore {
         SourceScore {
             source: self.kind.name,
             signal: Some(self.seeds.signal),
-            score,
+            score: 0.0,
             explanation_item: None,
         }
     }
@@ -179,12 +219,27 @@ impl CandidateSource for FitSource<'_> {
         };
         let rows = scores.find_best(wanted, filter);
         let rows = rows.map_err(|reason| SourceError { source_name: self.kind.name, reason })?;
-        Ok(rows.into_iter().filter_map(|row| Some((row, self.score(row)?))).collect())
+        let mut found = Vec::with_capacity(rows.len());
+        found.extend(rows.into_iter().filter_map(|row| Some((row, self.score(row)?))));
+        self.lowest_score.get_or_init(|| found.iter().map(|(_, own)| own.score).reduce(f32::min));
+        Ok(found)
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {
-        let score = self.scores.get()?.as_ref()?.score(row);
-        (score > 0.0).then(|| self.source_score(score))
+        attach_score(&self.build_label(), self.scores.get()?.as_ref()?.score(row))
+    }
+
+    fn score_rows(&self, rows: &[RowId], cells: &mut [ScoreCell]) {
+        if let Some(Some(scores)) = self.scores.get() {
+            scores.score_rows(&self.build_label(), rows, cells);
+        }
+    }
+
+    /// Vectors and texts are expensive. A row that their search has not found seldom beats one that it has.
+    fn score_bound(&self) -> Option<f32> {
+        use BlendPart::*;
+        let is_expensive = matches!(self.kind.part, Model | Vectors | Texts | RecentTexts);
+        if is_expensive { *self.lowest_score.get()? } else { None }
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {

@@ -1,13 +1,11 @@
 //! Scores by vectors: those that the model learned, and those that items came with.
 
 use std::cell::OnceCell;
-use std::collections::HashMap;
 
 use bailiwick_ann::VectorSpace;
 use bailiwick_core::math::{add_scaled, dot, normalize_vector};
 use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowFilter, RowId};
 use bailiwick_learning::{PooledHistory, SimilarityScorer};
-use parking_lot::Mutex;
 
 use super::RowScores;
 use super::search::{IndexSearch, KeptHits, SearchBounds};
@@ -19,8 +17,6 @@ use crate::recommend::seeds::SeedItems;
 /// The most seeds that may explain a candidate: by the items' own vectors, and by the model's longer ones.
 const EXPLAINING_SEEDS_MAX: usize = 50;
 const EXPLAINING_PAIRS_MAX: usize = 4;
-/// The most scores by the model that a set of seeds keeps. Each takes fifty products of vectors.
-const KEPT_SCORES_MAX: usize = 1500;
 
 /// The seeds in the model's vectors.
 pub(super) struct ModelQuery {
@@ -28,7 +24,6 @@ pub(super) struct ModelQuery {
     /// The seeds with their weights, ascending by row.
     seeds: Vec<(RowId, f32)>,
     hits: KeptHits,
-    scores: Mutex<HashMap<RowId, f32>>,
 }
 
 impl ModelQuery {
@@ -38,13 +33,13 @@ impl ModelQuery {
         let pooled = SimilarityScorer::from_history(model.embeddings(), taken)?.into_pooled();
         let mut seeds = Vec::from_iter(seeds.weighted_rows());
         seeds.sort_unstable_by_key(|(row, _)| *row);
-        let scores = Mutex::new(HashMap::with_capacity(KEPT_SCORES_MAX));
-        Some(Self { pooled, seeds, hits: KeptHits::default(), scores })
+        Some(Self { pooled, seeds, hits: KeptHits::default() })
     }
 
     pub(super) fn count_bytes(&self) -> usize {
-        let pairs = self.seeds.capacity() + 2 * KEPT_SCORES_MAX;
-        self.pooled.count_bytes() + pairs * size_of::<(RowId, f32)>() + KeptHits::BYTES_MAX
+        self.pooled.count_bytes()
+            + self.seeds.capacity() * size_of::<(RowId, f32)>()
+            + KeptHits::BYTES_MAX
     }
 }
 
@@ -102,12 +97,7 @@ impl RowScores for ModelScores<'_> {
     }
 
     fn score(&self, row: RowId) -> f32 {
-        let Some(number) = self.evidence.model_number(row) else { return 0.0 };
-        let mut kept = self.query.scores.lock();
-        if kept.len() >= KEPT_SCORES_MAX {
-            kept.clear();
-        }
-        *kept.entry(row).or_insert_with(|| self.scorer.score(number))
+        self.evidence.model_number(row).map_or(0.0, |number| self.scorer.score(number))
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {

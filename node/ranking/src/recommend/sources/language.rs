@@ -96,6 +96,11 @@ impl CandidateSource for LanguageSource<'_> {
         Some(SourceScore { score: own.score * self.weigh_row(row), ..own })
     }
 
+    /// The search may have dropped the best item in another language.
+    fn score_bound(&self) -> Option<f32> {
+        Some(self.inner.score_bound()?.max(OTHER_LANGUAGE_SHARE))
+    }
+
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
         self.inner.explanation_item(row)
     }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
-    CandidateSource, ItemLookup, RowFilter, RowId, SourceError, SourceScore,
+    CandidateSource, ItemLookup, RowFilter, RowId, RowSet, SourceError, SourceScore,
 };
 
 use super::history::InterestProfile;
@@ -283,12 +283,11 @@ impl CandidateSource for EditorialSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let ranked = |row: &RowId| {
-            self.catalog.metadata(*row).is_some_and(|metadata| metadata.editorial_rank.is_some())
-        };
         let mut rows = Vec::from_iter(filter.select(self.catalog.editorial_rows()).take(wanted));
         let chosen_count = rows.len();
-        let newest = newest_passing(self.catalog, self.passing).filter(|row| !ranked(row));
+        let chosen = RowSet::from_iter(rows.iter().copied());
+        let newest =
+            newest_passing(self.catalog, self.passing).filter(|row| !chosen.contains(*row));
         rows.extend(filter.select(newest).take(wanted - chosen_count));
         let mut found = score_by_rank(source_table::EDITORIAL, None, rows.into_iter(), wanted);
         for (_, score) in found.iter_mut().skip(chosen_count) {

@@ -1,0 +1,149 @@
+//! The slates that equal requests without a history share.
+//!
+//! A shared slate is ranked without `exclude`, and serves each request that excludes none of its items. The first request
+//! takes the same way as later ones, so no answer shows whether another visitor has asked. The slates belong to one
+//! release of popular items in one revision of the catalog, so a changed item, row, model or list ends them.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::policy::{
+    AlgorithmVariant, CountFloors, OriginQuotas, Ratio, Signal, SignalSet,
+};
+use bailiwick_core::ranking::{ItemLookup as _, PinnedRow, RankingResult, SlateObjectives};
+use bailiwick_proto::validate::{RecommendQuery, RowBoost};
+use parking_lot::Mutex;
+
+use super::row::RequestedRow;
+use super::{HistoryDisclosure, RecommendationInput, UserHistory, items_to_rows};
+use crate::catalog::CatalogView;
+
+/// The most slates that are kept. The oldest one makes room.
+const SLATES_MAX: usize = 64;
+/// The longest life of a slate. An item whose time of publication comes waits this long at most.
+const SLATE_LIFE_MS: i64 = 1000;
+
+/// All inputs of a shared slate, besides the catalog, the popular items and the time.
+#[derive(PartialEq)]
+struct SlateBasis {
+    query: RecommendQuery,
+    variant: AlgorithmVariant,
+    granted_signals: SignalSet,
+    diversity_floor: f32,
+    origin_quotas: OriginQuotas,
+    floors: CountFloors,
+    location: Jurisdiction,
+    age_min: u8,
+    disclosure: HistoryDisclosure,
+    objectives: SlateObjectives,
+    pins: Vec<PinnedRow>,
+    boosts: Vec<RowBoost>,
+}
+
+impl SlateBasis {
+    /// Returns `None` if the slate depends on a person's items or words, or on chance.
+    fn from_request(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> Option<Self> {
+        // The pattern names all fields, so that a new one can't be forgotten.
+        let RecommendationInput {
+            decision,
+            floors,
+            query,
+            now: _,
+            location,
+            age_min,
+            history,
+            disclosure,
+            shown,
+            popular: _,
+            objectives,
+            exploration_share_max,
+            rng: _,
+        } = *request;
+        let is_shared = **history == UserHistory::default()
+            && decision.granted_signals.contains(Signal::Aggregate)
+            && query.session.is_empty()
+            && query.item.is_none()
+            && query.items.is_empty()
+            && query.words.is_none()
+            && query.candidates.is_none()
+            && shown.len() == 0
+            && exploration_share_max == Ratio::ZERO;
+        if !is_shared {
+            return None;
+        }
+        let row = RequestedRow::resolve(request, catalog);
+        Some(Self {
+            query: RecommendQuery {
+                exclude: BTreeSet::new(),
+                page: None,
+                revision: None,
+                receipt: None,
+                ..query.clone()
+            },
+            variant: decision.variant,
+            granted_signals: decision.granted_signals,
+            diversity_floor: decision.diversity_floor(),
+            origin_quotas: decision.local_share(),
+            floors,
+            location: location.clone(),
+            age_min,
+            disclosure,
+            objectives,
+            pins: row.list_pins(request, catalog),
+            boosts: row.boosts.into_iter().cloned().collect(),
+        })
+    }
+}
+
+struct SharedSlate {
+    basis: SlateBasis,
+    ranked_at: UnixMillis,
+    expires_at: UnixMillis,
+    ranking: RankingResult,
+}
+
+/// The shared slates, the newest first.
+#[derive(Default)]
+pub(super) struct SharedSlates(Mutex<VecDeque<Arc<SharedSlate>>>);
+
+impl SharedSlates {
+    fn find_slate(&self, basis: &SlateBasis, now: UnixMillis) -> Option<Arc<SharedSlate>> {
+        let is_current = |slate: &SharedSlate| (slate.ranked_at..slate.expires_at).contains(&now);
+        self.0.lock().iter().find(|slate| is_current(slate) && slate.basis == *basis).cloned()
+    }
+
+    fn insert_slate(&self, slate: SharedSlate) -> Arc<SharedSlate> {
+        let slate = Arc::new(slate);
+        let mut slates = self.0.lock();
+        slates.truncate(SLATES_MAX - 1);
+        slates.push_front(Arc::clone(&slate));
+        slate
+    }
+}
+
+/// Returns the shared slate of a request, which it ranks if none is kept. `None` if the request needs its own.
+pub(super) fn find_shared_slate(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    rank: &dyn Fn(&RecommendationInput<'_>) -> RankingResult,
+) -> Option<RankingResult> {
+    let basis = SlateBasis::from_request(request, catalog)?;
+    let popular = request.popular.find_rows(catalog);
+    let slate = popular.slates.find_slate(&basis, request.now).unwrap_or_else(|| {
+        let ranking = rank(&RecommendationInput { query: &basis.query, ..*request });
+        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
+        let expires_at = ends.fold(request.now.plus_ms(SLATE_LIFE_MS), Ord::min);
+        popular.slates.insert_slate(SharedSlate {
+            basis,
+            ranked_at: request.now,
+            expires_at,
+            ranking,
+        })
+    });
+    let ranking = &slate.ranking;
+    let excluded = items_to_rows(catalog, &request.query.exclude);
+    let can_lose_next_page = ranking.has_more && excluded.len() >= ranking.spare_count.max(1);
+    let has_excluded_item = ranking.items.iter().any(|item| excluded.contains(&item.row));
+    (!can_lose_next_page && !has_excluded_item).then(|| ranking.clone())
+}
