@@ -27,7 +27,7 @@ mod values;
 
 pub use columns::{ColumnChoice, ColumnRole, FileContent, Interpretation};
 pub use error::ReadError;
-pub use events::{EventFile, EventOptions, EventRow, RatingScale};
+pub use events::{EventFile, EventOptions, EventRow, FormerIdentity, RatingScale};
 pub use feed::{FeedError, FeedLimits};
 pub use formats::{FilePreview, RemoteFile, SmallTable};
 pub use items::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE, SkuRow, VariantIndex};

@@ -22,8 +22,10 @@ impl CallVersion {
     pub const FIFTH: Self = Self(5);
     /// A row has an experiment.
     pub const SIXTH: Self = Self(6);
+    /// An imported event has a former identity.
+    pub const SEVENTH: Self = Self(7);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::SIXTH;
+    pub const NEWEST: Self = Self::SEVENTH;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

@@ -103,6 +103,12 @@ pub(crate) struct EventArgs {
     /// Person of a file that names none, such as an answer of GET /v1/me/export.
     #[arg(long, value_name = "SUB")]
     pub(super) person: Option<String>,
+    /// Name of the file's shop, if several shops use the same order numbers. Order 1001 becomes NAME:1001.
+    #[arg(long, value_name = "NAME", value_parser = parse_shop)]
+    pub(super) shop: Option<String>,
+    /// Write the e-mail addresses that name people in lower case. This joins those that differ only in capitals.
+    #[arg(long)]
+    pub(super) lowercase_emails: bool,
     /// Currency of prices that name none, for example EUR.
     #[arg(long, value_name = "CODE", value_parser = parse_currency_code)]
     pub(super) currency: Option<&'static str>,
@@ -152,6 +158,14 @@ fn parse_encoding(label: &str) -> Result<&'static Encoding, &'static str> {
 
 fn parse_home(text: &str) -> Result<String, &'static str> {
     place_to_code(text, None).ok_or("write a code such as DE or US-CA")
+}
+
+fn parse_shop(text: &str) -> Result<String, &'static str> {
+    let name = text.trim();
+    if !(1..=64).contains(&name.len()) || name.contains(|c: char| c == ':' || c.is_control()) {
+        return Err("write a name of 1 to 64 bytes without a colon, such as outlet");
+    }
+    Ok(name.to_owned())
 }
 
 fn parse_currency_code(text: &str) -> Result<&'static str, &'static str> {

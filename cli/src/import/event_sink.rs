@@ -98,7 +98,8 @@ impl EventSink {
         events
             .chunk_by_mut(|(_, a), (_, b)| name_buyer(a) == name_buyer(b))
             .for_each(spread_strictest);
-        part_shared_orders(&mut events);
+        part_shared_orders(&mut events, |event| event.order.as_mut());
+        part_shared_orders(&mut events, |event| event.former.as_mut()?.order.as_mut());
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {
@@ -180,18 +181,22 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
 
 /// Makes the numbers unique that several people have, as in a file that counts each customer's orders from 1. The cluster
 /// would take them for one order.
-fn part_shared_orders(events: &mut [NumberedEvent]) {
+fn part_shared_orders(
+    events: &mut [NumberedEvent],
+    select_number: fn(&mut v1::ImportedEvent) -> Option<&mut String>,
+) {
     let mut first_people = HashMap::new();
     let mut shared = HashSet::new();
-    for (_, event) in events.iter().filter(|(_, event)| !event.person.is_empty()) {
-        let Some(order) = &event.order else { continue };
-        if *first_people.entry(order).or_insert(&event.person) != &event.person {
-            shared.insert(order.clone());
+    for (_, event) in events.iter_mut().filter(|(_, event)| !event.person.is_empty()) {
+        let Some(order) = select_number(event).cloned() else { continue };
+        if *first_people.entry(order.clone()).or_insert(&event.person) != &event.person {
+            shared.insert(order);
         }
     }
     for (_, event) in events {
-        if let Some(order) = event.order.as_mut().filter(|order| shared.contains(*order)) {
-            let hash = Sha256::digest(format!("{order}\0{}", event.person));
+        let person = event.person.clone();
+        if let Some(order) = select_number(event).filter(|order| shared.contains(*order)) {
+            let hash = Sha256::digest(format!("{order}\0{person}"));
             *order = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
         }
     }
@@ -248,6 +253,9 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
     let event = v1::ImportedEvent {
         of: None,
         event: None,
+        former: row
+            .former
+            .map(|former| v1::FormerIdentity { ids: former.ids, order: former.order }),
         person,
         home,
         age_band,

@@ -53,6 +53,8 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
         scale: args.scale,
         person: args.person.clone(),
         currency: args.currency,
+        shop: args.shop.clone(),
+        lowers_addresses: args.lowercase_emails,
         variants,
         is_literal: false,
         gives_unowned: true,

@@ -3,15 +3,19 @@
 mod headerless;
 mod lookalikes;
 mod names;
+mod order_number;
 mod rivals;
 mod role;
+mod translated_roles;
 mod translation;
 mod vocabulary;
 
 pub(crate) use lookalikes::is_like_limit;
 pub(crate) use names::{count_known_names, fold_name, is_list_of_events, translate_leaf};
 pub use role::{ColumnChoice, ColumnRole, FileContent};
-pub(crate) use translation::{translate_availability, translate_item_name, translate_name};
+pub(crate) use translation::{
+    name_to_english, translate_availability, translate_item_name, translate_name,
+};
 pub(crate) use vocabulary::{
     AGE_LIMITS, COLORS, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES, VAGUE_TOTALS,
 };
@@ -39,7 +43,7 @@ pub struct Interpretation {
 }
 
 /// The columns of each role. Of several, the first with a value counts.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct ColumnMap(BTreeMap<ColumnRole, Vec<usize>>);
 
 impl ColumnMap {
@@ -156,6 +160,13 @@ impl ColumnMap {
     pub(crate) fn reassign_column(&mut self, column: usize, role: ColumnRole) {
         self.0.values_mut().for_each(|columns| columns.retain(|own| *own != column));
         self.0.insert(role, vec![column]);
+    }
+
+    /// Adds a free column to a role, for the rows in which its other columns are blank.
+    pub(crate) fn add_fallback(&mut self, role: ColumnRole, column: usize) {
+        if !self.is_used(column) {
+            self.0.entry(role).or_default().push(column);
+        }
     }
 
     pub(crate) fn remove_role(&mut self, role: ColumnRole) {

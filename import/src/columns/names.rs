@@ -2,7 +2,7 @@
 
 use csv::StringRecord;
 
-use super::translation::find_translation;
+use super::translation::{find_translation, translate_name};
 use super::vocabulary::{
     CONTAINERS, EVENT_LISTS, EVENT_NAMES, ITEM_NAMES, ITEM_PARTS, ITEMS, LINKS, NamePattern,
     VALUE_FIELDS, Vocabulary,
@@ -150,6 +150,7 @@ pub(crate) fn count_known_names(
     let is_known = |cell: &&str| {
         let name = ColumnName::new(cell, content);
         choices.iter().any(|choice| choice.column.eq_ignore_ascii_case(cell))
+            || (content == FileContent::Events && translate_name(cell, content).is_some())
             || select_vocabulary(content)
                 .iter()
                 .any(|(_, patterns)| name.find_rank(patterns).is_some())

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::ColumnRole::*;
+use super::ColumnRole::{self, *};
 use super::names::ColumnName;
-use super::vocabulary::EVENT_NAMES;
+use super::vocabulary::{EVENT_NAMES, NamePattern};
 use super::{ColumnMap, FileContent, VAGUE_TOTALS, fold_name};
 use crate::formats::{ColumnNaming, Table};
 use crate::values::kind::parse_action;
@@ -15,6 +15,22 @@ use crate::{ReadError, ReadOptions};
 const WEAK_PEOPLE: &str = "visitor client profile contact account distinct token external";
 /// Parts of the names of ids that stand for the buyer.
 const BUYERS: &str = "cust buyer shopper kunde klant";
+
+/// The names of an analytics tool's own ids of people, each with those of the ids that it got from the app.
+const TOOL_IDS: [(&str, &str); 3] = [
+    ("person personid personuuid", "distinctid"),
+    ("profileid", "externalid profileexternalid"),
+    ("userid", "externaluserid"),
+];
+
+/// Returns the column with the app's ids of people, if the column `name` has those of a tool.
+fn find_app_ids(table: &Table, name: &str) -> Option<usize> {
+    let (_, app_names) = TOOL_IDS.iter().find(|(own, _)| has_word(own, &fold_text(name)))?;
+    (0..table.names.len()).find(|column| {
+        ColumnName::new(table.column_name(*column), FileContent::Events).is_one_of(app_names)
+            && table.sample_values(*column).next().is_some()
+    })
+}
 
 /// Returns the values of two columns in the first rows.
 fn list_pairs(
@@ -28,7 +44,7 @@ fn list_pairs(
 }
 
 /// Returns how often a value of `key` repeats, or `None` if one has several values of `column`.
-fn count_agreeing_repeats(table: &Table, key: usize, column: usize) -> Option<usize> {
+pub(super) fn count_agreeing_repeats(table: &Table, key: usize, column: usize) -> Option<usize> {
     let mut values = BTreeMap::new();
     let mut rows = 0;
     for (key, value) in list_pairs(table, key, column).filter_map(|(key, value)| key.zip(value)) {
@@ -40,7 +56,12 @@ fn count_agreeing_repeats(table: &Table, key: usize, column: usize) -> Option<us
     Some(rows - values.len())
 }
 
-fn has_part(parts: &str, name: &str) -> bool {
+/// Returns the names of a role in files of events.
+pub(super) fn find_patterns(role: ColumnRole) -> &'static [NamePattern] {
+    EVENT_NAMES.iter().find(|(own, _)| *own == role).map_or(&[], |(_, patterns)| patterns)
+}
+
+pub(super) fn has_part(parts: &str, name: &str) -> bool {
     let name = fold_text(name);
     parts.split(' ').any(|part| name.contains(part))
 }
@@ -58,6 +79,14 @@ impl ColumnMap {
         }
         let Some(&first) = self.columns_of(Person).first() else { return Ok(()) };
         let name = table.column_name(first);
+        if let Some(column) = find_app_ids(table, name) {
+            notes.push(format!(
+        "`{name}` is the exporting tool's own id, so `{}` names the person. Release 0.4 read `{name}`: for a file that it has imported, add --column person={name}.",
+        table.column_name(column)
+    ));
+            self.reassign_column(column, Person);
+            return Ok(());
+        }
         let rivals = self.list_rival_people(table);
         let buyer = rivals.iter().copied().find(|rival| {
             let own = table.column_name(*rival);
@@ -97,8 +126,7 @@ impl ColumnMap {
 
     /// Returns the free columns that have values and a name for people, the most usual name first.
     fn list_rival_people(&self, table: &Table) -> Vec<usize> {
-        let patterns =
-            EVENT_NAMES.iter().find(|(role, _)| *role == Person).map_or(&[][..], |own| own.1);
+        let patterns = find_patterns(Person);
         let rank = |(column, name): (usize, &str)| {
             let rank = ColumnName::new(name, FileContent::Events).find_rank(patterns)?;
             let is_free = !self.is_used(column) && !has_part(WEAK_PEOPLE, name);

@@ -72,15 +72,19 @@ pub(super) fn find_translation(folded: &str, content: FileContent) -> Option<Str
 }
 
 /// Returns a column's folded name, in English if a language has it.
-pub(crate) fn translate_name(name: &str, content: FileContent) -> String {
-    let stem = fold_name(name);
-    find_translation(&fold_text(name), content)
-        .or_else(|| find_translation(&stem, content))
-        .unwrap_or(stem)
+pub(crate) fn translate_item_name(name: &str) -> String {
+    translate_name(name, FileContent::Items).unwrap_or_else(|| fold_name(name))
 }
 
-pub(crate) fn translate_item_name(name: &str) -> String {
-    translate_name(name, FileContent::Items)
+/// Returns the English name of a column of events, or the name as it is written.
+pub(crate) fn name_to_english(name: &str) -> String {
+    translate_name(name, FileContent::Events).unwrap_or_else(|| name.to_owned())
+}
+
+/// Returns the folded English name of a column, if a language has it.
+pub(crate) fn translate_name(name: &str, content: FileContent) -> Option<String> {
+    find_translation(&fold_text(name), content)
+        .or_else(|| find_translation(&fold_name(name), content))
 }
 
 /// Returns the English form of a value such as `在庫切れ`, or else the value.

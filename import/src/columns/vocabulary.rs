@@ -36,6 +36,8 @@ const ITEM_CODES: &str = "sku lineitemsku variantsku itemsku productsku sellersk
 const ORDERS: &str = "order invoice transaction purchase receipt sale bestell bestellung auftrags rechnungs beleg \
     commande facture achat pedido factura compra ordine bestel zamowienia objednavky siparis заказа 订单 注文 주문 \
     ordered purchased bought bestellt kauf verkaufs amazonorder";
+const SHOPS: &str = "store shop subshop storeview storefront website site saleschannel marketplace branch \
+    purchasepoint filiale mandant verkaufskanal boutique magasin tienda negozio loja winkel sklep магазин 店铺 店舗";
 const TIMES: &str =
     "timestamp datetime date datum fecha data дата time zeit ts at on am 时间 日期 日時 日";
 const COUNTRIES: &str = "countrycode country land pays pais paese kraj ulke страна 国家 国";
@@ -107,6 +109,7 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
             Exact("variantid objectid objectids targetentityid"),
             Exact(ITEMS),
             Exact("items products"),
+            Exact("spotifytrackuri trackuri spotifyepisodeuri"),
         ],
     ),
     (
@@ -158,6 +161,7 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
     (
         Title,
         &[
+            Exact("mastermetadatatrackname"),
             Pair(ITEMS, NAMES),
             Exact(TITLES),
             Pair(ITEMS, DESCRIPTIONS),
@@ -190,6 +194,25 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
         &[Exact(
             "cancelledat canceledat cancelled canceled iscancelled iscanceled storniert returned isreturned refunded",
         )],
+    ),
+    (Shop, &[Pair(SHOPS, IDS), Pair(SHOPS, NAMES), Pair(SHOPS, "url domain"), Exact(SHOPS)]),
+    (
+        Incognito,
+        &[
+            Pair("incognito private", "mode session listening play"),
+            Exact("incognito isincognito private isprivate isprivatesession"),
+        ],
+    ),
+    (
+        Skipped,
+        &[Exact("skipped isskipped wasskipped skip isskip reasonend endreasontype endreason")],
+    ),
+    (
+        PlayTime,
+        &[
+            Pair("played listened watched playduration", "ms milliseconds sec secs seconds"),
+            Exact("playduration"),
+        ],
     ),
     (Clicked, &[Exact("clicked click isclick clk label")]),
     (Home, &[Exact("home jurisdiction"), Pair(ADDRESSES, COUNTRIES), Exact(COUNTRIES)]),

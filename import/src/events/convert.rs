@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use csv::StringRecord;
-use sha2::{Digest as _, Sha256};
 
+use super::identity::{EventSource, read_order_number};
 use super::money::LineAmount;
+use super::plays::check_play;
 use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
 use crate::formats::LIST_SEPARATOR;
-use crate::values::id::{is_formatted_id, strip_zero_fraction, unwrap_id};
+use crate::values::id::{is_formatted_id, unwrap_id};
 use crate::values::kind::RowAction;
 use crate::values::number::{is_positive_count, parse_rating};
 use crate::values::text::{fold_text, present_value, to_plain_text};
@@ -23,7 +24,7 @@ const UNKNOWN_AGE: &str = "the age is not understood; write years, or a band suc
 const UNKNOWN_CONSENT: &str =
     "the consent is not understood; write none, granted, refused, withdrawn or parental";
 /// The facts that shops write only into the first row of an order.
-const ORDER_ROLES: [ColumnRole; 7] = [Person, Time, Home, Region, Age, Consent, Currency];
+const ORDER_ROLES: [ColumnRole; 8] = [Shop, Person, Time, Home, Region, Age, Consent, Currency];
 
 pub(super) struct EventConverter<'a> {
     file: &'a EventFile,
@@ -65,13 +66,15 @@ impl<'a> EventConverter<'a> {
         }
         let is_unowned =
             matches!(action, Some(RowAction::Event("purchase"))) && self.is_unowned_order(cells);
-        let person = if is_unowned { "" } else { self.read_person(cells)? }.to_owned();
+        let person = if is_unowned { "" } else { self.read_person(cells)? };
+        let person = layout.options.spell_person(person);
         let items = items
             .ok_or("no item id")?
             .split(LIST_SEPARATOR)
             .map(|item| layout.item_ids.parse_id(Some(item.trim())));
         let items = items.collect::<Result<Vec<_>, _>>()?;
         let kind = self.check_action(action, cells)?;
+        check_play(&layout.columns, kind, cells)?;
         let undone_state = self.check_order(kind, cells)?;
         let at = self.read_time(cells)?;
         let parse = |role, parse: fn(&str) -> Option<&'static str>, problem: &'static str| {
@@ -110,15 +113,17 @@ impl<'a> EventConverter<'a> {
                 price: amount.price,
                 quantity: amount.quantity,
                 currency: amount.currency,
-                order: (kind == "purchase" && !self.order.id.is_empty())
-                    .then(|| name_order(&self.order.id)),
+                order: None,
+                former: None,
                 home: text(Home),
                 region: text(Region),
                 age_band,
                 consent,
                 undone_state,
             };
-            EventRow { id: self.derive_id(&event, written, cells), ..event }
+            let source =
+                EventSource { cells, written_item: written, shop: self.read_value(cells, Shop) };
+            self.file.identify_event(event, &source)
         };
         Ok(items.into_iter().map(build).collect())
     }
@@ -156,6 +161,9 @@ impl<'a> EventConverter<'a> {
         if !has_time && layout.columns.has_role(Time) {
             self.remarks.add_row(line, "no time, so the time of the import counts");
         }
+        if layout.has_late_numbers && self.order.id.is_empty() {
+            self.remarks.add_row(line, "no number of a payment or invoice yet, so the order can count again later; name its own number with --column order=NAME");
+        }
         if person.is_empty() {
             self.remarks.add_row(line, "an order without a customer, which is only counted");
         }
@@ -182,14 +190,20 @@ impl<'a> EventConverter<'a> {
     }
 
     fn follow_order(&mut self, cells: &StringRecord) {
-        let value = |role| self.file.layout.columns.read_value(cells, role);
+        let layout = &self.file.layout;
+        let value = |role| layout.columns.read_value(cells, role);
         // One person's consent must never pass to another, even if their orders have the same number.
         let is_same_person = value(Person).is_none_or(|person| {
-            self.order.values.get(&Person).is_some_and(|first| first == person)
+            self.order.values.get(&Person).is_some_and(|first| {
+                first == person
+                    || layout.options.spell_person(first) == layout.options.spell_person(person)
+            })
         });
-        match value(Order).and_then(unwrap_id).filter(|id| *id != "0") {
+        let is_same_shop = value(Shop)
+            .is_none_or(|shop| self.order.values.get(&Shop).is_some_and(|first| first == shop));
+        match read_order_number(&layout.columns, cells) {
             None => self.order = OrderHead::default(),
-            Some(id) if id == self.order.id && is_same_person => {}
+            Some(id) if id == self.order.id && is_same_person && is_same_shop => {}
             Some(id) => {
                 let values = ORDER_ROLES
                     .into_iter()
@@ -244,7 +258,7 @@ impl<'a> EventConverter<'a> {
         let cell = self.read_value(cells, Person).or(own).or(layout.options.person.as_deref());
         match layout.person_ids.parse_id(cell)? {
             "0" if layout.has_guest_zero => Err("no person id: customer 0 is a guest".to_owned()),
-            person if person.starts_with("$device:") => {
+            person if person.starts_with("$device:") || layout.is_unidentified(cells) => {
                 Err("no person id, only that of a browser".to_owned())
             }
             person => Ok(person),
@@ -314,46 +328,6 @@ impl<'a> EventConverter<'a> {
             time => Ok(Some(time.to_string())),
         }
     }
-
-    /// Hashes what happened. The line is no part of it, so a later export of the same events adds nothing.
-    fn derive_id(&self, event: &EventRow, written_item: &str, cells: &StringRecord) -> String {
-        let own_id = self.read_value(cells, EventId);
-        if let Some(id) = own_id
-            && self.file.layout.is_native
-        {
-            return id.to_owned();
-        }
-        let value = event.value.map(|value| value.to_string());
-        let mut hash = Sha256::new();
-        for part in [
-            Some(written_item),
-            Some(&event.item),
-            Some(event.kind),
-            value.as_deref(),
-            event.at.as_deref(),
-            // A data frame writes `17.0` in a column with gaps.
-            Some(strip_zero_fraction(&self.order.id).unwrap_or(&self.order.id)),
-            own_id,
-        ] {
-            hash.update(part.unwrap_or_default());
-            hash.update([0]);
-        }
-        shorten_id(hash)
-    }
-}
-
-/// Returns an order's number as an app would send it, or its hash if it is no valid id.
-fn name_order(number: &str) -> String {
-    match bailiwick_core::ids::EventId::new(number) {
-        Ok(_) => number.to_owned(),
-        Err(_) => shorten_id(Sha256::new_with_prefix(number)),
-    }
-}
-
-/// Turns a hash into an id. An id is unique for one person only, so 64 bits are enough.
-fn shorten_id(hash: Sha256) -> String {
-    let start = hash.finalize().iter().take(8).fold(0, |start, byte| start << 8 | u64::from(*byte));
-    format!("import-{start:016x}")
 }
 
 /// Returns whether a text may stand in a report. An address or an id in the wrong column may not.

@@ -1,19 +1,23 @@
 //! The decisions about a file of events that its header and its first rows allow.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use csv::StringRecord;
 
 use super::EventOptions;
+use super::plays::settle_plays;
 use crate::ColumnRole::{self, *};
 use crate::columns::{
     ColumnMap, FileContent, PLAY_HINTS, PURCHASE_HINTS, fold_name, has_fitting_values,
+    name_to_english,
 };
 use crate::formats::{ColumnNaming, Table};
 use crate::values::id::IdParser;
 use crate::values::kind::{RowAction, parse_action};
 use crate::values::text::{fold_text, has_word};
 use crate::values::time::{WrittenTime, parse_time};
+use crate::values::words::parse_flag;
 use crate::{ColumnChoice, ReadError, ReadOptions};
 
 const ITEM_ADVICE: &str = "name it with --column item=NAME, or take an export with one row for each ordered or viewed product, such as order lines or e-commerce actions";
@@ -26,6 +30,12 @@ const LOCATING_NAMES: &str = "amplitudeid insertid ipaddress ip visitip useripad
 /// The columns of a file of events, and the way to read them.
 pub(super) struct EventLayout {
     pub(super) columns: ColumnMap,
+    /// The columns as release 0.4 read them, if its order or time differs.
+    pub(super) former_columns: Option<ColumnMap>,
+    /// Whether an earlier import may have seen an order before it had the number of its payment or invoice.
+    pub(super) has_late_numbers: bool,
+    /// PostHog's flag that tells a user from a browser.
+    identified_column: Option<usize>,
     pub(super) options: EventOptions,
     pub(super) person_ids: IdParser,
     pub(super) item_ids: IdParser,
@@ -52,6 +62,8 @@ impl EventLayout {
             choices.push(ColumnChoice { role: Rating, column: "value".to_owned() });
         }
         let mut columns = ColumnMap::recognize(table, FileContent::Events, &choices)?;
+        let mut former = columns.clone();
+        columns.add_translated_roles(table, read);
         columns.require_role(table, Item, ITEM_ADVICE)?;
         if options.person.is_none() {
             columns.require_role(table, Person, PERSON_ADVICE)?;
@@ -62,14 +74,20 @@ impl EventLayout {
         if options.kinds.iter().all(|choice| choice.name.is_none()) {
             columns.settle_kind(table, read, notes);
         }
+        columns.settle_order(table, read);
         columns.settle_amounts(table, read);
         let is_native = columns.name_of(table, Item) == "item"
             && columns.name_of(table, Kind) == "kind"
             && table.naming == ColumnNaming::Paths;
         add_unnamed_roles(table, is_native, &mut columns);
+        add_unnamed_roles(table, is_native, &mut former);
+        let is_changed = |role| former.columns_of(role) != columns.columns_of(role);
+        let has_former = former.has_role(Item) && (is_changed(Order) || is_changed(Time));
+        settle_shop(table, read, &options, &mut columns, notes);
         let (implied_kind, cause) = imply_kind(path, table, &columns);
         remove_false_roles(table, read, &options, implied_kind, &mut columns);
         remove_located_home(table, read, &mut columns, notes);
+        settle_plays(table, read, implied_kind, &mut columns);
         let has_kinds = options.has_common_kind() || columns.has_role(Kind);
         if !columns.has_role(Kind) && options.kinds.iter().any(|choice| choice.name.is_some()) {
             columns.require_role(table, Kind, "name it with --column kind=NAME")?;
@@ -98,10 +116,19 @@ impl EventLayout {
         let person_ids = parser(Person);
         let item_ids = parser(Item);
         notes.extend([person_ids, item_ids].into_iter().filter_map(IdParser::to_note));
-        let has_skus = fold_text(columns.name_of(table, Item)).contains("sku");
+        let has_skus = fold_text(&name_to_english(columns.name_of(table, Item))).contains("sku");
         let has_guest_zero = implied_kind == "purchase"
-            && fold_text(columns.name_of(table, Person)).contains("customer");
+            && fold_text(&name_to_english(columns.name_of(table, Person))).contains("customer");
         Ok(Self {
+            has_late_numbers: columns.has_role(Status)
+                && !columns.has_role(Kind)
+                && (former.has_late_numbers(table) || columns.has_late_numbers(table)),
+            former_columns: has_former.then_some(former),
+            identified_column: table
+                .names
+                .iter()
+                .position(|name| name.ends_with("$is_identified"))
+                .filter(|_| !read.is_chosen(Person)),
             columns,
             options,
             person_ids,
@@ -111,6 +138,11 @@ impl EventLayout {
             has_skus,
             has_guest_zero,
         })
+    }
+
+    /// Returns whether a row's person is a browser that has not logged in.
+    pub(super) fn is_unidentified(&self, cells: &StringRecord) -> bool {
+        self.identified_column.and_then(|column| parse_flag(cells.get(column)?)) == Some(false)
     }
 
     /// Returns a row's action, or `None` if it is unknown.
@@ -141,6 +173,33 @@ impl EventLayout {
         let time = parse_time(text).or_else(|| as_seconds().map(WrittenTime::Instant))?;
         self.columns.read_value(cells, Clock).map_or(Some(time), |clock| time.with_clock(clock))
     }
+}
+
+/// Warns of a column of shops. It is read only on request, since it changes the number of each order.
+fn settle_shop(
+    table: &Table,
+    read: &ReadOptions,
+    options: &EventOptions,
+    columns: &mut ColumnMap,
+    notes: &mut Vec<String>,
+) {
+    if options.shop.is_some() && !columns.has_role(Order) {
+        notes.push("No column has an order's number, so --shop has no effect.".to_owned());
+    }
+    if read.is_chosen(Shop) {
+        return;
+    }
+    let shops = BTreeSet::from_iter(
+        table.sample.iter().filter_map(|cells| columns.read_value(cells, Shop)),
+    );
+    let has_unnamed_shops = shops.len() > usize::from(options.shop.is_some());
+    if has_unnamed_shops && columns.has_role(Order) {
+        let name = columns.name_of(table, Shop);
+        notes.push(format!(
+            "`{name}` names a shop. If two shops use the same order number, the second order is taken for the first. Give each further shop's files a name with --shop, or add --column 'shop={name}'."
+        ));
+    }
+    columns.remove_role(Shop);
 }
 
 /// Adds the roles that a name alone does not tell.

@@ -1,12 +1,16 @@
 //! Files of events.
 
+mod addresses;
 mod convert;
 mod distinct;
+mod identity;
 mod layout;
 mod money;
+mod plays;
 mod scale;
 mod survey;
 
+pub use identity::FormerIdentity;
 pub use scale::RatingScale;
 
 use std::ops::ControlFlow;
@@ -36,6 +40,10 @@ pub struct EventOptions {
     pub person: Option<String>,
     /// The currency of prices that name none, as a code of ISO 4217.
     pub currency: Option<&'static str>,
+    /// The name that becomes part of each order's number.
+    pub shop: Option<String>,
+    /// Whether e-mail addresses that name people are put in lower case.
+    pub lowers_addresses: bool,
     /// The items that SKUs stand for.
     pub variants: VariantIndex,
     /// Whether the file was written for this program. Then ids and titles stay untouched, and any number is a time.
@@ -47,6 +55,11 @@ pub struct EventOptions {
 }
 
 impl EventOptions {
+    /// Returns a person's id as it is sent.
+    fn spell_person(&self, id: &str) -> String {
+        if self.lowers_addresses && id.contains('@') { id.to_lowercase() } else { id.to_owned() }
+    }
+
     fn has_common_kind(&self) -> bool {
         self.kinds.iter().any(|choice| choice.name.is_none())
     }
@@ -83,6 +96,9 @@ pub struct EventRow {
     /// The order's number, for a purchase that names one.
     #[serde(skip)]
     pub order: Option<String>,
+    /// The identity that an earlier import may have given to this event, if it differs.
+    #[serde(skip)]
+    pub former: Option<Box<FormerIdentity>>,
     /// The state that takes a purchase back, such as `refunded`.
     #[serde(skip)]
     pub undone_state: Option<&'static str>,

@@ -11,7 +11,7 @@ use crate::ColumnRole::*;
 use crate::columns::ColumnMap;
 use crate::formats::ColumnNaming;
 use crate::values::currency::{MILLI_CURRENCIES, find_currency};
-use crate::values::number::{parse_number, parse_price};
+use crate::values::number::{TYPED_MARK, parse_number, parse_price};
 use crate::values::text::has_word;
 
 const QUANTITY_MAX: f64 = limits::QUANTITY_MAX as f64;
@@ -70,6 +70,7 @@ impl OrderCurrencies {
 fn hash_order(columns: &ColumnMap, cells: &StringRecord) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     columns.read_value(cells, Order).filter(|order| *order != "0")?.hash(&mut hasher);
+    columns.read_value(cells, Shop).hash(&mut hasher);
     Some(hasher.finish())
 }
 
@@ -132,8 +133,11 @@ impl EventFile {
             .decide_currency(cells, order_currency)?
             .or_else(by_name)
             .or(self.layout.options.currency);
+        let mut raw_cells = columns.columns_of(role).iter().filter_map(|column| cells.get(*column));
+        let is_typed = raw_cells.any(|cell| cell.ends_with(TYPED_MARK));
         // Programs write no marks for thousands into JSON.
-        let has_three_decimals = currency.is_some_and(|code| has_word(MILLI_CURRENCIES, code))
+        let has_three_decimals = is_typed
+            || currency.is_some_and(|code| has_word(MILLI_CURRENCIES, code))
             || (self.table.naming == ColumnNaming::Paths && text.parse::<f64>().is_ok());
         let amount = if written.is_ambiguous && has_three_decimals {
             written.amount / 1000.0

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use csv::StringRecord;
 
+use super::addresses::AddressSurvey;
 use super::layout::EventLayout;
 use super::money::OrderCurrencies;
 use super::scale::ScaleSurvey;
 use crate::ColumnRole::*;
 use crate::values::date_survey::DateSurvey;
+use crate::values::id::unwrap_id;
 use crate::values::kind::RowAction;
 use crate::values::number::parse_rating;
 
@@ -23,7 +25,7 @@ pub(super) struct EventSurvey {
     pub(super) currencies: OrderCurrencies,
     pub(super) has_homes: bool,
     pub(super) has_ratings: bool,
-    has_addresses: bool,
+    addresses: AddressSurvey,
     /// The names in the file for each kind.
     actions: BTreeMap<&'static str, BTreeSet<String>>,
 }
@@ -31,12 +33,15 @@ pub(super) struct EventSurvey {
 impl EventSurvey {
     pub(super) fn add_row(&mut self, layout: &EventLayout, line: u64, cells: &StringRecord) {
         let value = |role| layout.columns.read_value(cells, role);
+        if let Some(address) = value(Person).filter(|id| id.contains('@')).and_then(unwrap_id) {
+            self.addresses.add_address(line, &layout.options.spell_person(address));
+        }
         self.has_homes |= value(Home).is_some();
         self.currencies.add_row(&layout.columns, cells);
         if value(Item).is_none() {
             return;
         }
-        self.has_addresses |= value(Person).is_some_and(|person| person.contains('@'));
+
         if let Some(time) = value(Time).and_then(|text| layout.parse_row_time(text, cells)) {
             self.dates.add_time(line, time);
         }
@@ -62,8 +67,6 @@ impl EventSurvey {
                 crate::formats::list_names(names.iter().map(String::as_str), ACTIONS_MAX)
             ));
         }
-        if self.has_addresses {
-            notes.push("People are named by e-mail address. An address is personal, and it must equal the `sub` in your app's tokens.".to_owned());
-        }
+        self.addresses.add_notes(notes);
     }
 }

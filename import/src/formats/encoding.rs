@@ -4,7 +4,7 @@ use encoding_rs::{Encoding, WINDOWS_1252};
 
 use super::input::InputFile;
 use crate::ReadError;
-use crate::columns::{FileContent, count_known_names, translate_name};
+use crate::columns::{FileContent, count_known_names, fold_name, translate_name};
 use crate::text::TextLine;
 
 const CANDIDATES: &str = "shift_jis euc-jp gbk big5 euc-kr windows-1251 koi8-r windows-1250 iso-8859-2 windows-1253 \
@@ -33,7 +33,9 @@ pub(super) fn check_encoding(
     let count_known = |encoding: &'static Encoding| {
         let counts = lines.iter().take(HEADER_LINES).map(|line| {
             let text = encoding.decode_without_bom_handling(line).0;
-            let names = text.split([',', ';', '\t', '|']).map(|name| translate_name(name, content));
+            let names = text
+                .split([',', ';', '\t', '|'])
+                .map(|name| translate_name(name, content).unwrap_or_else(|| fold_name(name)));
             count_known_names(&names.collect(), content, &[])
         });
         counts.max().unwrap_or_default()

@@ -2,6 +2,7 @@
 
 mod feeds;
 mod formats;
+mod identities;
 mod item_limits;
 mod languages;
 mod limits;
@@ -47,6 +48,9 @@ fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary),
             "kind" => options.kinds.push(value.parse().unwrap()),
             "scale" => options.scale = value.parse().ok(),
             "person" => options.person = Some(value.to_owned()),
+            "shop" => options.shop = Some(value.to_owned()),
+            "lowercase" => options.lowers_addresses = true,
+            "undone" => options.gives_undone = true,
             "unowned" => options.gives_unowned = true,
             "currency" => options.currency = parse_currency(value),
             "items" => {

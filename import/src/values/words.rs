@@ -20,14 +20,24 @@ const OFF_OFFER: &str = "outofstock soldout unavailable notavailable discontinue
 const UNDONE_ORDERS: [(&str, &str); 3] = [
     (
         "refunded",
-        "refund chargeback return erstatt retour rembours reembols rimbors devuelt terugbetaald возврат 退款",
+        "refund chargeback return erstatt retour rembours reembols rimbors devuelt terugbetaald возврат 退款 \
+        estornad zwrocon aterbetal hyvitetty palautettu vracen iadeedildi возвращ 返金 返品 환불 반품 \
+        επιστρ dikembalikan повернен hoantiền 退貨",
     ),
-    ("cancelled", "cancel void storn abgebrochen annul anulad anulow отмен 取消 キャンセル"),
+    (
+        "cancelled",
+        "cancel void storn abgebrochen annul anulad anulow отмен 取消 キャンセル avbruten makuler kanseller peruttu peruutettu zrusen iptal 취소 \
+        ακυρ batal скасов hủy ยกเลิก 交易关闭",
+    ),
     (
         "not completed",
-        "fail declined expired rejected abandoned draft trash fraud fehlgeschlagen echou fallid",
+        "fail declined expired rejected abandoned draft trash fraud fehlgeschlagen echou fallid fallit \
+        malsucedid falhad mislukt nieudan misslyck mislykk epaonnist selhal basarisiz неудал 失败 失敗 실패",
     ),
 ];
+/// The stems that limit or deny such a state.
+const PARTIAL_STATES: &str = "parti parcial parzial teil gedeeltelijk czesciow delvis osittain castecn kismen \
+    частичн 部分 一部 부분 not nicht";
 const LANGUAGES: [&str; 14] = [
     "en eng english englisch anglais ingles",
     "de deu ger german deutsch allemand aleman",
@@ -71,7 +81,7 @@ pub(crate) fn parse_availability(text: &str) -> Option<bool> {
 /// Returns the reason why an order in this state is no purchase. One that is refunded in part still is.
 pub(crate) fn find_undone_state(status: &str) -> Option<&'static str> {
     let status = fold_text(status);
-    if ["parti", "parcial", "teil", "not", "nicht"].iter().any(|word| status.contains(word)) {
+    if PARTIAL_STATES.split(' ').any(|word| status.contains(word)) {
         return None;
     }
     UNDONE_ORDERS

@@ -99,7 +99,47 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
     );
     assert!(list_counts(&world) == counts);
     confirm_page_order(&world).await;
+    renumber_orders(&world).await;
     world.stop().await;
+}
+
+/// Returns a line under a new id and order number, with the old ones as its former identity.
+fn renumber_line(line: &v1::ImportedEvent, order: &str) -> v1::ImportedEvent {
+    v1::ImportedEvent {
+        id: format!("{order}-{}", line.id),
+        order: Some(order.into()),
+        former: Some(v1::FormerIdentity { ids: vec![line.id.clone()], order: line.order.clone() }),
+        ..line.clone()
+    }
+}
+
+/// An earlier import took the payment's id for the order's number. Two of its four orders had none yet.
+async fn renumber_orders(world: &TestCluster) {
+    let mut old = [10, 11, 12, 13].map(|customer| build_order(world, customer, 1)[0].clone());
+    old[2].order = None;
+    old[3].order = None;
+    assert_eq!(import(world, &old).await, [2, 2, 0]);
+    let new = old.each_ref().map(|line| renumber_line(line, &format!("of-{}", line.person)));
+    assert_eq!(import(world, &new[2..]).await, [0, 0, 2]);
+    pass_days(world, 1).await;
+    assert_eq!(import(world, &new).await, [0, 0, 4]);
+
+    let [mut other, _] = build_order(world, 14, 1);
+    other.order.clone_from(&new[0].order);
+    let other = [renumber_line(&other, "of-c14")];
+    assert_eq!(import(world, &other).await, [1, 0, 0], "its invoice has another order's number");
+
+    let refunds = [&new[0], &new[2], &other[0]].map(|line| v1::ImportedEvent {
+        id: "refund".into(),
+        kind: "undo".into(),
+        of: Some("purchase".into()),
+        event: Some(line.id.clone()),
+        ..line.clone()
+    });
+    let mut client = ImportsClient::new(world.services(NODE).build_routes());
+    let call = request(world.caller("shop", "US-CA", "import"), futures::stream::iter(refunds));
+    assert_eq!(client.events(call).await.unwrap().into_inner().undone, 3);
+    assert_eq!(import(world, &new).await, [0, 0, 4]);
 }
 
 /// A page sends the order of a customer who has refused, and the shop's file has it a day later.

@@ -41,7 +41,7 @@ pub use self::event_pages::{ContestedCard, EventPage, EventReader, TimePosition}
 pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::moving_profile::read_moving_profile;
-pub use self::orders::read_line_states;
+pub use self::orders::{read_event_states, read_former_states, read_line_states};
 pub use self::outbox::{
     OutboxPage, read_forwarding, read_last_home, read_outbox_page, read_sealed_name,
     read_user_outbox,

@@ -72,6 +72,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             builder = builder.field_attribute(format!("{path}.{}", field.name()), attribute);
         }
     }
+    // A router of 0.4 refuses this field, even if it is null.
+    builder = builder.field_attribute(
+        ".bailiwick.v1.ImportedEvent.former",
+        r#"#[serde(skip_serializing_if = "Option::is_none")]"#,
+    );
     builder.compile_fds(public)?;
     for file in WITH_SERVICES {
         share_unary_servers(&out.join(file))?;

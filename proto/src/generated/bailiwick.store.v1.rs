@@ -1958,6 +1958,9 @@ pub struct MarkedLine {
     pub day: u32,
     #[prost(enumeration = "LineState", tag = "3")]
     pub state: i32,
+    /// From log version 14 on: the line came with a former identity, so its own number is no line's former number.
+    #[prost(bool, tag = "4")]
+    pub is_renumbered: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JointBuyers {
@@ -1979,6 +1982,9 @@ pub struct OrderMarkRow {
     /// The day on which the mark was set.
     #[prost(uint32, tag = "4")]
     pub marked_day: u32,
+    /// As in MarkedLine.
+    #[prost(bool, tag = "5")]
+    pub is_renumbered: bool,
 }
 /// The days of the orders whose marks have expired, both included.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

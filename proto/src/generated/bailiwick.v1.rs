@@ -1218,6 +1218,23 @@ pub struct ImportedEvent {
     /// The code of ISO 4217, such as EUR.
     #[prost(string, optional, tag = "15")]
     pub currency: ::core::option::Option<::prost::alloc::string::String>,
+    /// If the event is stored under this identity, the row is a duplicate. For an undo: the identity of its `event`.
+    #[prost(message, optional, tag = "16")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former: ::core::option::Option<FormerIdentity>,
+}
+/// The identity that an earlier import may have given to an event, for example before its order had a number.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FormerIdentity {
+    /// Up to 4 event ids.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub order: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -21,6 +21,9 @@ use crate::v1;
 /// The start of 1990. An earlier time comes from a clock or a field that was never set, and counts as none.
 const EVENT_TIME_MIN: UnixMillis = UnixMillis(631_152_000_000);
 
+/// The most former ids of an imported event.
+const FORMER_IDS_MAX: usize = 4;
+
 /// The lower end of the rating scale, which goes from half a star to five stars.
 pub const RATING_MIN: f64 = 0.5;
 /// The upper end of the scale.
@@ -86,6 +89,17 @@ pub struct ImportRow {
     pub consent: Consent,
     /// The event.
     pub event: CheckedEvent,
+    /// The identity that an earlier import may have given to the event.
+    pub former: Option<FormerIdentity>,
+}
+
+/// The checked former identity of an imported event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FormerIdentity {
+    /// The ids that the event may have had.
+    pub ids: Vec<EventId>,
+    /// The number that its order may have had.
+    pub order: Option<EventId>,
 }
 
 /// Checks events. An invalid one does not stop the others, since an app would send the same batch again for ever.
@@ -158,10 +172,12 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
         price,
         quantity,
         currency,
+        former,
     } = row;
     let is_order_line = matches!(kind.parse(), Ok(EventKind::Purchase))
         && order.as_ref().is_some_and(|order| !order.is_empty());
     Ok(ImportRow {
+        former: former.map(validate_former).transpose()?,
         person: if is_order_line && person.is_empty() {
             None
         } else {
@@ -189,6 +205,14 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
                 ..v1::Event::default()
             },
         )?,
+    })
+}
+
+fn validate_former(former: v1::FormerIdentity) -> ValidationResult<FormerIdentity> {
+    check_len("former.ids", former.ids.len(), FORMER_IDS_MAX)?;
+    Ok(FormerIdentity {
+        ids: former.ids.iter().map(|id| parse_id("former.ids", id)).collect::<Result<_, _>>()?,
+        order: validate_optional(former.order, |text| parse_id("former.order", &text))?,
     })
 }
 

@@ -125,6 +125,8 @@ impl LogVersion {
     pub const CLOSED_DOMAINS: Self = Self(14);
     /// A purchase keeps the line of its order, a browser only claims a line, and revenue has no buyers.
     pub const ORDER_CLAIMS: Self = Self(14);
+    /// The mark of an order's line says whether the line came with a former identity.
+    pub const RENUMBERED_ORDERS: Self = Self(14);
     /// Sealed baskets in place of counters of pairs, and orders without a customer.
     pub const BASKETS: Self = Self(14);
     /// Counters have sealed names, tell a browser's word from the shop's, and leave out merged guests.

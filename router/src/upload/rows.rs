@@ -76,7 +76,11 @@ impl UploadRow for v1::ImportedEvent {
     fn into_encoded(self) -> EncodedRow {
         EncodedRow {
             message: self.encode_to_vec().into(),
-            version_needed: CallVersion::FIRST,
+            version_needed: if self.former.is_some() {
+                CallVersion::SEVENTH
+            } else {
+                CallVersion::FIRST
+            },
             group: if self.person.is_empty() { self.order } else { Some(self.person) },
         }
     }

@@ -27,6 +27,7 @@ use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
+use super::former::FormerIdentities;
 use super::from_abroad::error_to_failure;
 use super::orders::OrderLines;
 use super::retractions::is_retraction;
@@ -66,6 +67,7 @@ struct UserRows {
     /// True if an event has no time. It may then be from before an erasure.
     lacks_times: bool,
     currencies: OrderCurrencies,
+    former: FormerIdentities,
 }
 
 grpc_service!(
@@ -189,6 +191,9 @@ impl ImportService {
         let rows = users.entry(owner).or_default();
         rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
         rows.currencies.check_event("", &row.event)?;
+        if let Some(former) = row.former {
+            rows.former.insert(row.event.id.clone(), former);
+        }
         rows.lacks_times |= row.event.at.is_none();
         rows.events.push((line, self.events.to_user_event(row.event, now)));
         Ok(())
@@ -240,8 +245,11 @@ impl ImportService {
         token: &VerifiedToken,
         owner: RowOwner,
         rows: UserRows,
-        orders: OrderLines,
+        mut orders: OrderLines,
     ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
+        for (id, line) in &mut orders {
+            line.is_renumbered = rows.former.contains_key(id);
+        }
         match owner {
             RowOwner::User(subject) => self.import_user(token, subject, rows, orders).await,
             RowOwner::Order(order) => self.import_unowned_order(order, rows, orders).await,
@@ -300,7 +308,7 @@ impl ImportService {
         token: &VerifiedToken,
         subject: Subject,
         mut rows: UserRows,
-        orders: OrderLines,
+        mut orders: OrderLines,
     ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
         let mut report = ImportEventsResponse::default();
@@ -340,7 +348,7 @@ impl ImportService {
         let name =
             needs_name.then(|| users.seal_subject(token, &subject, &facts.home)).transpose()?;
         let (lines, events): (Vec<_>, _) = rows.events.into_iter().unzip();
-        let pending = PendingEvents {
+        let mut pending = PendingEvents {
             key,
             shard,
             events,
@@ -353,7 +361,10 @@ impl ImportService {
             linked_from: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,
         };
-        let stored = self.store_rows(&pending, &decision, lines, &orders, &mut report).await?;
+        let marks =
+            self.events.inherit_former_states(&mut pending, &rows.former, &mut orders).await?;
+        let mut stored = self.store_rows(&pending, &decision, lines, &orders, &mut report).await?;
+        stored.lines.extend(marks);
         Ok((report, stored))
     }
 

@@ -7,6 +7,7 @@
 //! Events about items that the catalog lacks are stored, but not counted.
 
 mod buffered;
+mod former;
 mod from_abroad;
 mod import;
 mod orders;

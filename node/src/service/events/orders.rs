@@ -83,7 +83,7 @@ pub(super) fn hash_lines(events: &[UserEvent]) -> BTreeMap<&EventId, u64> {
 
 impl EventService {
     /// Returns the marks for the events of several users. An item that the catalog lacks is not counted, so it has none.
-    fn name_marks(&self, users: &[Vec<&UserEvent>]) -> Vec<OrderLines> {
+    pub(super) fn name_marks(&self, users: &[Vec<&UserEvent>]) -> Vec<OrderLines> {
         let catalog = self.item_catalog.view();
         let mut counter = LineCounter::default();
         let mut all = Vec::new();

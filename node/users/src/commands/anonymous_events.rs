@@ -1,7 +1,7 @@
 //! Events without a link to their user. They leave counters of items, baskets, and deduplication hashes that lose
 //! their meaning with the day's salt.
 
-use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::ids::{EventId, ItemId, UnixMillis};
 use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
 use bailiwick_proto::store::{
     AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, EventWitness,
@@ -308,6 +308,11 @@ pub(super) fn delete_expired_hashes(batch: &mut CommandBatch<'_, '_>, day: u32) 
     old.len() == EXPIRED_HASHES_MAX
 }
 
+/// Returns the deduplication hash of an event that is no line of an order.
+pub(crate) fn hash_counted_event(salt: &DataKey, user: &UserKey, id: &EventId) -> [u8; 16] {
+    salt.keyed_hash("event", &[user.as_bytes(), id.as_str().as_bytes()])
+}
+
 /// Replaces an event's user by deduplication hashes under a day's salt. Without the order's id, the time stands for it.
 pub(super) fn anonymize_event(
     salt: &DataKey,
@@ -327,7 +332,7 @@ pub(super) fn anonymize_event(
         person_mark: dedup_hash("person", event.item.as_str().as_bytes()),
         event_mark: match order_line {
             Some(line) => dedup_hash("line", &line.to_be_bytes()),
-            None => dedup_hash("event", event.id.as_str().as_bytes()),
+            None => hash_counted_event(salt, user, &event.id).to_vec(),
         },
         order_line,
         claim_mark: (order_line.is_some() && counting == CountingPolicy::Unconfirmed)

@@ -28,7 +28,14 @@ pub(super) fn apply(
     let marked_day = day_of(now).unwrap_or_default();
     for line in &change.lines {
         let key = UsersRowKind::OrderHash.named_key(&line.hash);
-        let new = OrderMarkRow { format: FORMAT, day: line.day, state: line.state, marked_day };
+        let new = OrderMarkRow {
+            format: FORMAT,
+            day: line.day,
+            state: line.state,
+            marked_day,
+            is_renumbered: line.is_renumbered
+                && batch.log_version() >= LogVersion::RENUMBERED_ORDERS,
+        };
         let row = match batch.get_plain::<OrderMarkRow>(&key)? {
             Some(_) if new.state() == LineState::Claimed => continue,
             Some(row) if row.state() != LineState::Claimed => {
@@ -88,7 +95,10 @@ pub(super) fn mark_sale(
         return Ok(false);
     }
     let state = LineState::Claimed.into();
-    batch.put_plain(key, &OrderMarkRow { format: FORMAT, day, state, marked_day: day })?;
+    batch.put_plain(
+        key,
+        &OrderMarkRow { format: FORMAT, day, state, marked_day: day, is_renumbered: false },
+    )?;
     Ok(true)
 }
 

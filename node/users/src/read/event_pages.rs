@@ -145,7 +145,7 @@ impl<'a> EventReader<'a> {
         }))
     }
 
-    fn find_event(&self, id: &EventId) -> Result<Option<UserEvent>, UserReadError> {
+    pub(super) fn find_event(&self, id: &EventId) -> Result<Option<UserEvent>, UserReadError> {
         let Some(user) = &self.rows else { return Ok(None) };
         let key = event_row_key(&user.person, &user.key, id);
         if let Some(value) = user.reader.get(&key)? {

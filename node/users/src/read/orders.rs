@@ -1,10 +1,13 @@
 //! Reads the deduplication hashes of orders.
 
+use bailiwick_core::ids::EventId;
 use bailiwick_proto::store::{LineState, MarkedLine, OrderMarkRow, OrderSpanRow};
 
-use super::{RowReader, UserReadError};
-use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::UsersRowKind;
+use super::{EventReader, RowReader, UserReadError, read_salt};
+use crate::commands::anonymous_events::hash_counted_event;
+use crate::crypto::UserKey;
+use crate::rows::row_cipher::{RowCipher, decode_row};
+use crate::rows::schema::{UsersRowKind, dedup_hash_key};
 
 /// Returns how far each line has come. One without a deduplication hash counts as counted, if the deduplication hashes
 /// of its day have expired.
@@ -28,4 +31,42 @@ pub fn read_line_states(
         });
     }
     Ok(states)
+}
+
+/// Returns how far each line has come under the former number of its order. The mark of a renumbered line does not
+/// count: invoice 1001 is not order 1001.
+pub fn read_former_states(
+    reader: &RowReader,
+    lines: &[&MarkedLine],
+) -> Result<Vec<LineState>, UserReadError> {
+    let rows = lines.iter().map(|line| reader.get(&UsersRowKind::OrderHash.named_key(&line.hash)));
+    let mut states = Vec::new();
+    for row in Vec::from_iter(rows) {
+        let row = row?.map(|row| decode_row::<OrderMarkRow>(&row)).transpose()?;
+        let row = row.filter(|row| !row.is_renumbered && row.state() != LineState::Claimed);
+        states.push(row.unwrap_or_default().state());
+    }
+    Ok(states)
+}
+
+/// Returns for each id whether the user has that event linked, or had it counted under the current salt.
+pub fn read_event_states(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+    ids: &[&EventId],
+) -> Result<Vec<LineState>, UserReadError> {
+    let events = EventReader::open(reader, cipher, user)?;
+    let row = read_salt(reader)?.unwrap_or_default();
+    let salt = row.salt.as_ref().map(|salt| cipher.unwrap_salt(row.day, salt)).transpose()?;
+    let read_state = |id: &&EventId| -> Result<LineState, UserReadError> {
+        if events.find_event(id)?.is_some() {
+            return Ok(LineState::Linked);
+        }
+        let Some(salt) = &salt else { return Ok(LineState::New) };
+        let key = dedup_hash_key(row.day, &hash_counted_event(salt, user, id));
+        Ok(if reader.get(&key)?.is_some() { LineState::Counted } else { LineState::New })
+    };
+    // All ids are asked for before the first error ends the read.
+    Vec::from_iter(ids.iter().map(read_state)).into_iter().collect()
 }

@@ -12,7 +12,12 @@ use crate::BuyerCensus;
 
 fn line(number: u8, days_ago: u32) -> MarkedLine {
     let day = (NOW.0 / DAY_MS) as u32 - days_ago;
-    MarkedLine { hash: vec![number; 16], day, state: LineState::Counted.into() }
+    MarkedLine {
+        hash: vec![number; 16],
+        day,
+        state: LineState::Counted.into(),
+        is_renumbered: false,
+    }
 }
 
 /// Runs the scan of a later day, under a law that keeps events for 180 days. Returns the number of deduplication hashes
