@@ -16,7 +16,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{HelloBuilder, PeerStatuses, RaftGroups, exchange_hello};
 
@@ -29,6 +29,10 @@ const SAMPLES: usize = 7;
 /// Fewer samples do if they have taken longer than this together.
 const WAITS_MS_MAX: u32 = 4000;
 const SAMPLE_PAUSE: Duration = Duration::from_millis(300);
+/// The hellos of all samples grow with the square of the nodes, just when all are busy. So a node with more peers than
+/// this pauses longer, unless it may be the slow one.
+const FEW_PEERS_MAX: usize = 4;
+const EXTRA_PAUSE: Duration = Duration::from_millis(1200);
 
 /// A late sync of the log adds this to each round trip that is measured within the same time.
 const LATE_SYNC: Duration = Duration::from_millis(500);
@@ -116,16 +120,26 @@ impl RoundTrips {
         self.samples_ms.truncate(SAMPLES);
         // A node near the bound must not change sides with each sample.
         let own_ms = self.median_ms().saturating_mul(if self.is_slow { 2 } else { 1 });
-        let quicker = peers_ms.iter().flatten().filter(|ms| **ms <= own_ms / SLOW_FACTOR).count();
         // The peers need some seconds to find that they are just as late.
         let has_lasted =
             self.samples_ms.len() == SAMPLES || self.samples_ms.iter().sum::<u32>() > WAITS_MS_MAX;
-        self.is_slow = has_lasted && own_ms >= LATE_MS && quicker * 2 > peers_ms.len() + 1;
+        self.is_slow = has_lasted && is_outlier(own_ms, peers_ms);
+    }
+
+    fn can_pause_longer(&self, peers_ms: &[Option<u32>]) -> bool {
+        let latest_ms = self.samples_ms.front().copied().unwrap_or_default();
+        peers_ms.len() > FEW_PEERS_MAX && !self.is_slow && !is_outlier(latest_ms, peers_ms)
     }
 
     fn is_calm(&self) -> bool {
         !self.is_slow && self.samples_ms.iter().all(|ms| *ms < LATE_MS)
     }
+}
+
+/// Returns whether a round trip is late, and most nodes of the domain are much quicker.
+fn is_outlier(own_ms: u32, peers_ms: &[Option<u32>]) -> bool {
+    let quicker = peers_ms.iter().flatten().filter(|ms| **ms <= own_ms / SLOW_FACTOR).count();
+    own_ms >= LATE_MS && quicker * 2 > peers_ms.len() + 1
 }
 
 /// Measures this node's round trips whenever one was late. Runs until it is cancelled.
@@ -163,9 +177,13 @@ pub async fn watch_own_speed(
         // The slower peers should hear the result too.
         let _ = tokio::time::timeout(Duration::from_millis(LATE_MS.into()), calls.count()).await;
         let read = |peer| statuses.read_hello(peer, |hello, _| hello.round_trip_ms).flatten();
-        trips.add_sample(sample_ms.into(), &Vec::from_iter(peers.iter().map(read)));
+        let peers_ms = Vec::from_iter(peers.iter().map(read));
+        trips.add_sample(sample_ms.into(), &peers_ms);
         speed.round_trip_ms.store(trips.median_ms(), Ordering::Relaxed);
         speed.is_slow.store(trips.is_slow, Ordering::Relaxed);
+        if trips.can_pause_longer(&peers_ms) {
+            sleep(EXTRA_PAUSE).await;
+        }
     }
 }
 
@@ -201,6 +219,19 @@ mod tests {
         speed.is_slow.store(true, Ordering::Relaxed);
         assert_eq!(speed.estimate_sync_time(now + 2 * SAMPLE_PAUSE), LATE_SYNC);
         assert_eq!(speed.estimate_sync_time(now + LATE_SYNC_MEMORY), Duration::ZERO);
+    }
+
+    #[test]
+    fn of_nine_nodes_only_one_that_may_be_slow_measures_often() {
+        let pauses = |samples_ms: &[u32], peers_ms: &[_]| {
+            measure(samples_ms, peers_ms).can_pause_longer(peers_ms)
+        };
+        let quick = [Some(3); 8];
+        assert!(pauses(&[300; SAMPLES], &[Some(200); 8]), "all are busy");
+        assert!(pauses(&[300, 2], &quick), "a stall is over");
+        assert!(!pauses(&[2, 300], &quick));
+        assert!(!pauses(&[300, 300, 300, 300, 300, 300, 2], &quick), "a slow node recovers");
+        assert!(!pauses(&[2], &QUICK_PEERS));
     }
 
     #[test]
