@@ -1,19 +1,20 @@
 //! Splits events by home, and sends each to the router of its own domain.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::cell::Cell;
+use std::collections::BTreeMap;
 
 use bailiwick_core::policy::AgeBand;
 use bailiwick_import::{EventRow, RowReport};
 use bailiwick_proto::v1;
 use http::Method;
 use indicatif::ProgressBar;
-use sha2::{Digest as _, Sha256};
 
 use super::args::EventArgs;
 use super::batches::{BatchSink, find_file_line};
 use super::catalog_check::CatalogCheck;
 use super::error::{ImportError, ResumePoint};
-use super::event_spool::{EventSpool, NumberedEvent, name_buyer};
+use super::event_part::{EventPart, PART_ROWS_MAX, SharedOrders};
+use super::event_spool::{EventSpool, NumberedEvent};
 use super::homes::{EVENTS_PATH, HomeDirectory};
 use super::output::StoredEvents;
 use super::retrying_client::{ClusterClients, RetryingClient};
@@ -31,10 +32,15 @@ const SEVERAL_HOMES: &str = "the person's rows name homes in several domains; co
 pub(super) struct EventSink {
     homes: HomeDirectory,
     progress: ProgressBar,
-    /// The rows of a file that is larger than a batch. They are sent after the last batch.
+    /// The rows of a file that is larger than a part. They are sent after the last batch.
     spool: Option<EventSpool>,
     /// `None` for a file without parts.
     first_unsent_part: Option<u64>,
+    part: EventPart,
+    /// The first line of `part`, until all of it is sent.
+    first_unsent_line: Option<u64>,
+    /// The size of a call. It shrinks after a timeout.
+    call_rows: Cell<usize>,
     pub(super) catalog: CatalogCheck,
     pub(super) stored: StoredEvents,
     pub(super) left_out: RowReport,
@@ -47,7 +53,7 @@ impl EventSink {
         row_count: u64,
         progress: ProgressBar,
     ) -> Result<Self, ImportError> {
-        let part_count = EventSpool::count_parts(row_count, Self::BATCH_ROWS as u64);
+        let part_count = EventSpool::count_parts(row_count, PART_ROWS_MAX as u64);
         if args.from_part > part_count {
             return Err(ImportError::NoSuchPart(part_count));
         }
@@ -67,39 +73,76 @@ impl EventSink {
             progress,
             spool,
             first_unsent_part: (part_count > 1).then_some(args.from_part),
+            part: EventPart::default(),
+            first_unsent_line: None,
+            call_rows: Cell::new(CALL_ROWS_MAX),
             catalog,
             stored: StoredEvents::default(),
             left_out: RowReport::default(),
         })
     }
 
-    /// Leaves out the people whose rows name homes in several domains. Such a country is that of a trip or of a parcel.
-    fn keep_one_home(&mut self, events: &mut Vec<NumberedEvent>) {
-        let mut is_kept = Vec::with_capacity(events.len());
-        for rows in events.chunk_by(|(_, a), (_, b)| name_buyer(a) == name_buyer(b)) {
-            let mut domains =
-                rows.iter().filter_map(|(_, own)| self.homes.find_domain(own.home.as_ref()));
-            let first = domains.next();
-            let has_one = domains.all(|domain| Some(domain) == first);
-            for (line, _) in rows.iter().filter(|(_, own)| !has_one && own.of.is_none()) {
-                self.left_out.add_row(*line, SEVERAL_HOMES);
-            }
-            is_kept.extend(rows.iter().map(|_| has_one));
-        }
-        let mut is_kept = is_kept.into_iter();
-        events.retain(|_| is_kept.next() == Some(true));
+    /// Returns whether a buyer's rows name homes in several domains. Such a country is that of a trip or of a parcel.
+    fn has_several_homes(&self, rows: &[NumberedEvent]) -> bool {
+        let mut domains =
+            rows.iter().filter_map(|(_, own)| self.homes.find_domain(own.home.as_ref()));
+        let first = domains.next();
+        domains.any(|domain| Some(domain) != first)
     }
 
-    async fn send_by_domain(&mut self, mut events: Vec<NumberedEvent>) -> Result<(), ImportError> {
-        let homes = events.iter().filter_map(|(_, event)| event.home.as_ref());
-        self.homes.resolve_homes(homes.collect()).await?;
-        events.sort_by(|(_, a), (_, b)| name_buyer(a).cmp(&name_buyer(b)));
-        self.keep_one_home(&mut events);
-        events
-            .chunk_by_mut(|(_, a), (_, b)| name_buyer(a) == name_buyer(b))
-            .for_each(spread_strictest);
-        part_shared_orders(&mut events, |event| event.order.as_mut());
-        part_shared_orders(&mut events, |event| event.former.as_mut()?.order.as_mut());
+    async fn collect_events(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
+        for (line, event) in events {
+            self.first_unsent_line.get_or_insert(line);
+            self.part.add_event(line, event);
+            if self.part.row_count >= PART_ROWS_MAX {
+                self.send_part().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the collected events, buyer by buyer. The cluster stores the rows of one person in one step.
+    async fn send_part(&mut self) -> Result<(), ImportError> {
+        let part = std::mem::take(&mut self.part);
+        self.homes.resolve_homes(part.homes.iter().collect()).await?;
+        let mut orders = SharedOrders::default();
+        let mut former_orders = SharedOrders::default();
+        let mut buyers = Vec::new();
+        for buyer in part.buyers.into_values() {
+            let rows = buyer.decode_events()?;
+            if self.has_several_homes(&rows) {
+                for (line, _) in rows.iter().filter(|(_, own)| own.of.is_none()) {
+                    self.left_out.add_row(*line, SEVERAL_HOMES);
+                }
+                continue;
+            }
+            for (_, event) in rows.iter().filter(|(_, own)| !own.person.is_empty()) {
+                let former = event.former.as_ref().and_then(|former| former.order.as_ref());
+                orders.add_order(event.order.as_ref(), buyers.len());
+                former_orders.add_order(former, buyers.len());
+            }
+            buyers.push(buyer);
+        }
+        let mut events = Vec::new();
+        for buyer in buyers {
+            let mut rows = buyer.decode_events()?;
+            spread_strictest(&mut rows);
+            for (_, event) in &mut rows {
+                let former = event.former.as_mut().and_then(|former| former.order.as_mut());
+                orders.make_unique(event.order.as_mut(), &event.person);
+                former_orders.make_unique(former, &event.person);
+            }
+            events.extend(rows);
+            if events.len() >= Self::BATCH_ROWS {
+                self.send_by_domain(std::mem::take(&mut events)).await?;
+            }
+        }
+        self.send_by_domain(events).await?;
+        self.first_unsent_line = None;
+        Ok(())
+    }
+
+    async fn send_by_domain(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {
@@ -112,7 +155,7 @@ impl EventSink {
         }
         let sending = by_domain
             .into_values()
-            .map(|(router, events)| send_events(router, events, &self.progress));
+            .map(|(router, events)| send_events(router, events, &self.progress, &self.call_rows));
         for (answer, left_out) in
             futures::future::try_join_all(sending).await?.into_iter().flatten()
         {
@@ -130,14 +173,13 @@ impl EventSink {
 
 impl BatchSink for EventSink {
     type Row = EventRow;
-    /// A large batch brings more rows of one person together. The cluster stores them in one step.
-    const BATCH_ROWS: usize = 350_000;
+    const BATCH_ROWS: usize = 3 * CALL_ROWS_MAX;
 
     async fn send_batch(&mut self, rows: Vec<(u64, EventRow)>) -> Result<(), ImportError> {
         self.catalog.check_items(&rows).await?;
         let mut events = rows.into_iter().map(|(line, row)| (line, row_to_message(row)));
         let Some(spool) = &mut self.spool else {
-            return self.send_by_domain(events.collect()).await;
+            return self.collect_events(events.collect()).await;
         };
         events.try_for_each(|(line, event)| {
             if !spool.add_event(line, &event).map_err(ImportError::Spool)? {
@@ -148,21 +190,23 @@ impl BatchSink for EventSink {
     }
 
     async fn send_rest(&mut self) -> Result<(), ImportError> {
-        let Some(mut spool) = self.spool.take() else { return Ok(()) };
+        let Some(mut spool) = self.spool.take() else { return self.send_part().await };
         while let Some(mut part) = spool.take_part().map_err(ImportError::Spool)? {
             loop {
                 let events = part.read_events(Self::BATCH_ROWS).map_err(ImportError::Spool)?;
                 if events.is_empty() {
                     break;
                 }
-                self.send_by_domain(events).await?;
+                self.collect_events(events).await?;
             }
+            self.send_part().await?;
             self.first_unsent_part = Some(part.number + 1);
         }
         Ok(())
     }
 
     fn find_resume_point(&self, line: u64) -> ResumePoint {
+        let line = self.first_unsent_line.unwrap_or(line);
         self.first_unsent_part.map_or(ResumePoint::Line(line), ResumePoint::Part)
     }
 }
@@ -179,40 +223,17 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
     }
 }
 
-/// Makes the numbers unique that several people have, as in a file that counts each customer's orders from 1. The cluster
-/// would take them for one order.
-fn part_shared_orders(
-    events: &mut [NumberedEvent],
-    select_number: fn(&mut v1::ImportedEvent) -> Option<&mut String>,
-) {
-    let mut first_people = HashMap::new();
-    let mut shared = HashSet::new();
-    for (_, event) in events.iter_mut().filter(|(_, event)| !event.person.is_empty()) {
-        let Some(order) = select_number(event).cloned() else { continue };
-        if *first_people.entry(order.clone()).or_insert(&event.person) != &event.person {
-            shared.insert(order);
-        }
-    }
-    for (_, event) in events {
-        let person = event.person.clone();
-        if let Some(order) = select_number(event).filter(|order| shared.contains(*order)) {
-            let hash = Sha256::digest(format!("{order}\0{person}"));
-            *order = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
-        }
-    }
-}
-
 /// Returns the answer to each call, and its left-out rows by their lines in the file.
 async fn send_events(
     router: &RetryingClient,
     events: Vec<NumberedEvent>,
     progress: &ProgressBar,
+    call_rows: &Cell<usize>,
 ) -> Result<Vec<(v1::ImportEventsResponse, RowReport)>, ImportError> {
     let mut answers = Vec::new();
-    let mut rows_max = CALL_ROWS_MAX;
     let mut unsent = events.as_slice();
     while !unsent.is_empty() {
-        let (call, rest) = unsent.split_at(find_call_end(unsent, rows_max));
+        let (call, rest) = unsent.split_at(find_call_end(unsent, call_rows.get()));
         let rows = call.iter().map(|(_, event)| event);
         let answer: Option<v1::ImportEventsResponse> = if call.len() > CALL_ROWS_MIN {
             router.offer_lines(EVENTS_PATH, rows).await?
@@ -220,10 +241,10 @@ async fn send_events(
             Some(router.send_lines(Method::POST, EVENTS_PATH, rows).await?)
         };
         let Some(answer) = answer else {
-            rows_max = CALL_ROWS_MIN.max(call.len() / SHRINK_FACTOR);
+            call_rows.set(CALL_ROWS_MIN.max(call.len() / SHRINK_FACTOR));
             continue;
         };
-        rows_max = CALL_ROWS_MAX.min(rows_max + GROWTH_ROWS);
+        call_rows.set(CALL_ROWS_MAX.min(call_rows.get() + GROWTH_ROWS));
         unsent = rest;
         let mut left_out = RowReport::default();
         for group in &answer.left_out {

@@ -7,6 +7,7 @@ mod batches;
 mod catalog_check;
 mod dev_variants;
 mod error;
+mod event_part;
 mod event_sink;
 mod event_spool;
 mod events;

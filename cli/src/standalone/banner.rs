@@ -46,7 +46,7 @@ impl ServePlan {
              bailiwick import items products.csv\n  \
              KEY=$(bailiwick key create shop)\n  \
              curl {address}/v1/recommendations -H \"Authorization: Bearer $KEY\" -d '{{}}'\n\n\
-             `bailiwick console` prints a link to the console.\n\
+             `bailiwick console` prints a link to the console, where you can upload your files instead.\n\
              Copy {root}/pki/ to a safe place on another machine now. No backup opens without it."
         )
     }

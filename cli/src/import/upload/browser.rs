@@ -12,7 +12,7 @@ use indicatif::ProgressBar;
 use crate::import::event_spool::SpoolFile;
 
 /// The bytes that all parts of a file collect together, before they go to the browser.
-const SPOOL_BUFFER_BYTES: usize = 8 << 20;
+const SPOOL_BUFFER_BYTES: usize = 4 << 20;
 
 /// The browser of one upload, and its way to the cluster.
 #[derive(Clone)]
