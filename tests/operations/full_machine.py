@@ -16,13 +16,9 @@ SLOWDOWN_MAX = 12
 class FullMachine(unittest.TestCase):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.addCleanup(
-            start_dev(self.folder / "log", "--data", "posters", cwd=self.folder).stop
-        )
+        self.addCleanup(start_dev(self.folder / "log", "--data", "posters", cwd=self.folder).stop)
         mint = [PROGRAM, "dev", "token", "--sub", "shop", "--scope", "items:write"]
-        self.token = subprocess.check_output(mint, cwd=self.folder, text=True).split()[
-            -1
-        ]
+        self.token = subprocess.check_output(mint, cwd=self.folder, text=True).split()[-1]
 
     def start(self, *command):
         process = Process(command, self.folder / "commands.log", cwd=self.folder)
@@ -55,7 +51,5 @@ class FullMachine(unittest.TestCase):
     def test_learning_ends_and_fails_no_list(self):
         quiet_seconds = self.learn_while_serving(600)
         for core in os.sched_getaffinity(0):
-            self.start(
-                "taskset", "--cpu-list", str(core), "sh", "-c", "while :; do :; done"
-            )
+            self.start("taskset", "--cpu-list", str(core), "sh", "-c", "while :; do :; done")
         self.learn_while_serving(SLOWDOWN_MAX * quiet_seconds)

@@ -32,16 +32,11 @@ def eventually(look, seconds=90):
 def call(url, method="GET", body=None, token=None, timeout_ms=10000):
     """Returns the status and the text of an answer."""
     data = body if isinstance(body, bytes | None) else json.dumps(body).encode()
-    headers = {
-        "x-request-timeout-ms": str(timeout_ms),
-        "content-type": "application/json",
-    }
+    headers = {"x-request-timeout-ms": str(timeout_ms), "content-type": "application/json"}
     if token:
         headers["authorization"] = f"Bearer {token}"
     try:
-        answer = OPENER.open(
-            urllib.request.Request(url, data, headers, method=method), timeout=15
-        )
+        answer = OPENER.open(urllib.request.Request(url, data, headers, method=method), timeout=15)
     except urllib.error.HTTPError as refusal:
         answer = refusal
     with answer:
@@ -55,13 +50,8 @@ def require(url, method="GET", body=None, token=None, timeout_ms=10000):
 
 
 def put_items(edge, token):
-    items = [
-        {"item": f"i{n}", "title": f"Item {n}", "editorial_rank": n + 1}
-        for n in range(20)
-    ]
-    require(
-        f"{edge}/v1/items", "PUT", "\n".join(map(json.dumps, items)).encode(), token
-    )
+    items = [{"item": f"i{n}", "title": f"Item {n}", "editorial_rank": n + 1} for n in range(20)]
+    require(f"{edge}/v1/items", "PUT", "\n".join(map(json.dumps, items)).encode(), token)
 
 
 class StaffRecords:
@@ -74,12 +64,7 @@ class StaffRecords:
         self.token = token
         self.shop = {"name": "Velo", "texts": {"de": {"row.allow": "Ja"}}}
         self.shop["private_attributes"] = ["margin"]
-        self.request = {
-            "kind": "access",
-            "home": "DE",
-            "reference": "T-17",
-            "note": "by mail",
-        }
+        self.request = {"kind": "access", "home": "DE", "reference": "T-17", "note": "by mail"}
 
     def store_all(self):
         """Returns the statuses of the shop and of the request."""
@@ -91,9 +76,7 @@ class StaffRecords:
         assert require(f"{self.edge}/v1/shop", token=self.token) == self.shop
         assert "private_attributes" not in require(f"{self.edge}/v1/shop")
         cases = require(f"{self.edge}/v1/requests", token=self.token)["open"]
-        assert [(case["reference"], case["note"]) for case in cases] == [
-            ("T-17", "by mail")
-        ], cases
+        assert [(case["reference"], case["note"]) for case in cases] == [("T-17", "by mail")], cases
         return True
 
 
@@ -104,11 +87,7 @@ class Process:
         self.log = Path(log)
         with self.log.open("a") as file:
             self.child = subprocess.Popen(
-                command,
-                cwd=cwd,
-                stdout=file,
-                stderr=file,
-                env={**os.environ, **(env or {})},
+                command, cwd=cwd, stdout=file, stderr=file, env={**os.environ, **(env or {})}
             )
 
     def stop(self):
@@ -126,10 +105,7 @@ def start_dev(log, *flags, launch=(PROGRAM,), cwd=None):
     dev = Process([*launch, "dev", *flags], log, cwd=cwd)
     try:
         eventually(
-            lambda: (
-                "more tokens" in dev.log.read_text() or dev.child.poll() is not None
-            ),
-            240,
+            lambda: "more tokens" in dev.log.read_text() or dev.child.poll() is not None, 240
         )
         assert dev.child.poll() is None, dev.log.read_text()
     except BaseException:
@@ -147,16 +123,8 @@ class Login:
         self.key, self.jwks = folder / "login.pem", folder / "jwks.json"
         if not self.key.exists():
             self.openssl("genpkey", "-algorithm", "ed25519", "-out", self.key)
-        public = self.openssl("pkey", "-in", self.key, "-pubout", "-outform", "DER")[
-            -32:
-        ]
-        key = {
-            "kty": "OKP",
-            "crv": "Ed25519",
-            "alg": "EdDSA",
-            "kid": "1",
-            "x": self.encode(public),
-        }
+        public = self.openssl("pkey", "-in", self.key, "-pubout", "-outform", "DER")[-32:]
+        key = {"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "kid": "1", "x": self.encode(public)}
         self.jwks.write_text(json.dumps({"keys": [key]}))
 
     @staticmethod
@@ -170,17 +138,13 @@ class Login:
     def init_options(self, scopes="recommend,events,person,items:write"):
         return ["--issuer", self.ISSUER, "--jwks", self.jwks, "--scopes", scopes]
 
-    def mint(
-        self, subject, scope="recommend events person", home="EU-DE", issuer=ISSUER
-    ):
+    def mint(self, subject, scope="recommend events person", home="EU-DE", issuer=ISSUER):
         claims = {"iss": issuer, "aud": "bailiwick", "sub": subject, "home": home}
         claims |= {"age_band": "18+", "scope": scope, "exp": int(time.time()) + 3000}
         parts = [{"alg": "EdDSA", "kid": "1"}, claims]
         text = ".".join(self.encode(json.dumps(part).encode()) for part in parts)
         (message := self.key.with_suffix(".txt")).write_text(text)
-        signature = self.openssl(
-            "pkeyutl", "-sign", "-rawin", "-inkey", self.key, "-in", message
-        )
+        signature = self.openssl("pkeyutl", "-sign", "-rawin", "-inkey", self.key, "-in", message)
         return f"{text}.{self.encode(signature)}"
 
 
@@ -188,24 +152,13 @@ class Load:
     """A user who writes and reads without a pause. Each answer must be a full one."""
 
     def __init__(
-        self,
-        edge,
-        token,
-        name,
-        domain="eu",
-        variant="profile_std",
-        pause=0.05,
-        items="i",
+        self, edge, token, name, domain="eu", variant="profile_std", pause=0.05, items="i"
     ):
         self.edge, self.token, self.name, self.items = edge, token, name, items
         self.domain, self.variant, self.pause = domain, variant, pause
         self.acknowledged, self.failures, self.count = set(), [], 0
         self.is_done = threading.Event()
-        eventually(
-            lambda: require(
-                f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token
-            )
-        )
+        eventually(lambda: require(f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token))
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
@@ -218,26 +171,17 @@ class Load:
                 self.failures.append(f"{time.strftime('%X')} {error}"[:300])
 
     def act(self, event):
-        body = {
-            "events": [
-                {"id": event, "kind": "view", "item": f"{self.items}{self.count % 20}"}
-            ]
-        }
+        body = {"events": [{"id": event, "kind": "view", "item": f"{self.items}{self.count % 20}"}]}
         status, text = call(f"{self.edge}/v1/events", "POST", body, self.token)
         assert status in (200, 202), f"events: {status} {text}"
         # An event that is only counted is a poorer answer. The export could never show it.
         places = (f"linked@{self.domain}", f"buffer@{self.domain}")
         assert json.loads(text)["stored"] in places, f"{event}: {text}"
         self.acknowledged.add(event)
-        require(
-            f"{self.edge}/v1/me/interests", "PUT", {"categories": [event]}, self.token
-        )
+        require(f"{self.edge}/v1/me/interests", "PUT", {"categories": [event]}, self.token)
         slate = require(f"{self.edge}/v1/recommendations", "POST", {}, self.token)
         decision = slate["decision"]
-        assert decision["variant"] == self.variant, (
-            decision["reason_codes"],
-            slate["served_by"],
-        )
+        assert decision["variant"] == self.variant, (decision["reason_codes"], slate["served_by"])
 
     def finish(self, failures_allowed=0):
         """Stops, and checks that no answer failed and that every acknowledged event is stored."""
@@ -246,8 +190,7 @@ class Load:
         self.thread.join()
         eventually(self.check_stored)
         print(
-            f"\n  {self.name}: {self.count * 3} requests, {len(self.failures)} failed",
-            flush=True,
+            f"\n  {self.name}: {self.count * 3} requests, {len(self.failures)} failed", flush=True
         )
         assert len(self.failures) <= failures_allowed + LATE_ANSWERS_MAX, self.failures
 

@@ -28,11 +28,7 @@ def lay_slow_cable(one_end, other_end, read_seconds):
 
     def open_tap(name):
         tap = os.open("/dev/net/tun", os.O_RDWR)
-        fcntl.ioctl(
-            tap,
-            set_interface,
-            struct.pack("16sH22x", name.encode(), tap_without_header),
-        )
+        fcntl.ioctl(tap, set_interface, struct.pack("16sH22x", name.encode(), tap_without_header))
         return tap
 
     def receive(tap, frames):
@@ -73,9 +69,7 @@ class Network:
         # One write of a fixed size, so that no lookup finds the file empty.
         self.hosts.touch()
         with self.hosts.open("r+") as file:
-            file.write(
-                ("127.0.0.1 localhost\n" + "".join(lines) + extra).ljust(1023) + "\n"
-            )
+            file.write(("127.0.0.1 localhost\n" + "".join(lines) + extra).ljust(1023) + "\n")
 
     def plug(self, name, round_trip=0):
         """Gives the name a new machine, at an address that none has had."""
@@ -96,19 +90,12 @@ class Network:
 
     def command(self, name, *words):
         script = f'hostname {name} && exec "$@"'
-        machine = [
-            "nsenter",
-            f"--net=/run/netns/m{self.names[name]}",
-            "unshare",
-            "--uts",
-        ]
+        machine = ["nsenter", f"--net=/run/netns/m{self.names[name]}", "unshare", "--uts"]
         return [*machine, "sh", "-c", script, "sh", PROGRAM, *map(str, words)]
 
     def join_command(self, name, line):
         home = self.folder / name
-        return self.command(
-            name, "join", line, "--dir", home / "etc", "--data-dir", home / "data"
-        )
+        return self.command(name, "join", line, "--dir", home / "etc", "--data-dir", home / "data")
 
     def join(self, name, line, **env):
         if name not in self.names:
@@ -121,9 +108,7 @@ class Network:
     def cut(self, name, others):
         """Leaves a machine without a route to these others."""
         for other in others:
-            shell(
-                f"ip -n m{self.names[name]} route add unreachable 10.77.0.{self.names[other]}"
-            )
+            shell(f"ip -n m{self.names[name]} route add unreachable 10.77.0.{self.names[other]}")
 
     def burn(self, name):
         shell(f"ip link del v{self.names.pop(name)}")
@@ -135,9 +120,7 @@ class Network:
         for process in self.processes.values():
             process.kill()
         shell("umount /etc/hosts /etc/nsswitch.conf; ip link del lan")
-        shell(
-            "for link in $(ip -o link | grep -o ' v[0-9]*'); do ip link del $link || :; done"
-        )
+        shell("for link in $(ip -o link | grep -o ' v[0-9]*'); do ip link del $link || :; done")
 
 
 class MockServices(ThreadingHTTPServer):
@@ -153,11 +136,7 @@ class MockServices(ThreadingHTTPServer):
 
 class MockHandler(BaseHTTPRequestHandler):
     def do_POST(self):
-        body, status, data = (
-            self.rfile.read(int(self.headers["content-length"])),
-            200,
-            {},
-        )
+        body, status, data = self.rfile.read(int(self.headers["content-length"])), 200, {}
         if self.path == "/v1/traces":
             self.server.traces.append(body)
         elif self.path.endswith("/v1/traces"):

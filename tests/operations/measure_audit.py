@@ -23,14 +23,10 @@ def run(program, folder, line):
 
 
 def tighten_law(program, folder, pack, below):
-    pack = re.sub(
-        r"(?m)^version = (\d+)", lambda old: f"version = {int(old[1]) + 1}", pack
-    )
+    pack = re.sub(r"(?m)^version = (\d+)", lambda old: f"version = {int(old[1]) + 1}", pack)
     pack += RULE.format(below)
     Path(folder, "pack.toml").write_text(pack)
-    draft = json.loads(run(program, folder, "policy draft pack.toml --json --as ada"))[
-        "id"
-    ]
+    draft = json.loads(run(program, folder, "policy draft pack.toml --json --as ada"))["id"]
     for step in ["submit --as ada", "approve --yes --as ben", "activate --as ada"]:
         run(program, folder, f"policy {step} {draft}")
     return pack
@@ -39,9 +35,7 @@ def tighten_law(program, folder, pack, below):
 def ask_batch(key):
     ages = ["12", "14", "15", "16-17", "18+"]
     user = {"home": "DE", "request": {"limit": 1}}
-    requests = [
-        {**user, "user": f"u{n}", "age_band": ages[n % 5]} for n in range(BATCH)
-    ]
+    requests = [{**user, "user": f"u{n}", "age_band": ages[n % 5]} for n in range(BATCH)]
     body = json.dumps({"requests": requests}).encode()
     url = f"http://127.0.0.1:{PORT}/v1/recommendations/batch"
     with urlopen(Request(url, body, {"authorization": f"Bearer {key}"})) as answer:

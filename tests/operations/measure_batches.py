@@ -47,9 +47,7 @@ def main(folder, lists=100_000):
             users = [f"u{number % USERS}" for number in range(first, first + BATCH)]
             for ask in spent:
                 before = read_cpu(node.processes)
-                variants = [
-                    answer["decision"]["variant"] for answer in ask(node, key, users)
-                ]
+                variants = [answer["decision"]["variant"] for answer in ask(node, key, users)]
                 spent[ask] += count_cpu_ms(node.processes, before) / int(lists)
                 assert variants == ["profile_std"] * BATCH
         single, batched = spent.values()

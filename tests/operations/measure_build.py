@@ -27,10 +27,7 @@ MOVIELENS = Path(__file__).resolve().parents[2] / "deploy/demo"
 STATE = Path("state").resolve()
 PREPARED = Path("prepared").resolve()
 EDGE = "127.0.0.1:8080"
-READY_URLS = {
-    "node": "http://127.0.0.1:7200/readyz",
-    "router": "http://127.0.0.1:9080/readyz",
-}
+READY_URLS = {"node": "http://127.0.0.1:7200/readyz", "router": "http://127.0.0.1:9080/readyz"}
 SCOPES = "recommend events person items:write import cluster:admin"
 HOME = "US-CA"
 # Too few to learn weights from, so all builds ask the same sources.
@@ -71,11 +68,7 @@ def write_ratings():
         user, rating = line.split("\t", 1)
         by_user[user].append(rating)
     active = sorted(by_user.values(), key=len)[-USERS:]
-    kept = [
-        f"{user}\t{rating}"
-        for user, own in enumerate(active, 1)
-        for rating in own[:200]
-    ]
+    kept = [f"{user}\t{rating}" for user, own in enumerate(active, 1) for rating in own[:200]]
     (STATE / "ratings.tsv").write_text("".join([header, *kept]))
     return STATE / "ratings.tsv"
 
@@ -93,17 +86,7 @@ def wait_until_idle(pid):
 def prepare(stack):
     STATE.mkdir()
     issuer = Login(STATE).init_options(SCOPES.replace(" ", ","))
-    run(
-        "cluster",
-        "init",
-        "--cluster",
-        "measured",
-        "--domain",
-        "us",
-        "--groups",
-        "2",
-        *issuer,
-    )
+    run("cluster", "init", "--cluster", "measured", "--domain", "us", "--groups", "2", *issuer)
     for role, flags in [("node", []), ("router", ["--location", HOME])]:
         place = ["--region", "us-west", "--host", "127.0.0.1", *flags]
         line = run("cluster", "invite", "--role", role, *place).split()[-1]
@@ -121,9 +104,7 @@ def prepare(stack):
 
 def control_callgrind(pids, *command):
     for pid in pids.values():
-        subprocess.run(
-            ["vgdb", f"--pid={pid}", *command], check=True, capture_output=True
-        )
+        subprocess.run(["vgdb", f"--pid={pid}", *command], check=True, capture_output=True)
 
 
 def count_instructions(pids, work, *arguments):
@@ -136,9 +117,7 @@ def count_instructions(pids, work, *arguments):
     counts = {}
     for role, pid in pids.items():
         newest = max(STATE.glob(f"callgrind.out.{pid}.*"), key=os.path.getmtime)
-        counts[role] = int(
-            re.search(r"^totals: (\d+)", newest.read_text(), re.MULTILINE)[1]
-        )
+        counts[role] = int(re.search(r"^totals: (\d+)", newest.read_text(), re.MULTILINE)[1])
     return counts, seconds
 
 
@@ -155,12 +134,7 @@ def send_lists(requests):
 
 def measure_lists(stack):
     restore_state()
-    callgrind = [
-        "valgrind",
-        "--tool=callgrind",
-        "--instr-atstart=no",
-        "--fair-sched=yes",
-    ]
+    callgrind = ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--fair-sched=yes"]
     pids = {role: start(stack, role, callgrind) for role in READY_URLS}
     wait_until_idle(pids["node"])
     control_callgrind(pids, "instrumentation", "on")
@@ -174,13 +148,8 @@ def measure_lists(stack):
         count = partial(count_instructions, pids, send_lists, requests)
         rounds = [eventually(count) for _ in range(ROUNDS)]
         busy, seconds = min(rounds, key=lambda counted: counted[0]["node"])
-        rests = [
-            count_instructions(pids, time.sleep, seconds)[0] for _ in range(ROUNDS)
-        ]
-        each = {
-            role: (busy[role] - min(rest[role] for rest in rests)) // LISTS
-            for role in pids
-        }
+        rests = [count_instructions(pids, time.sleep, seconds)[0] for _ in range(ROUNDS)]
+        each = {role: (busy[role] - min(rest[role] for rest in rests)) // LISTS for role in pids}
         print(f"{kind}: {sum(each.values())} instructions a list, {each}", flush=True)
 
 

@@ -17,18 +17,13 @@ from pathlib import Path
 import numpy as np
 import psutil
 import psycopg
+
 from harness import eventually
 from one_node import OneNode, count_cpu_ms, read_cpu
 
 DIMENSIONS, LIMIT, QUERIES, ROUNDS, CHANGES = 32, 20, 300, 5, 100_000
 # Prices are even between 0 and 100.
-RANGES = {
-    "none": None,
-    "50 %": (0, 50),
-    "1 %": (0, 1),
-    "0.01 %": (0, 0.01),
-    "nothing": (101, 200),
-}
+RANGES = {"none": None, "50 %": (0, 50), "1 %": (0, 1), "0.01 %": (0, 0.01), "nothing": (101, 200)}
 
 
 class Catalog:
@@ -37,14 +32,9 @@ class Catalog:
     def __init__(self, count):
         rng = np.random.default_rng(33)
         centres = rng.normal(size=(1000, DIMENSIONS))
-        vectors = centres[rng.integers(1000, size=count)] + rng.normal(
-            size=(count, DIMENSIONS)
-        )
+        vectors = centres[rng.integers(1000, size=count)] + rng.normal(size=(count, DIMENSIONS))
         vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
-        self.vectors, self.prices = (
-            vectors.round(4),
-            rng.uniform(0, 100, count).round(4),
-        )
+        self.vectors, self.prices = vectors.round(4), rng.uniform(0, 100, count).round(4)
         self.queries = rng.choice(count, QUERIES, replace=False).tolist()
 
     def find_nearest(self, item, prices):
@@ -52,43 +42,30 @@ class Catalog:
         scores = self.vectors @ self.vectors[item]
         scores[item] = -np.inf
         rows = np.flatnonzero((self.prices >= low) & (self.prices <= high))
-        best = (
-            np.argpartition(-scores[rows], LIMIT)[:LIMIT]
-            if len(rows) > LIMIT
-            else slice(None)
-        )
+        best = np.argpartition(-scores[rows], LIMIT)[:LIMIT] if len(rows) > LIMIT else slice(None)
         return set(rows[best].tolist()) - {item}
 
 
 class Bailiwick(OneNode):
     def load(self, catalog):
         if not (mark := self.folder / "loaded").exists():
-            rows = enumerate(
-                zip(catalog.vectors.tolist(), catalog.prices.tolist(), strict=True)
-            )
+            rows = enumerate(zip(catalog.vectors.tolist(), catalog.prices.tolist(), strict=True))
             lines = [
                 {"item": str(number), "vector": vector, "attributes": {"price": price}}
                 for number, (vector, price) in rows
             ]
             self.send_lines("PUT", lines)
             mark.touch()
-        eventually(
-            lambda: self.read_metric("index_pending") < len(catalog.prices) / 500, 3600
-        )
+        eventually(lambda: self.read_metric("index_pending") < len(catalog.prices) / 500, 3600)
         eventually(lambda: self.processes[0].cpu_percent(5) < 20, 3600)
         self.connection.close()
 
     def ask(self, item, prices):
         request = {"row": "similar", "context": {"item": str(item)}, "limit": LIMIT}
         if prices:
-            request["filter"] = {
-                "attributes": {"price": {"min": prices[0], "max": prices[1]}}
-            }
+            request["filter"] = {"attributes": {"price": {"min": prices[0], "max": prices[1]}}}
         self.connection.request("POST", "/v1/recommendations", json.dumps(request))
-        return {
-            int(ranked["item"])
-            for ranked in json.load(self.connection.getresponse())["items"]
-        }
+        return {int(ranked["item"]) for ranked in json.load(self.connection.getresponse())["items"]}
 
 
 class Pgvector:
@@ -102,21 +79,13 @@ class Pgvector:
         run, self.vectors = self.connection.execute, catalog.vectors
         run("CREATE EXTENSION IF NOT EXISTS vector")
         if not run("SELECT to_regclass('nearest')").fetchone()[0]:
-            run(
-                f"CREATE TABLE items (id int, price float8, vector vector({DIMENSIONS}))"
-            )
+            run(f"CREATE TABLE items (id int, price float8, vector vector({DIMENSIONS}))")
             with self.connection.cursor().copy("COPY items FROM STDIN") as copy:
                 for number, vector in enumerate(catalog.vectors):
-                    copy.write_row(
-                        (number, float(catalog.prices[number]), str(vector.tolist()))
-                    )
-            run(
-                "SET maintenance_work_mem = '2GB'; CREATE INDEX ON items (price); ANALYZE items"
-            )
+                    copy.write_row((number, float(catalog.prices[number]), str(vector.tolist())))
+            run("SET maintenance_work_mem = '2GB'; CREATE INDEX ON items (price); ANALYZE items")
             run("CREATE INDEX nearest ON items USING hnsw (vector vector_ip_ops)")
-        run(
-            "SET hnsw.iterative_scan = relaxed_order; SET hnsw.max_scan_tuples = 1000000"
-        )
+        run("SET hnsw.iterative_scan = relaxed_order; SET hnsw.max_scan_tuples = 1000000")
         run("SET max_parallel_workers_per_gather = 0; SET jit = off")
 
     def tune(self, recall_at):
@@ -139,9 +108,7 @@ def measure(engine, requests, truths):
     before = read_cpu(engine.processes)
     answers = [engine.ask(*request) for request in requests]
     spent = count_cpu_ms(engine.processes, before)
-    found = sum(
-        len(answer & truth) for answer, truth in zip(answers, truths, strict=True)
-    )
+    found = sum(len(answer & truth) for answer, truth in zip(answers, truths, strict=True))
     wanted = sum(map(len, truths))
     return spent / len(requests), found / wanted if wanted else float(not any(answers))
 
@@ -157,33 +124,21 @@ def compare_filters(catalog, ours, peer):
     for _ in range(ROUNDS):
         for name, (requests, truths, setting) in cases.items():
             # No two of these ranges are equal, so the node has kept none. The same items pass.
-            unseen = [
-                (item, own and (own[0] - item * 1e-12, own[1]))
-                for item, own in requests
-            ]
+            unseen = [(item, own and (own[0] - item * 1e-12, own[1])) for item, own in requests]
             peer.connection.execute(setting)
             runs = [(ours, requests), (ours, unseen), (peer, requests)]
             results[name].append([measure(*run, truths) for run in runs])
-    print(
-        "passing: CPU ms, its ratio to no filter, recall; the same with new ranges; pgvector"
-    )
+    print("passing: CPU ms, its ratio to no filter, recall; the same with new ranges; pgvector")
     floor = np.median(results["none"], axis=0)[:, 0]
     for name, rounds in results.items():
         medians = zip(np.median(rounds, axis=0), floor, strict=True)
-        cells = [
-            f"{ms:7.2f} {ms / least:5.2f} {recall:.3f}"
-            for (ms, recall), least in medians
-        ]
+        cells = [f"{ms:7.2f} {ms / least:5.2f} {recall:.3f}" for (ms, recall), least in medians]
         print(f"{name:8}", " | ".join(cells), cases[name][2], flush=True)
 
 
 def change_prices(catalog, ours):
     """Changes prices and stock while one client asks, and then puts the old values back."""
-    items = (
-        np.random.default_rng(7)
-        .choice(len(catalog.prices), CHANGES, replace=False)
-        .tolist()
-    )
+    items = np.random.default_rng(7).choice(len(catalog.prices), CHANGES, replace=False).tolist()
 
     def list_changes(factor):
         return [
@@ -193,24 +148,17 @@ def change_prices(catalog, ours):
         ]
 
     def read_index():
-        return [
-            ours.read_metric(name) for name in ("index_generations", "index_pending")
-        ]
+        return [ours.read_metric(name) for name in ("index_generations", "index_pending")]
 
     before, lines, times = read_index(), list_changes(0.9), []
     with ThreadPoolExecutor(1) as pool:
         began, sending = time.monotonic(), pool.submit(ours.send_lines, "PATCH", lines)
         while not sending.done():
             asked = time.monotonic()
-            assert (
-                len(ours.ask(catalog.queries[len(times) % QUERIES], RANGES["1 %"]))
-                == LIMIT
-            )
+            assert len(ours.ask(catalog.queries[len(times) % QUERIES], RANGES["1 %"])) == LIMIT
             times.append(time.monotonic() - asked)
         sending.result()
-    print(
-        f"{CHANGES} changes in {time.monotonic() - began:.1f} s, beside {len(times)} slates"
-    )
+    print(f"{CHANGES} changes in {time.monotonic() - began:.1f} s, beside {len(times)} slates")
     print("their ms at 50 and 99 %:", np.percentile(times, [50, 99]).round(4) * 1000)
     print("generations and pending rows of the index:", before, "then", read_index())
     ours.send_lines("PATCH", list_changes(1))

@@ -25,9 +25,7 @@ USERS, CONNECTIONS, RUNS, SECONDS = 100, 16, 3, 8
 
 
 def mint_token(*words):
-    return subprocess.check_output(
-        [PROGRAM, "dev", "token", "--sub", *words], text=True
-    ).strip()
+    return subprocess.check_output([PROGRAM, "dev", "token", "--sub", *words], text=True).strip()
 
 
 def build_requests(edge, is_anonymous=False):
@@ -35,22 +33,14 @@ def build_requests(edge, is_anonymous=False):
     items = [item["item"] for item in require(url, "POST", {"limit": 1000})["items"]]
     heads = [""] if is_anonymous else []
     for user in range(0 if is_anonymous else USERS):
-        token, liked = (
-            mint_token(f"latency-{user}"),
-            enumerate(chance.sample(items, 50)),
-        )
+        token, liked = mint_token(f"latency-{user}"), enumerate(chance.sample(items, 50))
         require(f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token)
-        events = [
-            {"id": f"like-{at}", "item": item, "kind": "like"} for at, item in liked
-        ]
+        events = [{"id": f"like-{at}", "item": item, "kind": "like"} for at, item in liked]
         require(f"{edge}/v1/events", "POST", {"events": events}, token)
         heads.append(f"authorization: Bearer {token}\r\n")
     bodies = [json.dumps({"session": chance.sample(items, 3)}) for _ in range(20_000)]
     start = "POST /v1/recommendations HTTP/1.1\r\nhost: edge\r\n"
-    return [
-        f"{start}{chance.choice(heads)}content-length: {len(b)}\r\n\r\n{b}"
-        for b in bodies
-    ]
+    return [f"{start}{chance.choice(heads)}content-length: {len(b)}\r\n\r\n{b}" for b in bodies]
 
 
 def is_whole(answer):
@@ -62,8 +52,7 @@ def send_requests(edge, requests, connections, seconds=SECONDS, rate=None):
     """Returns the sorted milliseconds. With a rate, each counts from the time when it was due."""
     address = urlsplit(edge)
     idle = deque(
-        socket.create_connection((address.hostname, address.port))
-        for _ in range(connections)
+        socket.create_connection((address.hostname, address.port)) for _ in range(connections)
     )
     busy, took, due = {}, [], time.perf_counter()
     end = due + seconds
@@ -93,24 +82,17 @@ def find_percentile(times, percent):
 
 
 def measure_stalls(edge):
-    requests, admin = (
-        build_requests(edge),
-        mint_token("operator", "--scope", "cluster:admin"),
-    )
+    requests, admin = build_requests(edge), mint_token("operator", "--scope", "cluster:admin")
 
     def find_tail(connections, rate=None):
-        return find_percentile(
-            send_requests(edge, requests, connections, rate=rate), 99
-        )
+        return find_percentile(send_requests(edge, requests, connections, rate=rate), 99)
 
     def count_served():
         return len(send_requests(edge, requests, CONNECTIONS)) / SECONDS
 
     def repeat(name, measure):
         figures = [measure() for _ in range(RUNS)]
-        print(
-            f"{name}: {statistics.median(figures):.1f}, of {[round(it, 1) for it in figures]}"
-        )
+        print(f"{name}: {statistics.median(figures):.1f}, of {[round(it, 1) for it in figures]}")
         return statistics.median(figures)
 
     capacity = repeat("lists a second", count_served)
@@ -122,9 +104,7 @@ def measure_stalls(edge):
     )
     repeat("lists a second while training", count_served)
     assert require(f"{edge}/v1/learning", token=admin)["run"]["phase"] != "done"
-    print(
-        f"times a single client's: {half / single:.1f}, while training {training / single:.1f}"
-    )
+    print(f"times a single client's: {half / single:.1f}, while training {training / single:.1f}")
 
 
 def measure_distance(home, abroad):

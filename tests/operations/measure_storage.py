@@ -50,12 +50,8 @@ def load(node, users):
     token, began = node.login.mint("shop", "import", "US-CA"), time.monotonic()
 
     def send(first):
-        answer = node.send(
-            "POST", "/v1/import/events", "\n".join(make_events(first)), token
-        )
-        assert (
-            answer["linked"] + answer["duplicates"] == USERS_PER_CALL * EVENTS_PER_USER
-        ), answer
+        answer = node.send("POST", "/v1/import/events", "\n".join(make_events(first)), token)
+        assert answer["linked"] + answer["duplicates"] == USERS_PER_CALL * EVENTS_PER_USER, answer
 
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(send, range(0, users, USERS_PER_CALL)))
@@ -69,18 +65,13 @@ def load(node, users):
 def describe_memory(node):
     status = Path(f"/proc/{node.processes[0].pid}/status").read_text()
     now, peak = (
-        int(re.search(rf"{name}:\s*(\d+)", status)[1]) >> 10
-        for name in ("VmRSS", "VmHWM")
+        int(re.search(rf"{name}:\s*(\d+)", status)[1]) >> 10 for name in ("VmRSS", "VmHWM")
     )
     return f"memory {now} MiB, peak {peak} MiB"
 
 
 def count_bytes(node, *patterns):
-    files = [
-        file
-        for pattern in patterns
-        for file in (node.folder / "node/data").glob(pattern)
-    ]
+    files = [file for pattern in patterns for file in (node.folder / "node/data").glob(pattern)]
     return sum(file.stat().st_blocks * 512 for file in files if file.is_file())
 
 
@@ -96,27 +87,19 @@ def compact_and_restart(node, users):
     node.running["node"].kill()
     began = time.monotonic()
     node.start("node")
-    print(
-        f"{users} users: ready {time.monotonic() - began:.1f} s after a kill",
-        flush=True,
-    )
+    print(f"{users} users: ready {time.monotonic() - began:.1f} s after a kill", flush=True)
 
 
 def ask(node, users):
     """Returns the CPU milliseconds of node and router for the slate of a random user."""
-    tokens = [
-        node.login.mint(f"u{random.randrange(users)}", home="US-CA")
-        for _ in range(REQUESTS)
-    ]
+    tokens = [node.login.mint(f"u{random.randrange(users)}", home="US-CA") for _ in range(REQUESTS)]
     node.connection.close()
     before = read_cpu(node.processes)
     for token in tokens:
         node.connection.request(
             "POST", "/v1/recommendations", "{}", {"authorization": f"Bearer {token}"}
         )
-        assert json.load(node.connection.getresponse())["decision"][
-            "variant"
-        ].startswith("profile")
+        assert json.load(node.connection.getresponse())["decision"]["variant"].startswith("profile")
     return count_cpu_ms(node.processes, before) / REQUESTS
 
 
@@ -140,16 +123,12 @@ def main(folder, users=1_000_000):
         for (node, count), times, before in zip(
             nodes.items(), zip(*rounds, strict=True), logged, strict=True
         ):
-            decision = (
-                (count_bytes(node, "decisions/**/*") - before) / REQUESTS / ROUNDS
-            )
+            decision = (count_bytes(node, "decisions/**/*") - before) / REQUESTS / ROUNDS
             print(
                 f"{count} users: {statistics.median(times):.2f} CPU ms a request,",
                 f"{decision:.1f} bytes a decision, {describe_memory(node)}",
             )
-        print(
-            f"ratio of CPU: {statistics.median(large / small for small, large in rounds):.2f}"
-        )
+        print(f"ratio of CPU: {statistics.median(large / small for small, large in rounds):.2f}")
 
 
 if __name__ == "__main__":

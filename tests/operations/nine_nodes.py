@@ -19,9 +19,7 @@ class Growth(GrowingDomain):
     def measure_rows(self, nodes):
         """Returns the bytes of users' rows on the fullest node."""
         self.operate("compact")
-        files = [
-            (self.folder / node).glob("data/snapshots/users-*/*") for node in nodes
-        ]
+        files = [(self.folder / node).glob("data/snapshots/users-*/*") for node in nodes]
         return max(sum(file.stat().st_size for file in own) for own in files)
 
     def measure_work(self, nodes, tokens, edges):
@@ -43,15 +41,11 @@ class Growth(GrowingDomain):
         before = [read_ticks(node) for node in nodes]
         with ThreadPoolExecutor(CLIENTS) as clients:
             list(clients.map(act, range(len(ids))))
-        work = max(
-            read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True)
-        )
+        work = max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
         for at, token in enumerate(tokens):
             events = require(f"{EDGE}/v1/me/export", token=token)["events"]
             stored = [event["id"] for event in events if event["id"].startswith(prefix)]
-            self.assertCountEqual(
-                stored, ids[at :: len(tokens)], "each event is stored once"
-            )
+            self.assertCountEqual(stored, ids[at :: len(tokens)], "each event is stored once")
         return work
 
     def start_loads(self, phase):
@@ -73,17 +67,12 @@ class Growth(GrowingDomain):
         for number in range(3, 9):
             self.add_node(number)
         nine = self.wait_until_spread(9)
-        print(
-            f"\n  nine nodes after {time.monotonic() - began:.0f} s\n{self.operate('status')}"
-        )
+        print(f"\n  nine nodes after {time.monotonic() - began:.0f} s\n{self.operate('status')}")
         for load in loads:
             load.finish()
         self.require_same(self.settle_lists(), lists)
         work, rows = self.measure_work(nine, tokens, edges), self.measure_rows(nine)
-        print(
-            f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}",
-            flush=True,
-        )
+        print(f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}", flush=True)
         self.assertLessEqual(rows, 0.45 * rows_of_three)
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
 

@@ -8,23 +8,17 @@ import time
 from pathlib import Path
 
 import psutil
+
 from harness import PROGRAM, Login, Process, call, eventually
 
 
 def read_cpu(processes):
-    tasks = [
-        task
-        for process in processes
-        for task in Path(f"/proc/{process.pid}/task").iterdir()
-    ]
+    tasks = [task for process in processes for task in Path(f"/proc/{process.pid}/task").iterdir()]
     return {task: int((task / "schedstat").read_text().split()[0]) for task in tasks}
 
 
 def count_cpu_ms(processes, before):
-    return (
-        sum(now - before.get(task, 0) for task, now in read_cpu(processes).items())
-        / 1e6
-    )
+    return sum(now - before.get(task, 0) for task, now in read_cpu(processes).items()) / 1e6
 
 
 class OneNode:
@@ -36,9 +30,7 @@ class OneNode:
         stack.callback(lambda: [process.stop() for process in self.running.values()])
         if is_new:
             options = self.login.init_options()
-            self.operate(
-                "init", "--cluster", "shop", *options[:-1], f"{options[-1]},import"
-            )
+            self.operate("init", "--cluster", "shop", *options[:-1], f"{options[-1]},import")
         self.start("node", "--port", port)
         self.start("router", "--port", self.router_port, "--location", "US-CA")
         self.connection = http.client.HTTPConnection("127.0.0.1", self.router_port)
@@ -55,25 +47,9 @@ class OneNode:
         home = self.folder / role
         command = [PROGRAM, role, "--config", home / "etc" / f"{role}.toml"]
         if not home.exists():
-            words = [
-                "--region",
-                "us-west",
-                "--host",
-                "127.0.0.1",
-                "--role",
-                role,
-                *words,
-            ]
+            words = ["--region", "us-west", "--host", "127.0.0.1", "--role", role, *words]
             line = eventually(lambda: self.operate("invite", *words))
-            command = [
-                PROGRAM,
-                "join",
-                line,
-                "--dir",
-                home / "etc",
-                "--data-dir",
-                home / "data",
-            ]
+            command = [PROGRAM, "join", line, "--dir", home / "etc", "--data-dir", home / "data"]
         self.running[role] = Process(command, self.folder / f"{role}.log")
         admin = self.port + 200 if role == "node" else self.router_port + 1000
         eventually(lambda: call(f"http://127.0.0.1:{admin}/readyz")[0] == 200, 600)

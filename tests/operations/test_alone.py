@@ -55,10 +55,8 @@ class OperatedDomains(unittest.TestCase):
         self.net.join(host, self.lines[host])
 
     def add_domain(self, domain):
-        scopes = (
-            f"recommend events person items:write reports:read {STAFF_SCOPES}".replace(
-                " ", ","
-            )
+        scopes = f"recommend events person items:write reports:read {STAFF_SCOPES}".replace(
+            " ", ","
         )
         login = [*self.login.init_options(scopes), "--edge", to_edge(domain)]
         self.operate(domain, "init", "--cluster", "shop", "--groups", 2, *login)
@@ -69,22 +67,11 @@ class OperatedDomains(unittest.TestCase):
         for number in range(3):
             host, first = f"{domain}-{number}", [] if self.lines else ["--first"]
             self.add_machine(domain, host, "--host", host, *first)
-        self.add_machine(
-            domain, f"{domain}-edge", "--role", "router", "--location", HOMES[domain]
-        )
+        self.add_machine(domain, f"{domain}-edge", "--role", "router", "--location", HOMES[domain])
         self.domains.append(domain)
         self.wait_until_well()
-        holder = [
-            "--person",
-            "ada",
-            "--domain",
-            domain,
-            "--roles",
-            "author,approver,keys",
-        ]
-        made = self.run_program(
-            "policy", "key", "new", f"{domain}.key", *holder, "--json"
-        )
+        holder = ["--person", "ada", "--domain", domain, "--roles", "author,approver,keys"]
+        made = self.run_program("policy", "key", "new", f"{domain}.key", *holder, "--json")
         with (self.folder / "pki/trust/owners.toml").open("a") as owners:
             if domain == "eu":
                 owners.write(f'[domains.eu]\nhosts = ["{HOSTED}"]\n')
@@ -104,18 +91,10 @@ class OperatedDomains(unittest.TestCase):
     def cut_off(self, domain):
         for host, number in self.net.names.items():
             is_inside = host.startswith(domain)
-            others = [
-                n
-                for it, n in self.net.names.items()
-                if it.startswith(domain) != is_inside
-            ]
+            others = [n for it, n in self.net.names.items() if it.startswith(domain) != is_inside]
             addresses = ", ".join(f"10.77.0.{n}" for n in others)
-            rule = (
-                f"type filter hook input priority 0; ip saddr {{ {addresses} }} drop;"
-            )
-            shell(
-                f"ip netns exec m{number} nft 'table ip cut {{ chain input {{ {rule} }}; }}'"
-            )
+            rule = f"type filter hook input priority 0; ip saddr {{ {addresses} }} drop;"
+            shell(f"ip netns exec m{number} nft 'table ip cut {{ chain input {{ {rule} }}; }}'")
 
     def heal(self):
         for number in self.net.names.values():
@@ -127,9 +106,7 @@ class OperatedDomains(unittest.TestCase):
 
         def look():
             require(f"{to_edge(domain)}/v1/me/consent", "PUT", GRANT, token)
-            return (variant := read_variant(domain, token)).startswith(
-                "profile"
-            ) and variant
+            return (variant := read_variant(domain, token)).startswith("profile") and variant
 
         return token, eventually(look)
 
@@ -139,9 +116,7 @@ class OperatedDomains(unittest.TestCase):
             self.net.processes[host].kill()
         for host in hosts:
             self.net.join(host, self.lines[host])
-        eventually(
-            lambda: all(call(f"http://{host}:7200/readyz")[0] == 200 for host in hosts)
-        )
+        eventually(lambda: all(call(f"http://{host}:7200/readyz")[0] == 200 for host in hosts))
 
     def create_key(self, domain, name):
         return self.run_program("key", "create", name, "--domain", domain).split()[-1]
@@ -153,33 +128,14 @@ class Alone(OperatedDomains):
         token, _ = self.sign_up(domain, f"felix-{place}", place)
         staff = self.folder / "staff.token"
         staff.write_text(self.login.mint("ada", STAFF_SCOPES, HOMES[domain]))
-        words = [
-            "policy",
-            "suspend",
-            "profiling",
-            "--place",
-            place,
-            "--reason",
-            "a drill",
-        ]
-        words += [
-            "--router",
-            to_edge(domain),
-            "--token-file",
-            staff,
-            "--key",
-            f"{domain}.key",
-        ]
+        words = ["policy", "suspend", "profiling", "--place", place, "--reason", "a drill"]
+        words += ["--router", to_edge(domain), "--token-file", staff, "--key", f"{domain}.key"]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-        command = subprocess.Popen(
-            [PROGRAM, *words, "--json"], cwd=self.folder, **pipes
-        )
+        command = subprocess.Popen([PROGRAM, *words, "--json"], cwd=self.folder, **pipes)
         self.assertIn(b"stored and spreading", command.stderr.readline())
         # The router spreads these over the domain's nodes.
         variants = {read_variant(domain, token) for _ in range(9)}
-        self.assertFalse(
-            [variant for variant in variants if variant.startswith("profile")]
-        )
+        self.assertFalse([variant for variant in variants if variant.startswith("profile")])
         return command
 
     def stand_alone(self, domain, place):
@@ -203,9 +159,7 @@ class Alone(OperatedDomains):
         token = loads[domain].token
         eventually(lambda: read_variant(domain, token) == loads[domain].variant)
         eventually(loads[domain].check_stored)
-        erasure = eventually(
-            lambda: call(f"{to_edge(domain)}/v1/me", "DELETE", token=token)
-        )
+        erasure = eventually(lambda: call(f"{to_edge(domain)}/v1/me", "DELETE", token=token))
         self.assertIn(erasure[0], (200, 202), erasure)
         self.work_alone(domain, place.lower())
 
@@ -218,13 +172,8 @@ class Alone(OperatedDomains):
         edge, key = to_edge(domain), self.create_key(domain, name)
         eventually(lambda: require(f"{edge}/v1/recommendations", "POST", {}, key))
         self.run_program("key", "revoke", name, "--domain", domain)
-        eventually(
-            lambda: call(f"{edge}/v1/recommendations", "POST", {}, key)[0] == 401, 5
-        )
-        require(
-            f"{edge}/v1/report",
-            token=self.login.mint("ada", "reports:read", HOMES[domain]),
-        )
+        eventually(lambda: call(f"{edge}/v1/recommendations", "POST", {}, key)[0] == 401, 5)
+        require(f"{edge}/v1/report", token=self.login.mint("ada", "reports:read", HOMES[domain]))
         self.run_program("backup", "now", "--domain", domain)
         if domain == "eu":
             self.sign_up(domain, f"heidi-{name}", HOSTED)
@@ -240,9 +189,7 @@ class Alone(OperatedDomains):
         for domain in self.domains:
             token = self.login.mint("ada", STAFF_SCOPES, HOMES[domain])
             status = require(f"{to_edge(domain)}/v1/policies/status", token=token)
-            assert {node.get("position") for node in status["nodes"]} == {
-                status["position"]
-            }
+            assert {node.get("position") for node in status["nodes"]} == {status["position"]}
             states = {found["place"]: found["state"] for found in status["suspensions"]}
             assert states[suspended] == "active", states
             logs.append(require(f"{to_edge(domain)}/v1/policies/log", token=token))
@@ -250,11 +197,7 @@ class Alone(OperatedDomains):
 
     def test_01_each_of_two_domains_stands_alone(self):
         self.add_domain("eu")
-        eventually(
-            lambda: (
-                put_items(to_edge("eu"), self.login.mint("shop", "items:write")) or True
-            )
-        )
+        eventually(lambda: put_items(to_edge("eu"), self.login.mint("shop", "items:write")) or True)
         self.add_domain("us")
         self.stand_alone("eu", "EU-PT")
         self.stand_alone("us", "US-NV")

@@ -14,9 +14,7 @@ from test_traps import EU, OperatedCluster
 
 RULES = Path(__file__).resolve().parents[2] / "deploy/monitoring/alerts.yml"
 # The metrics that go on rising while a fault lasts.
-RISING = re.compile(
-    r"(_total|_bucket|_term|(staleness|backup_age|outbox_age)_seconds)\{"
-)
+RISING = re.compile(r"(_total|_bucket|_term|(staleness|backup_age|outbox_age)_seconds)\{")
 
 
 def scrape(*instances):
@@ -24,9 +22,7 @@ def scrape(*instances):
     series, rules = {}, RULES.read_text()
     for instance in instances:
         text = call(f"http://{instance}/metrics")[1]
-        for name, labels, value in re.findall(
-            r"^(\w+)(?:\{(.*)\})? (\S+)$", text, re.MULTILINE
-        ):
+        for name, labels, value in re.findall(r"^(\w+)(?:\{(.*)\})? (\S+)$", text, re.MULTILINE):
             if name in rules:
                 series[f'{name}{{instance="{instance}",{labels}}}'] = float(value)
     return series
@@ -39,9 +35,7 @@ class Causes(OperatedCluster):
             print("SKIP alerts: needs promtool")
             return
         values = {f'up{{job="bailiwick-{job}"}}': "1x70" for job in ("node", "router")}
-        values |= {
-            f'up{{job="bailiwick-node",instance="{host}"}}': "0x70" for host in down
-        }
+        values |= {f'up{{job="bailiwick-node",instance="{host}"}}': "0x70" for host in down}
         for name, value in after.items():
             step = max(0, value - before.get(name, 0)) if RISING.search(name) else 0
             # The disk is that of whoever runs the test.
@@ -60,9 +54,7 @@ class Causes(OperatedCluster):
         (file := self.folder / "alerts.json").write_text(
             json.dumps({"rule_files": [str(RULES)], "tests": [test]})
         )
-        subprocess.run(
-            ["promtool", "test", "rules", file], check=True, stdout=subprocess.DEVNULL
-        )
+        subprocess.run(["promtool", "test", "rules", file], check=True, stdout=subprocess.DEVNULL)
 
     def restart(self, host, **env):
         self.net.processes[host].stop()
@@ -70,13 +62,7 @@ class Causes(OperatedCluster):
 
     def test_1_a_missing_backup_and_one_that_has_never_worked_are_told(self):
         self.run_program(
-            "cluster",
-            "init",
-            "--cluster",
-            "shop",
-            "--domain",
-            "eu",
-            *self.login.init_options(),
+            "cluster", "init", "--cluster", "shop", "--domain", "eu", *self.login.init_options()
         )
         self.net.join("a", self.invite("a", "eu", "--host", "a"))
         self.assertIn("has no backup", self.wait_for_status("is well"))
@@ -95,30 +81,18 @@ class Causes(OperatedCluster):
 
     def test_2_each_of_two_nodes_is_ready_again_without_a_write(self):
         self.net.join("b", self.invite("b", "eu"))
-        eventually(
-            lambda: (
-                self.run_program("status").count("voters 1, learners 1, lag 0") == 14
-            )
-        )
+        eventually(lambda: self.run_program("status").count("voters 1, learners 1, lag 0") == 14)
         for host in "ba":
             self.restart(host)
-            eventually(
-                lambda host=host: require(f"http://{host}:7200/readyz"), seconds=30
-            )
+            eventually(lambda host=host: require(f"http://{host}:7200/readyz"), seconds=30)
             self.wait_for_status("is well: 2 of 2")
 
     def test_3_the_survivor_of_three_says_little_and_leads_to_recover(self):
         self.net.join("c", self.invite("c", "eu"))
-        self.net.join(
-            "edge", self.invite("edge", "eu", "--role", "router", "--location", "EU-DE")
-        )
+        self.net.join("edge", self.invite("edge", "eu", "--role", "router", "--location", "EU-DE"))
         eventually(lambda: self.run_program("status").count("; voters 3") == 14)
-        self.assertIn(
-            'raft_voters{group="control"} 3', call("http://c:7200/metrics")[1]
-        )
-        eventually(
-            lambda: put_items(EU, self.login.mint("shop", "items:write")) or True
-        )
+        self.assertIn('raft_voters{group="control"} 3', call("http://c:7200/metrics")[1])
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
         load = Load(EU, self.login.mint("anna"), "anna", pause=0.2)
         eventually(lambda: len(load.acknowledged) >= 10)
         log = self.net.processes["c"].log
@@ -133,15 +107,11 @@ class Causes(OperatedCluster):
             self.assertLessEqual(len(lines), 60, "\n".join(lines))
             scrapes.append(scrape("c:7200", "edge:9080"))
         self.assertIn("repeats=", log.read_text())
-        self.assert_alerts(
-            {"GroupWithoutLeader": 1, "ProcessDown": 2}, *scrapes, down="ab"
-        )
+        self.assert_alerts({"GroupWithoutLeader": 1, "ProcessDown": 2}, *scrapes, down="ab")
 
         status = self.run_program("status", code=1)
         print(status, flush=True)
-        self.assertLessEqual(
-            sum(len(line) // 80 + 1 for line in status.splitlines()), 24
-        )
+        self.assertLessEqual(sum(len(line) // 80 + 1 for line in status.splitlines()), 24)
         (command,) = re.findall(r"`bailiwick (cluster .*?)`", status)
         self.assertEqual(command, "cluster recover --lost eu-west-1,eu-west-2")
         self.run_program(*command.split(), "--accept-loss")

@@ -26,9 +26,7 @@ class ShiftedRegion(OperatedCluster):
 
     def clock(self):
         return {
-            "LD_PRELOAD": str(
-                next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-            ),
+            "LD_PRELOAD": str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))),
             "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"),
             "FAKETIME_CACHE_DURATION": "1",
             "DONT_FAKE_MONOTONIC": "1",
@@ -54,26 +52,18 @@ class ShiftedRegion(OperatedCluster):
         self.invite("edge", "eu", *ROUTER)
         self.start(*HOSTS)
         self.wait_for_status("is well: 3 of 3")
-        eventually(
-            lambda: put_items(EU, self.login.mint("shop", "items:write")) or True
-        )
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
         self.run_program("cluster", "compact")
 
     def check_service(self):
-        with mock.patch(
-            "time.time", return_value=time.time() + self.days * DAY_SECONDS
-        ):
+        with mock.patch("time.time", return_value=time.time() + self.days * DAY_SECONDS):
             token = self.login.mint(f"user-{self.days}")
         eventually(lambda: require(f"{EU}/v1/me/consent", "PUT", GRANT, token))
-        eventually(
-            lambda: require(f"{EU}/v1/recommendations", "POST", {}, token)["items"]
-        )
+        eventually(lambda: require(f"{EU}/v1/recommendations", "POST", {}, token)["items"])
 
     def read_days_left(self, host):
         metrics = call(f"http://{host}:{7200 if host in 'abc' else 9080}/metrics")[1]
-        found = re.search(
-            r'certificate_expiry_seconds\{certificate="own"\} (\S+)', metrics
-        )
+        found = re.search(r'certificate_expiry_seconds\{certificate="own"\} (\S+)', metrics)
         assert found, f"{host} names no certificate"
         return float(found[1]) // DAY_SECONDS
 
@@ -121,21 +111,11 @@ class UnwatchedRegion(ShiftedRegion):
         self.start(*HOSTS, "stolen")
         self.wait_for_days_left(-551)
         self.wait_for_status("bailiwick cluster revive", code=1)
-        restore = [
-            "cluster",
-            "invite",
-            "--region",
-            "eu-west",
-            "--host",
-            "x",
-            "--restore",
-        ]
+        restore = ["cluster", "invite", "--region", "eu-west", "--host", "x", "--restore"]
         self.assertIn("answers", self.run_program(*restore, code=1))
 
         began = time.monotonic()
-        self.assertEqual(
-            self.run_program("cluster", "revive").count("a new certificate"), 3
-        )
+        self.assertEqual(self.run_program("cluster", "revive").count("a new certificate"), 3)
         self.check_service()
         print(f"\n  revived in {time.monotonic() - began:.0f} s", flush=True)
         self.wait_for_days_left(179)
@@ -148,15 +128,10 @@ class EarlierRelease(ShiftedRegion):
     def test_one_command_gives_an_upgraded_region_the_longer_lives(self):
         if (
             not RELEASED
-            or subprocess.run(
-                [RELEASED, "help", "join"], capture_output=True
-            ).returncode
+            or subprocess.run([RELEASED, "help", "join"], capture_output=True).returncode
         ):
             self.skipTest("needs a release from 0.3 to 0.4")
-        with (
-            mock.patch("machines.PROGRAM", RELEASED),
-            mock.patch("test_traps.PROGRAM", RELEASED),
-        ):
+        with mock.patch("machines.PROGRAM", RELEASED), mock.patch("test_traps.PROGRAM", RELEASED):
             self.found_region()
         self.wait_for_days_left(6)
         for host in HOSTS:

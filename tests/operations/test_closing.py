@@ -11,19 +11,13 @@ EU, US = "http://eu-edge:8080", "http://us-edge:8080"
 
 class Closing(OperatedCluster):
     def close(self, domain, *words, code=0):
-        return self.run_program(
-            "cluster", "close", "--domain", domain, *words, code=code
-        )
+        return self.run_program("cluster", "close", "--domain", domain, *words, code=code)
 
     def visit_germany(self, name):
         token = self.login.mint(name, home="US-CA")
         eventually(lambda: require(f"{US}/v1/me/consent", "PUT", GRANT, token))
         like = {"events": [{"id": "1", "item": "i1", "kind": "like"}]}
-        eventually(
-            lambda: (
-                require(f"{EU}/v1/events", "POST", like, token)["stored"] == "linked@eu"
-            )
-        )
+        eventually(lambda: require(f"{EU}/v1/events", "POST", like, token)["stored"] == "linked@eu")
         return token
 
     def erase(self, token):
@@ -42,20 +36,14 @@ class Closing(OperatedCluster):
                 "--edge",
                 f"http://{domain}-edge:8080",
             ]
-            self.run_program(
-                "cluster", "init", "--cluster", "shop", "--domain", domain, *options
-            )
+            self.run_program("cluster", "init", "--cluster", "shop", "--domain", domain, *options)
         for count, domain in enumerate(PLACES, 1):
             self.net.join(domain, self.invite(domain, domain, "--host", domain))
             self.wait_for_status(f"is well: {count} of {count}")
         for domain in ("eu", "us"):
             router = ["--role", "router", "--location", PLACES[domain]]
-            self.net.join(
-                f"{domain}-edge", self.invite(f"{domain}-edge", domain, *router)
-            )
-        eventually(
-            lambda: put_items(EU, self.login.mint("shop", "items:write")) or True
-        )
+            self.net.join(f"{domain}-edge", self.invite(f"{domain}-edge", domain, *router))
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
         eventually(lambda: self.run_program("status").count("; voters 3") == 2)
         self.run_program("cluster", "new-keys", "--domain", "in")
         token = self.visit_germany("gus")
@@ -80,9 +68,7 @@ class Closing(OperatedCluster):
         self.net.join("eu", self.lines["eu"])
         self.wait_for_status("is well: 2 of 2")
         load = Load(EU, self.login.mint("anna"), "anna")
-        removal = self.run_program(
-            "cluster", "remove", "us-west-1", "--domain", "us", code=1
-        )
+        removal = self.run_program("cluster", "remove", "us-west-1", "--domain", "us", code=1)
         self.assertIn("cluster close", removal)
         eventually(lambda: "about 1 users" in self.close("us", code=1))
         self.assertIn("stop the routers", self.close("us", "--accept-loss", code=1))
@@ -95,9 +81,7 @@ class Closing(OperatedCluster):
         load.finish()
         stranger = self.login.mint("ivy", home="US-CA")
         self.assertEqual(call(f"{EU}/v1/me/consent", "PUT", GRANT, stranger)[0], 403)
-        self.assertTrue(
-            require(f"{EU}/v1/recommendations", "POST", {}, stranger)["items"]
-        )
+        self.assertTrue(require(f"{EU}/v1/recommendations", "POST", {}, stranger)["items"])
         self.assertTrue(require(f"{EU}/v1/me/export/local", token=token)["events"])
         self.assertEqual(call(f"{EU}/v1/me", "DELETE", token=token)[0], 202)
         self.assertFalse(require(f"{EU}/v1/me/export/local", token=token)["events"])
@@ -110,8 +94,6 @@ class Closing(OperatedCluster):
             self.net.join(host, self.lines[host])
         self.wait_for_status("is well: 1 of 1")
         self.net.join("second", self.invite("second", "eu"))
-        eventually(
-            lambda: "domain in is closed" in self.net.processes["in"].log.read_text()
-        )
+        eventually(lambda: "domain in is closed" in self.net.processes["in"].log.read_text())
         self.assertNotIn("Domain in", self.wait_for_status("is well: 2 of 2"))
         self.assertIn("the only domain", self.close("eu", code=1))

@@ -22,8 +22,6 @@ class Restart(unittest.TestCase):
         dev.stop()
 
         self.addCleanup(start_dev(folder / "log", cwd=folder).stop)
-        token = run("dev", "token", "--sub", "ops", "--scope", "items:write").split()[
-            -1
-        ]
+        token = run("dev", "token", "--sub", "ops", "--scope", "items:write").split()[-1]
         listed = require("http://127.0.0.1:8080/v1/items", token=token)
         self.assertEqual([item["item"] for item in listed["items"]], ["tent"])

@@ -50,15 +50,11 @@ class GrowingDomain(unittest.TestCase):
         command = [PROGRAM, *map(str, words)]
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
-        return (
-            done.stdout if code == 0 or "--json" in words else done.stdout + done.stderr
-        )
+        return done.stdout if code == 0 or "--json" in words else done.stdout + done.stderr
 
     def invite_node(self, number, *words):
         host, region = f"n{number}", REGIONS[number % 3]
-        line = self.operate(
-            "invite", "--region", region, "--name", host, "--host", host, *words
-        )
+        line = self.operate("invite", "--region", region, "--name", host, "--host", host, *words)
         self.lines[host] = line.strip()
         return host
 
@@ -86,16 +82,10 @@ class GrowingDomain(unittest.TestCase):
 
         def look():
             status = json.loads(self.operate("status", "--json"))
-            groups = [
-                group
-                for group in status["groups"]
-                if group["group"].startswith("users")
-            ]
+            groups = [group for group in status["groups"] if group["group"].startswith("users")]
             held = {node["node"]: set() for node in status["domains"][0]["nodes"]}
             for group in groups:
-                assert [member["role"] for member in group["members"]] == [
-                    "voter"
-                ] * 3, group
+                assert [member["role"] for member in group["members"]] == ["voter"] * 3, group
                 for member in group["members"]:
                     held[member["node"]].add(group["group"])
             shares = [len(own) for own in held.values()]
@@ -105,21 +95,14 @@ class GrowingDomain(unittest.TestCase):
                 folders = (self.folder / node / "data/snapshots").glob("users-*")
                 assert {folder.name for folder in folders} == own, node
             leaders = [group["leader"] for group in groups]
-            assert max(map(leaders.count, leaders)) <= max(
-                2, 12 // count + (not even)
-            ), leaders
+            assert max(map(leaders.count, leaders)) <= max(2, 12 // count + (not even)), leaders
             return list(held)
 
         return eventually(look, 180)
 
     def import_people(self):
         rows = [
-            {
-                "person": f"p{person}",
-                "id": f"e{n}",
-                "kind": "view",
-                "consent": "granted",
-            }
+            {"person": f"p{person}", "id": f"e{n}", "kind": "view", "consent": "granted"}
             | {"item": f"i{(person + n * n) % 20}", "age_band": "18+"}
             for person in range(PEOPLE)
             for n in range(5)
@@ -137,9 +120,7 @@ class GrowingDomain(unittest.TestCase):
 
     def read_lists(self):
         """Returns the lists of some quiet users, and of a visitor."""
-        tokens = [
-            self.login.mint(f"p{person}") for person in range(PEOPLE - 24, PEOPLE)
-        ]
+        tokens = [self.login.mint(f"p{person}") for person in range(PEOPLE - 24, PEOPLE)]
         with ThreadPoolExecutor(CLIENTS) as clients:
             return list(clients.map(self.list_items, [*tokens, None]))
 
@@ -154,33 +135,24 @@ class GrowingDomain(unittest.TestCase):
             return lists
 
         lists = eventually(read_twice)
-        self.assertGreater(
-            len(set(map(tuple, lists))), 10, "the lists are not personal"
-        )
+        self.assertGreater(len(set(map(tuple, lists))), 10, "the lists are not personal")
         return lists
 
     def require_same(self, lists, expected):
         for own, other in zip(lists, expected, strict=True):
             self.assertEqual(own.keys(), other.keys())
-            self.assertLess(
-                max(abs(own[item] - other[item]) for item in own), 1e-5, (own, other)
-            )
+            self.assertLess(max(abs(own[item] - other[item]) for item in own), 1e-5, (own, other))
 
     def read_events(self):
         tokens = [self.login.mint(f"p{person}") for person in range(0, PEOPLE, 100)]
-        return [
-            require(f"{EDGE}/v1/me/export", token=token)["events"] for token in tokens
-        ]
+        return [require(f"{EDGE}/v1/me/export", token=token)["events"] for token in tokens]
 
     def keep_router_to_n0(self, nodes, people):
         """Returns the token of each of these people with the holders of their group."""
         self.net.cut("edge", set(nodes) - {"n0"})
         self.net.processes["edge"].kill()
         self.net.join("edge", self.lines["edge"])
-        groups = {
-            it["group"]: {own["node"] for own in it["members"]}
-            for it in self.list_groups()
-        }
+        groups = {it["group"]: {own["node"] for own in it["members"]} for it in self.list_groups()}
         body = {"events": [{"id": "first", "kind": "view", "item": "i1"}]}
 
         def find_holders(token):
@@ -227,10 +199,7 @@ class Forwarding(GrowingDomain):
             self.net.processes["n3"].child.send_signal(signal.SIGSTOP)
             event = {"id": str(time.time_ns()), "kind": "view", "item": "i2"}
             status, text = call(f"{EDGE}/v1/events", "POST", {"events": [event]}, token)
-            return (status, json.loads(text).get("stored")) == (
-                202,
-                "buffer@eu",
-            ) and event["id"]
+            return (status, json.loads(text).get("stored")) == (202, "buffer@eu") and event["id"]
 
         return eventually(freeze_and_send)
 
@@ -250,9 +219,7 @@ class Forwarding(GrowingDomain):
 
         for consent in ["refused", "granted"] * 5:
             require(f"{EDGE}/v1/me/consent", "PUT", {"consent": consent}, token)
-            self.assertEqual(
-                self.recommend(token)[1] == "profile_std", consent == "granted"
-            )
+            self.assertEqual(self.recommend(token)[1] == "profile_std", consent == "granted")
 
         event = self.lose_event_at_n3(token)
         eventually(lambda: self.recommend(token)[1] == "profile_std")
@@ -275,12 +242,7 @@ class Division(GrowingDomain):
 
     def list_pending_stores(self, erasure, token):
         members = require(f"{EDGE}/v1/erasures/{erasure}", token=token)["members"]
-        return {
-            store["store"]
-            for it in members
-            for store in it["stores"]
-            if store.get("pending")
-        }
+        return {store["store"] for it in members for store in it["stores"] if store.get("pending")}
 
     def restore_beside(self, *words, code=0, data="beside"):
         config = self.folder / f"{data}.toml"
@@ -304,12 +266,8 @@ class Division(GrowingDomain):
         self.assertIn("a multiple of 2", self.restore_beside("--groups", 5, code=1))
         self.assertIn("divided into 2 groups", self.restore_beside("--groups", 4))
         self.assertIn("users_groups = 4\n", (self.folder / "beside.toml").read_text())
-        (self.folder / "beside.toml").write_text(
-            self.config.replace("n0/data", "beside")
-        )
-        refusal = self.run_program(
-            "node", "--config", self.folder / "beside.toml", code=1
-        )
+        (self.folder / "beside.toml").write_text(self.config.replace("n0/data", "beside"))
+        refusal = self.run_program("node", "--config", self.folder / "beside.toml", code=1)
         self.assertIn("users_groups is 2, and the data has 4", refusal)
 
         for host in list(self.net.processes):
@@ -389,9 +347,7 @@ class TroubledMoves(GrowingDomain):
         process = self.freeze_while_receiving(4)
         shell(f"cat /dev/zero >{data}/filler 2>/dev/null || true")
         process.child.send_signal(signal.SIGCONT)
-        eventually(
-            lambda: re.search("No space left|make room now", process.log.read_text())
-        )
+        eventually(lambda: re.search("No space left|make room now", process.log.read_text()))
         process.kill()
         (data / "filler").unlink()
         self.net.join("n4", self.lines["n4"])
@@ -400,9 +356,7 @@ class TroubledMoves(GrowingDomain):
         self.net.processes.pop("n4").kill()
         self.wait_until_spread(3)
 
-    def test_04_an_erasure_waits_for_a_node_that_has_lost_its_groups_while_it_was_away(
-        self,
-    ):
+    def test_04_an_erasure_waits_for_a_node_that_has_lost_its_groups_while_it_was_away(self):
         self.add_node(6)
         eventually(lambda: self.count_groups("n6"))
         self.net.processes["n1"].stop()
@@ -410,9 +364,7 @@ class TroubledMoves(GrowingDomain):
 
         def has_given_all_away():
             held = self.list_groups(code=1)
-            return all(
-                member["node"] != "n1" for group in held for member in group["members"]
-            )
+            return all(member["node"] != "n1" for group in held for member in group["members"])
 
         eventually(has_given_all_away, 180)
         token = self.login.mint("p1")
@@ -423,19 +375,13 @@ class TroubledMoves(GrowingDomain):
         def list_unclean():
             members = require(url, token=token)["members"]
             return {
-                it["node"]
-                for it in members
-                if any(store.get("pending") for store in it["stores"])
+                it["node"] for it in members if any(store.get("pending") for store in it["stores"])
             }
 
         eventually(lambda: list_unclean() == {"n1"})
-        self.assertTrue(
-            self.count_groups("n1") and not require(url, token=token)["done"]
-        )
+        self.assertTrue(self.count_groups("n1") and not require(url, token=token)["done"])
         self.net.join("n1", self.lines["n1"])
-        eventually(
-            lambda: self.operate("compact") and require(url, token=token)["done"]
-        )
+        eventually(lambda: self.operate("compact") and require(url, token=token)["done"])
         self.assertEqual(self.count_groups("n1"), 0)
         self.operate("drain", "n1", "--undo")
         self.operate("remove", "n6")
@@ -451,15 +397,11 @@ class TroubledMoves(GrowingDomain):
 
         def have_all_arrived():
             command = [PROGRAM, "cluster", "status", "--domain", "eu"]
-            text = subprocess.run(
-                command, cwd=self.folder, capture_output=True, text=True
-            ).stdout
+            text = subprocess.run(command, cwd=self.folder, capture_output=True, text=True).stdout
             waiting = re.findall(r"(n[78]) \(waits for the snapshot\)", text)
             if len(waiting) > len(set(waiting)):
                 raise RuntimeError(text)
-            shown.update(
-                waiting, re.findall(r"(n[78]) \(learner, at entry \d+ of", text)
-            )
+            shown.update(waiting, re.findall(r"(n[78]) \(learner, at entry \d+ of", text))
             voters = re.findall(r"learners 0, lag \d+; on (.*)", text)
             return all(sum(host in own for own in voters) == 6 for host in hosts)
 
@@ -475,6 +417,4 @@ class TroubledMoves(GrowingDomain):
         self.operate("remove", "n2")
         self.net.burn("n2")
         for group in self.list_groups():
-            self.assertEqual(
-                [member["role"] for member in group["members"]], ["voter"] * 2, group
-            )
+            self.assertEqual([member["role"] for member in group["members"]], ["voter"] * 2, group)

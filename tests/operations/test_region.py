@@ -29,11 +29,7 @@ class Region(unittest.TestCase):
         cls.folder = Path(tempfile.mkdtemp(prefix="bailiwick-region-"))
         if not os.environ.get("BAILIWICK_TESTS_KEEP"):
             cls.addClassCleanup(shutil.rmtree, cls.folder)
-        cls.net, cls.login, cls.mocks = (
-            Network(cls.folder),
-            Login(cls.folder),
-            MockServices(),
-        )
+        cls.net, cls.login, cls.mocks = Network(cls.folder), Login(cls.folder), MockServices()
         cls.addClassCleanup(cls.net.close)
         cls.addClassCleanup(cls.mocks.server_close)
         cls.addClassCleanup(cls.mocks.shutdown)
@@ -54,9 +50,7 @@ class Region(unittest.TestCase):
         def look():
             text = self.operate("status")
             wide = "5" if count >= 5 else "3"
-            voters = re.findall(
-                r"(?:catalog-0|control|users-eu-\d+) .*; voters (.)", text
-            )
+            voters = re.findall(r"(?:catalog-0|control|users-eu-\d+) .*; voters (.)", text)
             assert f"is well: {count} of {count}" in text, text
             assert voters == [wide, wide] + ["3"] * 12, text
             return text
@@ -65,9 +59,7 @@ class Region(unittest.TestCase):
 
     def add(self, host, *words, domain="eu", **env):
         region = f"{domain}-west"
-        self.lines[host] = self.operate(
-            "invite", "--region", region, *words, domain=domain
-        ).strip()
+        self.lines[host] = self.operate("invite", "--region", region, *words, domain=domain).strip()
         self.net.join(host, self.lines[host], **env)
 
     def refusal_of_join(self, host, line):
@@ -87,16 +79,12 @@ class Region(unittest.TestCase):
         eventually(lambda: words in call(f"http://{host}:7200/readyz")[1])
         eventually(lambda: words in self.net.processes[host].log.read_text())
         if name:
-            self.assertRegex(
-                self.operate("status", fails=True), rf"{name}(, \S+)*: .*{words}"
-            )
+            self.assertRegex(self.operate("status", fails=True), rf"{name}(, \S+)*: .*{words}")
 
     def test_01_three_empty_machines_become_a_region(self):
         began = time.monotonic()
         self.operate("init", "--cluster", "shop", *self.login.init_options())
-        self.assertIn(
-            "--host", self.operate("invite", "--region", "eu-west", fails=True)
-        )
+        self.assertIn("--host", self.operate("invite", "--region", "eu-west", fails=True))
         self.operate("invite", "--region", "eu-west", "--host", "mistyped")
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200"}
         self.add("a", "--host", "a", "--first", BAILIWICK_LOG_FORMAT="json", **traces)
@@ -104,35 +92,24 @@ class Region(unittest.TestCase):
         self.add("c", **traces)
         self.add("edge", "--role", "router", "--location", "EU-DE", **traces)
         status = self.wait_until_well(3)
-        eventually(
-            lambda: put_items(EDGE, self.login.mint("shop", "items:write")) or True
-        )
+        eventually(lambda: put_items(EDGE, self.login.mint("shop", "items:write")) or True)
         print(f"\n  a region in {time.monotonic() - began:.0f} s\n{status}", flush=True)
         self.assertIn("issuing key 1094 days left", status)
         root = (self.folder / "pki/eu/ca.key").read_bytes()
-        for file in [
-            *self.folder.glob("[abc]/etc/**/*"),
-            *self.folder.glob("edge/etc/**/*"),
-        ]:
+        for file in [*self.folder.glob("[abc]/etc/**/*"), *self.folder.glob("edge/etc/**/*")]:
             self.assertFalse(file.is_file() and file.read_bytes() == root, file)
         self.assertFalse((self.folder / "edge/etc/keys").exists())
-        doctor = self.net.command(
-            "b", "doctor", "--config", self.folder / "b/etc/node.toml"
-        )
+        doctor = self.net.command("b", "doctor", "--config", self.folder / "b/etc/node.toml")
         self.assertNotIn("MEND", subprocess.check_output(doctor, text=True))
         for line in self.net.processes["a"].log.read_text().splitlines():
             self.assertIn("level", json.loads(line))
 
     def test_02_an_invitation_admits_one_machine(self):
-        self.assertIn(
-            "another machine has used", self.refusal_of_join("x", self.lines["b"])
-        )
+        self.assertIn("another machine has used", self.refusal_of_join("x", self.lines["b"]))
         self.assertIn("cut off", self.refusal_of_join("x", self.lines["b"][:-9]))
         twin = self.operate("invite", "--region", "eu-west", "--name", "eu-west-2")
         self.assertIn("runs already", self.refusal_of_join("x", twin))
-        first = self.operate(
-            "invite", "--region", "eu-west", "--host", "x", "--first", fails=True
-        )
+        first = self.operate("invite", "--region", "eu-west", "--host", "x", "--first", fails=True)
         self.assertIn("exists", first)
         brief = self.operate(
             "invite", "--region", "eu-west", "--name", "late", "--valid-minutes", 1
@@ -152,9 +129,7 @@ class Region(unittest.TestCase):
             self.net.join(host, self.lines[host])
             self.wait_until_well(3)
         load.finish()
-        traces = eventually(
-            lambda: b"serve" in (sent := b"".join(self.mocks.traces)) and sent
-        )
+        traces = eventually(lambda: b"serve" in (sent := b"".join(self.mocks.traces)) and sent)
         self.assertIn(b"recommend", traces)
         self.assertNotIn(b"alice", traces)
 
@@ -163,15 +138,11 @@ class Region(unittest.TestCase):
         shutil.rmtree(self.folder / "a")
         self.net.join("a", self.lines["a"])
         self.wait_until_well(3)
-        self.assertEqual(
-            call("http://a:7200/metrics")[1].count("catalogue_items 20"), 1
-        )
+        self.assertEqual(call("http://a:7200/metrics")[1].count("catalogue_items 20"), 1)
 
     def test_05_a_node_burns_is_replaced_and_the_next_failure_is_survived(self):
         self.net.burn("a")
-        eventually(
-            lambda: "cluster replace eu-west-1" in self.operate("status", fails=True)
-        )
+        eventually(lambda: "cluster replace eu-west-1" in self.operate("status", fails=True))
         eventually(lambda: "router_nodes_up 2" in call("http://edge:9080/metrics")[1])
         self.assert_told("b", "eu-west-2", "resolves to no address")
         load = self.load("bob")
@@ -187,7 +158,7 @@ class Region(unittest.TestCase):
     def test_06_certificates_change_and_only_the_revoked_process_fails(self):
         router = ["--role", "router", "--location", "EU-DE", "--name", "stolen"]
         self.add("edge2", *router)
-        ask = lambda: call("http://edge2:8080/v1/recommendations", "POST", {})[0]
+        ask = lambda: call("http://edge2:8080/v1/recommendations", "POST", {})[0]  # noqa: E731
         eventually(lambda: ask() == 200)
         self.add("e", "--name", "spare")
         self.wait_until_well(4)
@@ -195,11 +166,7 @@ class Region(unittest.TestCase):
         self.operate("issuer", "eu-west-3")
         # One is that of the unused first line. `replace` has revoked that of the burned node.
         self.assertIn("revoked: 2", self.operate("revoke", "--former-issuers"))
-        eventually(
-            lambda: (
-                before not in {node["certified_by"] for node in self.nodes().values()}
-            )
-        )
+        eventually(lambda: before not in {node["certified_by"] for node in self.nodes().values()})
         self.assertEqual(ask(), 200)
         began = time.monotonic()
         self.operate("revoke", "stolen")
@@ -208,15 +175,11 @@ class Region(unittest.TestCase):
         self.operate("revoke", "spare")
         eventually(lambda: not self.nodes()["spare"]["reachable"], seconds=15)
         self.operate("remove", "spare")
-        self.assertIn(
-            "spare", require(f"{EDGE}/v1/me/export", token=load.token)["lost_logs"]
-        )
+        self.assertIn("spare", require(f"{EDGE}/v1/me/export", token=load.token)["lost_logs"])
         leaked = self.operate("invite", "--region", "eu-west", "--name", "leaked")
         self.operate("revoke", "leaked")
         self.net.join("x", leaked.strip())
-        eventually(
-            lambda: "waiting for the cluster" in self.net.processes["x"].log.read_text()
-        )
+        eventually(lambda: "waiting for the cluster" in self.net.processes["x"].log.read_text())
         self.assertFalse((self.folder / "x/etc/keys").exists())
         self.net.burn("x")
         load.finish()
@@ -246,15 +209,11 @@ class Region(unittest.TestCase):
         )
         eventually(lambda: self.nodes()["eu-west-1"]["ready"])
         self.assertIn("epoch 2", self.operate("new-epoch"))
-        epochs = sorted(
-            file.name for file in (self.folder / "d/etc/keys").glob("epoch-*")
-        )
+        epochs = sorted(file.name for file in (self.folder / "d/etc/keys").glob("epoch-*"))
         self.assertEqual(epochs, ["epoch-1.vault", "epoch-2.vault"])
         self.load("erin").finish()
         token.write_text("wrong")
-        doctor = subprocess.run(
-            [PROGRAM, "doctor", "--config", config], capture_output=True
-        )
+        doctor = subprocess.run([PROGRAM, "doctor", "--config", config], capture_output=True)
         self.assertIn(b"answers 403", doctor.stdout)
         token.write_text(MockServices.TOKEN)
 
@@ -278,9 +237,7 @@ class Region(unittest.TestCase):
 
     def test_09_a_new_domain_joins_while_the_first_one_runs(self):
         load = self.load("fred")
-        self.operate(
-            "init", "--cluster", "shop", *self.login.init_options(), domain="us"
-        )
+        self.operate("init", "--cluster", "shop", *self.login.init_options(), domain="us")
         self.operate("trust")
         self.add("u", "--host", "u", domain="us")
         self.add("edge3", "--role", "router", "--location", "US-CA", domain="us")
@@ -296,19 +253,14 @@ class Region(unittest.TestCase):
     def test_10_a_quorum_burns_and_the_drill_brings_the_rest_back(self):
         (load := self.load("hana")).finish()
         self.assertIn(
-            "answers",
-            self.operate("recover", "--lost", "eu-west-2,eu-west-3", fails=True),
+            "answers", self.operate("recover", "--lost", "eu-west-2,eu-west-3", fails=True)
         )
         self.net.burn("b")
         self.net.burn("twin")
-        eventually(
-            lambda: "--lost eu-west-2,eu-west-3" in self.operate("status", fails=True)
-        )
+        eventually(lambda: "--lost eu-west-2,eu-west-3" in self.operate("status", fails=True))
         drill = ["recover", "--lost", "eu-west-2,eu-west-3"]
         plan = self.operate(*drill, fails=True)
-        self.assertRegex(
-            plan, "users-eu-0 goes on with eu/eu-west-1.*withdrawals of consent"
-        )
+        self.assertRegex(plan, "users-eu-0 goes on with eu/eu-west-1.*withdrawals of consent")
         eventually(lambda: self.operate(*drill, "--accept-loss"), seconds=20)
         eventually(load.check_stored)
         self.add("f", "--name", "fresh")
@@ -328,9 +280,7 @@ class Region(unittest.TestCase):
 
     def test_12_a_node_that_cannot_start_tells_why(self):
         def refuses(words, **env):
-            self.net.join(
-                "f", self.lines["f"], BAILIWICK_EXPLAIN_FAILURE_SECONDS="60", **env
-            )
+            self.net.join("f", self.lines["f"], BAILIWICK_EXPLAIN_FAILURE_SECONDS="60", **env)
             self.assert_told("f", "fresh", words)
             self.assertEqual(call("http://f:7200/readyz")[0], 503)
             self.assertIn('problems{topic="start"} 1', call("http://f:7200/metrics")[1])
@@ -351,11 +301,7 @@ class Region(unittest.TestCase):
 
     def test_13_a_wrong_clock_is_told(self):
         library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-        clock = {
-            "LD_PRELOAD": str(library),
-            "FAKETIME": "+90",
-            "DONT_FAKE_MONOTONIC": "1",
-        }
+        clock = {"LD_PRELOAD": str(library), "FAKETIME": "+90", "DONT_FAKE_MONOTONIC": "1"}
         self.net.join("f", self.lines["f"], **clock)
         self.assert_told("f", "fresh", "set it by NTP")
 

@@ -24,17 +24,13 @@ def ask_list(token):
 
 
 def export_events(token):
-    return sorted(
-        event["id"] for event in require(f"{EU}/v1/me/export", token=token)["events"]
-    )
+    return sorted(event["id"] for event in require(f"{EU}/v1/me/export", token=token)["events"])
 
 
 def mint_by_key(key, user):
     headers = {"authorization": f"Bearer {key}", "content-type": "application/json"}
     headers |= {"x-user": user, "x-user-home": "EU-DE", "x-user-age-band": "18+"}
-    with OPENER.open(
-        urllib.request.Request(f"{EU}/v1/tokens", b"{}", headers)
-    ) as answer:
+    with OPENER.open(urllib.request.Request(f"{EU}/v1/tokens", b"{}", headers)) as answer:
         return json.load(answer)["token"]
 
 
@@ -57,23 +53,17 @@ class Routers(OperatedCluster):
 
     def test_1_all_join_at_once_and_the_router_restarts_without_the_first_node(self):
         login = self.login.init_options()
-        self.run_program(
-            "cluster", "init", "--cluster", "shop", "--domain", "eu", *login
-        )
+        self.run_program("cluster", "init", "--cluster", "shop", "--domain", "eu", *login)
         for host in "abc":
             self.invite(host, "eu", "--host", host)
         self.invite("edge", "eu", *ROUTER)
         self.start("edge", "a", "b", "c")
         self.wait_for_status("is well: 3 of 3")
         eventually(lambda: len(self.nodes_file().read_text().splitlines()) == 3)
-        eventually(
-            lambda: put_items(EU, self.login.mint("shop", "items:write")) or True
-        )
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
         # The settings rarely name the later nodes. They must not help here.
         settings = self.config("edge")
-        settings.write_text(
-            settings.read_text().replace('"b:', '"a:').replace('"c:', '"a:')
-        )
+        settings.write_text(settings.read_text().replace('"b:', '"a:').replace('"c:', '"a:'))
         self.net.processes["a"].stop()
         self.assertEqual(self.restart_router()["warnings"], [])
         Load(EU, self.login.mint("anna"), "anna").finish()
@@ -105,29 +95,20 @@ class Routers(OperatedCluster):
         visit()
         self.kill("c")
         self.start("c")
-        self.assertEqual(
-            eventually(lambda: ask_list(users[0]))["decision"]["variant"], "editorial"
-        )
+        self.assertEqual(eventually(lambda: ask_list(users[0]))["decision"]["variant"], "editorial")
         visit()
         self.assertEqual(send_like(self.login.mint("gus", home="US-CA"), "abroad"), 503)
 
         self.kill("c")
         self.start("a", "b")
         refusing, erasing, *others = users
-        eventually(
-            lambda: require(
-                f"{EU}/v1/me/consent", "PUT", {"consent": "refused"}, refusing
-            )
-        )
+        eventually(lambda: require(f"{EU}/v1/me/consent", "PUT", {"consent": "refused"}, refusing))
         eventually(lambda: call(f"{EU}/v1/me", "DELETE", token=erasing)[0] == 202)
         self.start("c")
         eventually(lambda: all(export_events(token) == sent for token in others))
         eventually(lambda: not any((self.folder / "c/data/buffer").iterdir()))
         self.assertEqual(export_events(refusing) + export_events(erasing), [])
-        print(
-            f"\n  {len(sent) * len(users)} lists and as many events, none failed",
-            flush=True,
-        )
+        print(f"\n  {len(sent) * len(users)} lists and as many events, none failed", flush=True)
 
     def test_3_a_running_router_whose_nodes_are_gone_takes_a_new_invitation(self):
         self.wait_for_status("is well: 3 of 3")
@@ -141,20 +122,14 @@ class Routers(OperatedCluster):
         subprocess.run([*join, "--no-serve"], check=True, capture_output=True)
         eventually(lambda: require(READINESS))
         self.assertIn("# ours", settings.read_text())
-        addresses = [
-            node["address"] for node in tomllib.loads(settings.read_text())["nodes"]
-        ]
+        addresses = [node["address"] for node in tomllib.loads(settings.read_text())["nodes"]]
         self.assertEqual(addresses, ["a:7100", "b:7100", "c:7100"])
         self.restart_router()
 
     def test_4_an_idle_router_leaves_removed_nodes_that_still_run(self):
         for name in ("eu-west-1", "eu-west-2"):
             self.run_program("cluster", "remove", name)
-        eventually(
-            lambda: self.nodes_file().read_text() == "eu-west-3 eu eu-west c:7100\n", 10
-        )
-        eventually(
-            lambda: "router_nodes_up 1\n" in call("http://edge:9080/metrics")[1], 15
-        )
+        eventually(lambda: self.nodes_file().read_text() == "eu-west-3 eu eu-west c:7100\n", 10)
+        eventually(lambda: "router_nodes_up 1\n" in call("http://edge:9080/metrics")[1], 15)
         self.assertNotIn("no router", self.wait_for_status("is well: 1 of 1"))
         self.assertEqual(ask_list(None)["served_by"]["node"], "eu-west-3")

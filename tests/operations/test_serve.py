@@ -19,18 +19,14 @@ from harness import OPENER, PROGRAM, Load, Login, Process, call, eventually, req
 from machines import Network
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-PRODUCTS = "id,title,editorial_rank\n" + "".join(
-    f"i{n},Item {n},{n + 1}\n" for n in range(20)
-)
+PRODUCTS = "id,title,editorial_rank\n" + "".join(f"i{n},Item {n},{n + 1}\n" for n in range(20))
 
 
 def find_free_port(first):
     for port in range(first, first + 50):
         with suppress(OSError), ExitStack() as servers:
             for offset in (0, 1000, 2100, 2200):
-                servers.enter_context(
-                    socket.create_server(("127.0.0.1", port + offset))
-                )
+                servers.enter_context(socket.create_server(("127.0.0.1", port + offset)))
             return port
     raise AssertionError("no port is free")
 
@@ -53,12 +49,7 @@ class ServeStory(unittest.TestCase):
         (self.root / "products.csv").write_text(PRODUCTS)
 
     def run_command(self, *words, code=0, launch=(PROGRAM,), **env):
-        options = {
-            "capture_output": True,
-            "text": True,
-            "timeout": 120,
-            "env": os.environ | env,
-        }
+        options = {"capture_output": True, "text": True, "timeout": 120, "env": os.environ | env}
         done = subprocess.run([*launch, *map(str, words)], cwd=self.shop, **options)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stderr if code else done.stdout.strip()
@@ -70,9 +61,7 @@ class ServeStory(unittest.TestCase):
         (log := self.root / "serve.log").write_text("")
         serve = Process([*launch, "serve", *map(str, flags)], log, cwd=self.shop)
         self.addCleanup(serve.kill)
-        eventually(
-            lambda: "Bailiwick is " in log.read_text() or serve.child.poll() is not None
-        )
+        eventually(lambda: "Bailiwick is " in log.read_text() or serve.child.poll() is not None)
         ready = re.search(r"Bailiwick is ready at (\S+),", log.read_text())
         self.assertTrue(ready, log.read_text()[-3000:])
         self.edge = ready[1]
@@ -83,10 +72,7 @@ class ServeStory(unittest.TestCase):
         self.key = self.run_command("key", "create", "shop")
 
     def mint_token(self, user, home="DE"):
-        headers = {
-            "authorization": f"Bearer {self.key}",
-            "content-type": "application/json",
-        }
+        headers = {"authorization": f"Bearer {self.key}", "content-type": "application/json"}
         headers |= {"x-user": user, "x-user-home": home, "x-user-age-band": "18+"}
         request = urllib.request.Request(f"{self.edge}/v1/tokens", b"{}", headers)
         with OPENER.open(request, timeout=15) as answer:
@@ -114,31 +100,20 @@ class FirstDay(ServeStory):
     def test_four_commands_give_a_list_and_the_folder_keeps_all(self):
         serve = self.start_serve(*self.flags, "--host-places", "UK,CH")
         self.open_shop()
-        self.assertTrue(
-            require(f"{self.edge}/v1/recommendations", "POST", {}, self.key)["items"]
-        )
+        self.assertTrue(require(f"{self.edge}/v1/recommendations", "POST", {}, self.key)["items"])
         advice = r"import items.*\n.*key create.*\n.*curl(?s:.*)Copy \S*/pki/.*No backup opens"
         self.assertRegex(serve.log.read_text(), advice)
-        self.assertEqual(
-            {path.name for path in self.shop.iterdir()}, {"pki", "keys", "data"}
-        )
+        self.assertEqual({path.name for path in self.shop.iterdir()}, {"pki", "keys", "data"})
         british = self.mint_token("ann", "GB")
         require(f"{self.edge}/v1/me/consent", "PUT", {"consent": "granted"}, british)
-        self.assertIn(
-            "policy:read", self.run_command("console", "--token", self.key, code=1)
-        )
+        self.assertIn("policy:read", self.run_command("console", "--token", self.key, code=1))
         self.assert_refused("already runs.*stop it", *self.flags)
-        self.assertIn(
-            "real keys", self.run_command("dev", "--dir", ".", "--fresh", code=1)
-        )
+        self.assertIn("real keys", self.run_command("dev", "--dir", ".", "--fresh", code=1))
         serve.kill()
 
         self.assert_refused("serves EU-DE", "--location", "US-CA")
         self.assert_refused("only at the first start", "--host-places", "JP")
-        for name, words in (
-            ("data", "data is empty.*--restore"),
-            ("keys", "not its keys/"),
-        ):
+        for name, words in (("data", "data is empty.*--restore"), ("keys", "not its keys/")):
             (self.shop / name).rename(self.root / name)
             self.assert_refused(words, *self.flags)
             (self.root / name).rename(self.shop / name)
@@ -147,30 +122,18 @@ class FirstDay(ServeStory):
         self.shop = self.shop.rename(self.root / "moved")
         shutil.rmtree(self.shop / "pki")
         serve = self.start_serve("--port", find_free_port(self.port + 1))
-        self.assertIn(
-            "granted", self.run_command("user", "export", "ann", "--home", "UK")
-        )
-        self.assertTrue(
-            require(f"{self.edge}/v1/recommendations", "POST", {}, self.key)["items"]
-        )
+        self.assertIn("granted", self.run_command("user", "export", "ann", "--home", "UK"))
+        self.assertTrue(require(f"{self.edge}/v1/recommendations", "POST", {}, self.key)["items"])
         self.visit_console()
         serve.stop()
 
     def test_bad_input_is_named_and_leaves_the_folder_empty(self):
         self.assert_refused("--location DE")
-        self.assert_refused(
-            "no pack knows the place XX.*such as DE", "--location", "XX"
-        )
-        self.assert_refused(
-            "no transfer.*leave it out", *self.flags, "--host-places", "UK,CN"
-        )
+        self.assert_refused("no pack knows the place XX.*such as DE", "--location", "XX")
+        self.assert_refused("no transfer.*leave it out", *self.flags, "--host-places", "UK,CN")
         self.assert_refused("copy of pki/", *self.flags, "--restore")
-        self.assert_refused(
-            "another disk", *self.flags, "--backup", "../shop/data/backup"
-        )
-        self.assertIn(
-            "https://", self.run_command("serve", "--edge", "shop.invalid", code=2)
-        )
+        self.assert_refused("another disk", *self.flags, "--backup", "../shop/data/backup")
+        self.assertIn("https://", self.run_command("serve", "--edge", "shop.invalid", code=2))
         tls = ["--tls-certificate", "../products.csv", "--tls-key", "../products.csv"]
         self.assert_refused("products.csv.*PEM", *self.flags, *tls)
         for port in (self.port, self.port + 2100):
@@ -181,13 +144,8 @@ class FirstDay(ServeStory):
         threading.Thread(target=bucket.serve_forever, daemon=True).start()
         self.addCleanup(bucket.shutdown)
         env = {"AWS_ACCESS_KEY_ID": "wrong", "AWS_SECRET_ACCESS_KEY": "wrong"}
-        env |= {
-            "AWS_ENDPOINT": f"http://127.0.0.1:{bucket.server_port}",
-            "AWS_REGION": "eu",
-        }
-        self.assert_refused(
-            "InvalidAccessKeyId.*AWS_", *self.flags, "--backup", "s3://b/p", **env
-        )
+        env |= {"AWS_ENDPOINT": f"http://127.0.0.1:{bucket.server_port}", "AWS_REGION": "eu"}
+        self.assert_refused("InvalidAccessKeyId.*AWS_", *self.flags, "--backup", "s3://b/p", **env)
         self.assertEqual(list(self.shop.iterdir()), [])
 
         (self.shop / ".bailiwick/tokens").mkdir(parents=True)
@@ -197,22 +155,12 @@ class FirstDay(ServeStory):
 
     def test_a_full_disk_is_named(self):
         script = f'mount -t tmpfs -o size=4k none {self.shop} && exec "$@"'
-        on_full_disk = [
-            "unshare",
-            "--map-root-user",
-            "--mount",
-            "sh",
-            "-c",
-            script,
-            "sh",
-        ]
+        on_full_disk = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, "sh"]
         if subprocess.run([*on_full_disk, "true"], capture_output=True).returncode:
             print("SKIP serve_full_disk: needs a mount namespace")
             self.skipTest("no mount namespace")
         flags = [*self.flags, "--dir", self.shop]
-        self.assert_refused(
-            "0 MiB free.*make room", *flags, launch=[*on_full_disk, PROGRAM]
-        )
+        self.assert_refused("0 MiB free.*make room", *flags, launch=[*on_full_disk, PROGRAM])
 
 
 class LaterDays(ServeStory):
@@ -223,31 +171,23 @@ class LaterDays(ServeStory):
 
     def start_on(self, machine, *flags):
         self.net.plug(machine)
-        serve = self.start_serve(
-            "--location", "DE", *flags, launch=self.net.command(machine)
-        )
+        serve = self.start_serve("--location", "DE", *flags, launch=self.net.command(machine))
         self.edge = f"http://{machine}:8080"
         return serve
 
     def open_shop_on(self, machine):
-        self.run_command(
-            "import", "items", "../products.csv", launch=self.net.command(machine)
-        )
+        self.run_command("import", "items", "../products.csv", launch=self.net.command(machine))
         self.key = self.run_command("key", "create", "shop")
 
     def wait_for_status(self, pattern, count=1):
-        eventually(
-            lambda: len(re.findall(pattern, self.run_command("status"))) == count
-        )
+        eventually(lambda: len(re.findall(pattern, self.run_command("status"))) == count)
 
     def test_it_grows_to_three_nodes_and_a_second_domain_under_load(self):
         self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")
         self.open_shop_on("a")
         load = Load(self.edge, self.mint_token("ann"), "growth")
         for host in ("b", "c"):
-            self.net.join(
-                host, self.run_command("cluster", "invite", "--region", "eu-de")
-            )
+            self.net.join(host, self.run_command("cluster", "invite", "--region", "eu-de"))
         self.wait_for_status("voters 3", 14)
         second = ["--cluster", "shop", "--domain", "us", "--edge", "http://d:8080"]
         self.run_command("cluster", "init", *second)
@@ -262,16 +202,11 @@ class LaterDays(ServeStory):
         self.net.processes.pop("c").stop()
         self.net.names["e"] = self.net.names.pop("c")
         self.net.publish()
-        join = self.net.command(
-            "e", "join", "--host", "e", "--dir", self.root / "c/etc"
-        )
+        join = self.net.command("e", "join", "--host", "e", "--dir", self.root / "c/etc")
         self.net.processes["e"] = Process(join, self.root / "e.log")
         roster = self.shop / "pki/eu/roster.toml"
         eventually(
-            lambda: (
-                "4 of 4" in self.run_command("status")
-                and '"e:7100"' in roster.read_text()
-            )
+            lambda: "4 of 4" in self.run_command("status") and '"e:7100"' in roster.read_text()
         )
 
     def test_an_empty_machine_restores_it_from_the_first_day_s_pki(self):
@@ -286,14 +221,10 @@ class LaterDays(ServeStory):
         shutil.rmtree(self.shop)
 
         self.shop.mkdir()
-        self.assert_refused(
-            "already has a backup", "--location", "DE", "--backup", "../backup"
-        )
+        self.assert_refused("already has a backup", "--location", "DE", "--backup", "../backup")
         shutil.copytree(self.root / "safe", self.shop / "pki")
         self.assert_refused("add --restore", "--location", "DE")
-        self.assert_refused(
-            "no backup", "--location", "DE", "--restore", "--backup", "../other"
-        )
+        self.assert_refused("no backup", "--location", "DE", "--restore", "--backup", "../other")
         serve = self.start_on("b", "--restore")
         load.edge = self.edge
         load.check_stored()
@@ -311,28 +242,16 @@ class LaterDays(ServeStory):
 
     def test_a_killed_setup_goes_on_and_the_serving_process_opens_no_root_key(self):
         cut = Process(
-            [PROGRAM, "serve", "--location", "DE", "--no-serve"],
-            self.root / "cut",
-            cwd=self.shop,
+            [PROGRAM, "serve", "--location", "DE", "--no-serve"], self.root / "cut", cwd=self.shop
         )
         eventually((self.shop / "data/meta").exists)
         cut.kill()
-        trace = [
-            "strace",
-            "--daemonize",
-            "--follow-forks",
-            "--seccomp-bpf",
-            "--trace=openat",
-        ]
+        trace = ["strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--trace=openat"]
         trace += ["--output", self.root / "calls", PROGRAM]
         serve = self.start_serve("--location", "DE", launch=trace)
-        readers = re.findall(
-            r"^(\d+) .*/ca\.key", (self.root / "calls").read_text(), re.MULTILINE
-        )
+        readers = re.findall(r"^(\d+) .*/ca\.key", (self.root / "calls").read_text(), re.MULTILINE)
         self.assertTrue(readers)
-        self.assertFalse(
-            set(readers) & set(os.listdir(f"/proc/{serve.child.pid}/task"))
-        )
+        self.assertFalse(set(readers) & set(os.listdir(f"/proc/{serve.child.pid}/task")))
         self.open_shop()
 
     def test_tls_and_the_documented_login_of_staff_come_later(self):
@@ -345,27 +264,15 @@ class LaterDays(ServeStory):
             with (self.shop / f"keys/{role}/{role}.toml").open("a") as file:
                 file.write(f'\n{provider}jwks = "{login.jwks}"\n')
         certificate, key = self.root / "public.pem", self.root / "public.key"
-        request = [
-            "req",
-            "-x509",
-            "-newkey",
-            "ed25519",
-            "-nodes",
-            "-subj",
-            "/CN=shop.invalid",
-        ]
+        request = ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=shop.invalid"]
         login.openssl(*request, "-out", certificate, "-keyout", key)
         flags = ["--tls-certificate", certificate, "--tls-key", key]
-        self.run_command(
-            "serve", *flags, "--edge", "https://shop.invalid", "--no-serve"
-        )
+        self.run_command("serve", *flags, "--edge", "https://shop.invalid", "--no-serve")
         self.start_serve()
         self.assertEqual(self.edge, "https://127.0.0.1:8080")
         self.open_shop()
         (self.root / "orders.csv").write_text("user,item,kind\nann,i1,purchase\n")
-        self.run_command(
-            "import", "events", "../orders.csv", "--home", "DE", "--age", "18+"
-        )
+        self.run_command("import", "events", "../orders.csv", "--home", "DE", "--age", "18+")
         asked = tomllib.loads(console)["console"]
         staff = login.mint("zoe", " ".join(asked["scopes"]), issuer=asked["issuer"])
         self.visit_console("--token", staff)

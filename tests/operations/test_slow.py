@@ -24,29 +24,20 @@ class SlowNode(OperatedDomains):
         put_items(edge, self.login.mint("shop", "items:write"))
         tokens = [self.login.mint(f"user-{number}") for number in range(18)]
         # This group also orders the domain's law.
-        [slow] = eventually(
-            lambda: [it for it in HOSTS if "users-eu-0" in list_led_groups(it)]
-        )
+        [slow] = eventually(lambda: [it for it in HOSTS if "users-eu-0" in list_led_groups(it)])
 
         began = time.monotonic()
         self.net.round_trips[slow] = 0.13
         eventually(lambda: not list_led_groups(slow), 15)
-        print(
-            f"\n  {slow} leads nothing after {time.monotonic() - began:.1f} s",
-            flush=True,
-        )
+        print(f"\n  {slow} leads nothing after {time.monotonic() - began:.1f} s", flush=True)
         for token in tokens:
             require(f"{edge}/v1/me/consent", "PUT", GRANT, token, timeout_ms=1000)
         self.assertLess(time.monotonic() - began, 15)
 
         Load(edge, tokens[0], "beside-a-slow-node").finish()
-        self.assertEqual(
-            {read_variant("eu", token) for token in tokens}, {"profile_std"}
-        )
+        self.assertEqual({read_variant("eu", token) for token in tokens}, {"profile_std"})
         self.assertIn("ms to reach its peers", self.operate("eu", "status", code=1))
         self.assertEqual(list_led_groups(slow), [])
 
         self.net.round_trips[slow] = NEAR_SECONDS
-        eventually(
-            lambda: "ms to reach its peers" not in self.operate("eu", "status"), 15
-        )
+        eventually(lambda: "ms to reach its peers" not in self.operate("eu", "status"), 15)

@@ -22,9 +22,7 @@ MARK_SECONDS = 20
 def mint_with_key(key):
     headers = {"authorization": f"Bearer {key}", "content-type": "application/json"}
     headers |= {"x-user": "mia", "x-user-home": "EU-DE", "x-user-age-band": "18+"}
-    with OPENER.open(
-        urllib.request.Request(f"{EU}/v1/tokens", b"{}", headers)
-    ) as answer:
+    with OPENER.open(urllib.request.Request(f"{EU}/v1/tokens", b"{}", headers)) as answer:
         return json.load(answer)["token"]
 
 
@@ -44,9 +42,7 @@ class Theft(OperatedDomains):
     def list_epochs(self):
         """Returns the epochs that wrap the users' keys in the snapshots of one node."""
         files = (self.folder / "eu-0/data/snapshots").glob("users-*/*")
-        return {
-            epoch[0] for file in files for epoch in KEY_ROW.findall(file.read_bytes())
-        }
+        return {epoch[0] for file in files for epoch in KEY_ROW.findall(file.read_bytes())}
 
     def check_signature(self, signed):
         message, signature = signed.rsplit(".", 1)
@@ -60,9 +56,7 @@ class Theft(OperatedDomains):
 
     def test_01_the_keys_are_replaced_under_load_and_across_a_cut(self):
         self.add_domain("eu")
-        eventually(
-            lambda: put_items(EU, self.login.mint("shop", "items:write")) or True
-        )
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
         self.add_domain("us")
         key = self.create_key("eu", "shop")
         former = eventually(lambda: mint_with_key(key))
@@ -104,9 +98,7 @@ class Theft(OperatedDomains):
         for host in hosts:
             self.net.join(host, self.lines[host])
 
-    def test_02_a_domain_with_older_disks_is_refused_until_the_newer_ones_are_back(
-        self,
-    ):
+    def test_02_a_domain_with_older_disks_is_refused_until_the_newer_ones_are_back(self):
         hosts = [f"eu-{number}" for number in range(3)]
         self.swap_disks(hosts, "older", "older")
         self.wait_until_well()
@@ -121,9 +113,7 @@ class Theft(OperatedDomains):
             self.assertIn("this disk is an older copy", process.log.read_text())
         self.net.join("eu-0", self.lines["eu-0"])
         self.assertEqual(self.net.processes["eu-0"].child.wait(30), 1)
-        self.assertIn(
-            "older copy", self.net.processes["eu-0"].log.read_text().splitlines()[-1]
-        )
+        self.assertIn("older copy", self.net.processes["eu-0"].log.read_text().splitlines()[-1])
         require(f"{to_edge('us')}/v1/recommendations", "POST", {})
 
         self.swap_disks(hosts, "refused", "newer")

@@ -22,11 +22,7 @@ class OperatedCluster(unittest.TestCase):
         cls.folder = Path(tempfile.mkdtemp(prefix="bailiwick-traps-"))
         if not os.environ.get("BAILIWICK_TESTS_KEEP"):
             cls.addClassCleanup(shutil.rmtree, cls.folder)
-        cls.net, cls.login, cls.mocks = (
-            Network(cls.folder),
-            Login(cls.folder),
-            MockServices(),
-        )
+        cls.net, cls.login, cls.mocks = Network(cls.folder), Login(cls.folder), MockServices()
         cls.addClassCleanup(cls.net.close)
         cls.addClassCleanup(cls.mocks.server_close)
         cls.addClassCleanup(cls.mocks.shutdown)
@@ -50,9 +46,7 @@ class OperatedCluster(unittest.TestCase):
 
     def wait_for_status(self, words, code=0, **env):
         return eventually(
-            lambda: (
-                words in (text := self.run_program("status", code=code, **env)) and text
-            )
+            lambda: words in (text := self.run_program("status", code=code, **env)) and text
         )
 
     def config(self, host):
@@ -60,35 +54,24 @@ class OperatedCluster(unittest.TestCase):
 
 
 class Traps(OperatedCluster):
-    def test_01_a_wrong_host_is_corrected_and_the_issuer_grants_only_the_scopes_of_users(
-        self,
-    ):
+    def test_01_a_wrong_host_is_corrected_and_the_issuer_grants_only_the_scopes_of_users(self):
         login = ["--issuer", Login.ISSUER, "--jwks", self.login.jwks]
-        self.run_program(
-            "cluster", "init", "--cluster", "shop", "--domain", "eu", *login
-        )
+        self.run_program("cluster", "init", "--cluster", "shop", "--domain", "eu", *login)
         with (self.folder / "pki/eu/settings.toml").open("a") as settings:
             settings.write(
                 f'[[tokens.providers]]\nissuer = "{PARTNER}"\njwks = "{self.login.jwks}"\n'
                 f'users_of = "{Login.ISSUER}"\nhomes = ["US", "FR"]\n'
             )
         self.net.plug("a")
-        join = [
-            *self.net.join_command("a", self.invite("a", "eu", "--host", "a")),
-            "--no-serve",
-        ]
+        join = [*self.net.join_command("a", self.invite("a", "eu", "--host", "a")), "--no-serve"]
         for host in ("misspelt", "a"):
             subprocess.run([*join, "--host", host], check=True, capture_output=True)
             self.assertIn(f'"{host}:7100"', self.config("a").read_text())
-        collector = {
-            "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200/locked"
-        }
+        collector = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200/locked"}
         self.net.join("a", self.lines["a"])
         self.assertIn("no router of eu", self.wait_for_status("is well"))
         line = self.invite("edge", "eu", "--role", "router", "--location", "EU-DE")
-        self.net.join(
-            "edge", line, BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS="3000", **collector
-        )
+        self.net.join("edge", line, BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS="3000", **collector)
         status = self.wait_for_status("eu-west-router-1")
         self.assertIn(f"issuer {PARTNER} may grant every scope", status)
         self.assertNotIn(f"issuer {Login.ISSUER} may", status)
@@ -99,10 +82,7 @@ class Traps(OperatedCluster):
         )
         self.assertIn("`items:write` is dropped", doctor)
         eventually(
-            lambda: (
-                put_items(EU, self.login.mint("shop", "items:write", "FR", PARTNER))
-                or True
-            )
+            lambda: put_items(EU, self.login.mint("shop", "items:write", "FR", PARTNER)) or True
         )
 
     def test_02_a_partner_s_issuer_does_not_reach_a_german(self):
@@ -116,57 +96,36 @@ class Traps(OperatedCluster):
         self.assertEqual(call(f"{EU}/v1/me/export", token=token)[0], 401)
         require(f"{EU}/v1/me/consent", "PUT", GRANT, self.login.mint("luc", home="FR"))
         token = self.login.mint("luc", home="FR", issuer=PARTNER)
-        self.assertEqual(
-            require(f"{EU}/v1/me/consent", token=token)["consent"], "granted"
-        )
+        self.assertEqual(require(f"{EU}/v1/me/consent", token=token)["consent"], "granted")
 
     def test_03_the_first_policy_keys_come_from_the_operator_s_folder(self):
         self.wait_for_status("has no policy key")
-        holder = [
-            "--person",
-            "ada",
-            "--domain",
-            "eu",
-            "--roles",
-            "author,approver,keys",
-        ]
-        made = json.loads(
-            self.run_program("policy", "key", "new", "ada.key", *holder, "--json")
-        )
+        holder = ["--person", "ada", "--domain", "eu", "--roles", "author,approver,keys"]
+        made = json.loads(self.run_program("policy", "key", "new", "ada.key", *holder, "--json"))
         (self.folder / "pki/trust/owners.toml").write_text(made["owners_toml"])
         self.run_program("cluster", "trust")
         self.assertNotIn("has no policy key", self.run_program("status"))
 
     def test_04_a_traveler_is_served_across_320_ms(self):
         login = [*self.login.init_options(), "--edge", US]
-        self.run_program(
-            "cluster", "init", "--cluster", "shop", "--domain", "us", *login
-        )
+        self.run_program("cluster", "init", "--cluster", "shop", "--domain", "us", *login)
         self.run_program("cluster", "trust", "--domain", "eu")
         # One machine has the node and the router of `us`.
         self.net.plug("far", round_trip=0.32)
         self.net.names["far-router"] = self.net.names["far"]
         self.net.join("far", self.invite("far", "us", "--host", "far"))
-        self.assertIn(
-            "domain eu names no edge", self.wait_for_status("is well: 2 of 2")
-        )
-        line = self.invite(
-            "far-router", "us", "--role", "router", "--location", "US-CA"
-        )
+        self.assertIn("domain eu names no edge", self.wait_for_status("is well: 2 of 2"))
+        line = self.invite("far-router", "us", "--role", "router", "--location", "US-CA")
         self.net.join("far-router", line)
         token = self.login.mint("anna")
 
         def is_served_at_home():
-            slate = require(
-                f"{US}/v1/recommendations", "POST", {}, token, timeout_ms=1000
-            )
+            slate = require(f"{US}/v1/recommendations", "POST", {}, token, timeout_ms=1000)
             return slate["served_by"]["domain"] == "eu" and len(slate["items"]) == 20
 
         eventually(is_served_at_home)
         self.assertTrue(all(is_served_at_home() for _ in range(10)))
-        self.assertIn(
-            "name no `edge`", call(f"{US}/v1/me/consent", "PUT", GRANT, token)[1]
-        )
+        self.assertIn("name no `edge`", call(f"{US}/v1/me/consent", "PUT", GRANT, token)[1])
 
     def test_05_a_firewall_that_drops_udp_is_named(self):
         nft = f"ip netns exec m{self.net.names['far']} nft"
@@ -224,20 +183,14 @@ class Traps(OperatedCluster):
         (token := self.folder / "vault.token").write_text("root")
         token.chmod(0o640)
         keys = shutil.copytree(self.folder / "a/etc/keys", self.folder / "wrapped")
-        text = (
-            self.config("a")
-            .read_text()
-            .replace(str(self.folder / "a/etc/keys"), str(keys))
-        )
+        text = self.config("a").read_text().replace(str(self.folder / "a/etc/keys"), str(keys))
         table = f'[vault]\naddress = "{env["VAULT_ADDR"]}"\nkey = "eu"\ntoken_file = "{token}"\n'
         (config := self.folder / "wrapped.toml").write_text(f"{text}\n{table}")
 
         def wrap(code=0):
             # Nothing listens at this proxy.
             proxy = {"HTTP_PROXY": "http://127.0.0.1:1", "NO_PROXY": "", "no_proxy": ""}
-            return self.run_program(
-                "pki", "wrap-keys", "--config", config, code=code, **proxy
-            )
+            return self.run_program("pki", "wrap-keys", "--config", config, code=code, **proxy)
 
         wrap()
         vault("write -f transit/keys/eu/rotate")
@@ -245,9 +198,7 @@ class Traps(OperatedCluster):
         self.assertIn("too old", wrap(code=1))
         vault("write transit/keys/eu/config min_decryption_version=1")
         wrap()
-        vault(
-            "write transit/keys/eu/config min_decryption_version=2 min_encryption_version=2"
-        )
+        vault("write transit/keys/eu/config min_decryption_version=2 min_encryption_version=2")
         vault("write transit/keys/eu/trim min_available_version=2")
         self.assertTrue((keys / "epoch-1.vault").read_text().startswith("vault:v2:"))
         # The node starts with the rotated key, on the machine where Vault is on localhost.
@@ -259,9 +210,7 @@ class Traps(OperatedCluster):
         )
         eventually(lambda: call("http://127.0.0.1:7200/readyz")[0] == 200)
         token.write_text("ended")
-        eventually(
-            lambda: "could not start again" in call("http://127.0.0.1:7200/readyz")[1]
-        )
+        eventually(lambda: "could not start again" in call("http://127.0.0.1:7200/readyz")[1])
         node.stop()
         self.net.names["a"] = machine
         self.net.publish()

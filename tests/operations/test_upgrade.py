@@ -14,17 +14,7 @@ import tomllib
 import unittest
 from pathlib import Path
 
-from harness import (
-    PROGRAM,
-    Load,
-    Process,
-    StaffRecords,
-    call,
-    eventually,
-    put_items,
-    require,
-    start_dev,
-)
+from harness import PROGRAM, Load, Process, StaffRecords, call, eventually, put_items, require, start_dev
 
 RELEASED = os.environ.get("RELEASED")
 # The last log version of that release.
@@ -45,26 +35,17 @@ class Upgrade(unittest.TestCase):
         self.addCleanup(lambda: [process.kill() for process in self.processes.values()])
         flags = ["--dir", self.state, "--data", "none", "--base-port", "8080"]
         start_dev(self.folder / "dev.log", *flags, launch=[RELEASED]).stop()
-        self.files = {
-            file.parent.name: file for file in sorted(self.state.glob("*/*/node.toml"))
-        }
+        self.files = {file.parent.name: file for file in sorted(self.state.glob("*/*/node.toml"))}
         self.nodes = list(self.files)
         # `dev` finalizes each upgrade by itself, and an operator's cluster does not.
         for file in self.files.values():
             file.write_text(file.read_text().replace("finalize_upgrades = true", ""))
-        self.files |= {
-            file.parent.name: file for file in self.state.glob("*/*/router.toml")
-        }
+        self.files |= {file.parent.name: file for file in self.state.glob("*/*/router.toml")}
         for name in self.files:
             self.start(name, RELEASED)
         self.wait_until_ready()
         # Release 0.1 has no operators, so its nodes tell no status.
-        is_0_1 = (
-            subprocess.run(
-                [RELEASED, "help", "cluster"], capture_output=True
-            ).returncode
-            != 0
-        )
+        is_0_1 = subprocess.run([RELEASED, "help", "cluster"], capture_output=True).returncode != 0
         self.released_version = 1 if is_0_1 else max(self.log_versions())
         self.is_before_0_3 = self.released_version < RELEASE_0_3
 
@@ -99,9 +80,7 @@ class Upgrade(unittest.TestCase):
             return self.swap(names, PROGRAM)
         names = list(names)
         while names:
-            name = eventually(
-                lambda: next((n for n in names if self.follows_only(n)), None)
-            )
+            name = eventually(lambda: next((n for n in names if self.follows_only(n)), None))
             names.remove(name)
             self.swap([name], PROGRAM)
 
@@ -115,16 +94,7 @@ class Upgrade(unittest.TestCase):
         return all(own == "0" and f"{metric} 1" in others for metric, own in leads)
 
     def token(self, subject, scope="recommend events person", program=RELEASED):
-        words = [
-            "dev",
-            "token",
-            "--dir",
-            self.state,
-            "--sub",
-            subject,
-            "--scope",
-            scope,
-        ]
+        words = ["dev", "token", "--dir", self.state, "--sub", subject, "--scope", scope]
         return subprocess.check_output([program, *words], text=True).split()[-1]
 
     def operate(self, domain, *words):
@@ -150,13 +120,9 @@ class Upgrade(unittest.TestCase):
         digests = {}
         for name in self.nodes:
             text = self.metrics(name)
-            for group, digest in re.findall(
-                r'applied_digest{group="(.*?)"} (\S+)', text
-            ):
+            for group, digest in re.findall(r'applied_digest{group="(.*?)"} (\S+)', text):
                 digests.setdefault(group, set()).add(digest)
-        assert len(digests) == 8 and all(len(all_) == 1 for all_ in digests.values()), (
-            digests
-        )
+        assert len(digests) == 8 and all(len(all_) == 1 for all_ in digests.values()), digests
         return True
 
     def test_nothing_is_lost_and_the_released_build_can_return_until_the_end(self):
@@ -174,8 +140,7 @@ class Upgrade(unittest.TestCase):
         self.swap(routers, PROGRAM)
         self.assertEqual(max(self.log_versions()), self.released_version)
         self.assertIn(
-            "until `bailiwick cluster finalize-upgrade`",
-            self.operate("eu", "status").stdout,
+            "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
         )
 
         staff = self.token("staff", StaffRecords.SCOPES, PROGRAM)
@@ -214,13 +179,9 @@ class Upgrade(unittest.TestCase):
             self.processes[name].child.send_signal(signal.SIGSTOP)
         self.kill_and_start(european[2])
         if self.released_version < NEW_KEYS:
-            eventually(
-                lambda: "finalize-upgrade" in self.operate("eu", "new-keys").stderr
-            )
+            eventually(lambda: "finalize-upgrade" in self.operate("eu", "new-keys").stderr)
         else:
-            eventually(
-                lambda: "no node of us answers" in self.operate("eu", "status").stdout
-            )
+            eventually(lambda: "no node of us answers" in self.operate("eu", "status").stdout)
         for name in abroad:
             self.processes[name].child.send_signal(signal.SIGCONT)
         self.wait_until_ready()
@@ -238,16 +199,10 @@ class Upgrade(unittest.TestCase):
         if not file.exists():
             at = int(time.time()) - 86_400
             lines = [
-                f"{1001 + n // 3},c{n // 3},i{n % 20},purchase,{at},granted"
-                for n in range(30)
+                f"{1001 + n // 3},c{n // 3},i{n % 20},purchase,{at},granted" for n in range(30)
             ]
             file.write_text("\n".join(["order,user,item,kind,time,consent", *lines]))
-        flags = [
-            "--router",
-            "http://127.0.0.1:8080",
-            "--token",
-            self.token("shop", "import"),
-        ]
+        flags = ["--router", "http://127.0.0.1:8080", "--token", self.token("shop", "import")]
         words = ["import", "events", file, "--home", "DE", "--age", "18+", "--json"]
         output = subprocess.check_output([program, *words, *flags], text=True)
         summary = json.loads(output.splitlines()[-1])
@@ -263,17 +218,12 @@ class Upgrade(unittest.TestCase):
         tokens = [self.token(f"customer-{number}") for number in range(20)]
         for token in tokens:
             require(f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token)
-            events = [
-                {"id": f"e{n}", "kind": "view", "item": f"i{n % 20}"}
-                for n in range(200)
-            ]
+            events = [{"id": f"e{n}", "kind": "view", "item": f"i{n % 20}"} for n in range(200)]
             require(f"{edge}/v1/events", "POST", {"events": events}, token)
 
         def read_all():
             exports = [require(f"{edge}/v1/me/export", token=token) for token in tokens]
-            return [
-                (export["consent"]["consent"], export["events"]) for export in exports
-            ]
+            return [(export["consent"]["consent"], export["events"]) for export in exports]
 
         before = eventually(lambda: len((found := read_all())[-1][1]) == 200 and found)
         european = [name for name in self.nodes if name.startswith("eu")]
@@ -301,6 +251,4 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(read_all(), before)
         eventually(self.check_replicas)
         snapshots = self.files[european[0]].parent.glob("data/snapshots/users-*/*")
-        self.assertLess(
-            sum(file.stat().st_size for file in snapshots), 120 * (4000 + load.count)
-        )
+        self.assertLess(sum(file.stat().st_size for file in snapshots), 120 * (4000 + load.count))
