@@ -38,7 +38,7 @@ pub fn items_to_proto(
     let mut explainer =
         SlateExplainer { catalog, history, disclosure, texts, known_reasons: Vec::new() };
     let mut items = Vec::with_capacity(ranking.items.len());
-    items.extend(ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, include)));
+    items.extend(ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, &include)));
     items
 }
 
