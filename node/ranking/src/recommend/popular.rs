@@ -16,6 +16,9 @@ use crate::catalog::CatalogView;
 
 /// The age at which a cached list is computed again.
 const CACHE_AGE_MAX: Duration = Duration::from_secs(1);
+/// The same for a long list. It takes milliseconds to compute, and a few seconds of events hardly change it.
+const LONG_LIST_AGE_MAX: Duration = Duration::from_secs(5);
+const LONG_LIST_ITEMS_MIN: usize = 500;
 /// The number of newest items among which exploration looks for candidates.
 const EXPLORATION_ITEMS_MAX: usize = 2000;
 
@@ -119,7 +122,7 @@ pub struct PopularityCache {
 }
 
 impl PopularityCache {
-    /// Returns the list for a floor. It is computed once a second, and when the domain's lists have another time. So
+    /// Returns the list for a floor. It is computed when it is old, and when the domain's lists have another time. So
     /// counts are never older than the lists.
     pub fn get_or_compute(
         &self,
@@ -134,11 +137,13 @@ impl PopularityCache {
             && *beside == lists_ms
         {
             let age = began.saturating_duration_since(*made);
-            if age < CACHE_AGE_MAX {
+            let is_long = list.ranked.len() >= LONG_LIST_ITEMS_MIN;
+            let age_max = if is_long { LONG_LIST_AGE_MAX } else { CACHE_AGE_MAX };
+            if age < age_max {
                 return Arc::clone(list);
             }
-            // While one request computes, the others go on with a list that has only just expired.
-            if age < 2 * CACHE_AGE_MAX {
+            // While one request computes, the others use a list that has only just expired.
+            if age < age_max + CACHE_AGE_MAX {
                 *made = began;
             }
         }
