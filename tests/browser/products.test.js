@@ -1,6 +1,9 @@
 // A seller uses the console's pages Products and Shop, against a real cluster with a small catalog.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 
 import { request } from "playwright-core";
@@ -83,7 +86,7 @@ async function pin(page, product, position) {
 
 test("a product is found by its words or a SKU, and its rows have reasons", async (t) => {
   const page = await visit(t, "");
-  await see(page, "#preview", "Choose a product");
+  await see(page, "#preview li", "EUR");
   await choose(page, "pad/2 XL", "Birch pad");
   await choose(page, "tents creme", "Crème tent");
   await see(page, "#product", "120.00 EUR");
@@ -101,6 +104,7 @@ test("a product is found by its words or a SKU, and its rows have reasons", asyn
 test("a seller defines a row, pins, unpins and deletes it", async (t) => {
   const page = await visit(t, "item=tent-1");
   await settle(page);
+  await press(page, "New row");
   await page.getByLabel("Name", { exact: true }).fill("cheap");
   await page.getByLabel("Price up to").fill("80");
   await page.getByLabel("Only these categories").fill("Stoves, Gas\nSleeping Pads");
@@ -124,6 +128,42 @@ test("a seller defines a row, pins, unpins and deletes it", async (t) => {
   page.once("dialog", (dialog) => dialog.accept());
   await press(page, "Delete the row");
   assert.ok(!(await callApi("GET", "rows")).rows.some(({ name }) => name === "cheap"));
+});
+
+test("a built-in row takes pins and a filter, has pictures and HTML, and can be reset", async (t) => {
+  const page = await visit(t, "row=cart&item=tent-1");
+  await settle(page);
+  await callApi("PATCH", "items/stove-1", { attributes: { image: new URL("/assets/logo.svg", page.url()).href } });
+  await page.getByLabel("Price up to").fill("40");
+  await press(page, "Save the row");
+  await press(page, "Pin: Alpine pad");
+  await press(page, "Pin: Alpine stove");
+  await page.waitForFunction(() => document.querySelector("#preview li:first-child img")?.naturalWidth);
+  await callApi("PATCH", "items/stove-1", { attributes: { image: "" } });
+  const { items } = await callApi("POST", "recommendations", { context: { items: ["tent-1"] }, revision });
+  assert.deepEqual(items.map(({ item }) => item), ["stove-1", "pad-1", "bag-1"]);
+  const [script, tag] = (await page.locator("#snippet").inputValue()).split("\n");
+  assert.equal(script, `<script src="${cluster.edge}/assets/row.js" defer></script>`);
+  assert.match(tag, /^<bailiwick-row row="cart" request=".*tent-1.*" currency="EUR">/);
+  page.once("dialog", (dialog) => dialog.accept());
+  await press(page, "Reset the row");
+  assert.deepEqual([await page.locator("#pins li").count(), (await readPreview(page)).length], [0, 8]);
+});
+
+test("an admin makes a key, sees it once, and revokes it", async (t) => {
+  const page = await visit(t, "");
+  await page.getByRole("group", { name: "System" }).getByRole("link", { name: "Server keys" }).click();
+  await page.locator("#key-list li").first().waitFor();
+  await page.getByLabel("Name").fill("my-shop");
+  await page.getByRole("button", { name: "Make the key" }).click();
+  await page.locator("#made-key").waitFor();
+  assert.match(await page.getByLabel("Your new key").inputValue(), /eu_[\w-]{43}$/);
+  await auditPage(page, "server-keys", true);
+  await page.reload();
+  page.once("dialog", (dialog) => dialog.accept());
+  await page.getByRole("button", { name: "Revoke: my-shop" }).click();
+  await see(page, "#key-list .state", "revoked");
+  assert.equal(await page.locator("#secret").inputValue(), "");
 });
 
 test("a hidden product stays out after a change of its stock, until it is shown again", async (t) => {
@@ -252,8 +292,25 @@ test("an officer sees the title and the reason of a contested card", async (t) =
   await callAsShopper("POST", "events", { events: [{ id: "1", kind: "view", item: "mug" }, impression] });
   for (const item of ["pad-1", "pad-2"]) await callAsShopper("POST", "me/complaints", { text: "Why?", item });
   const page = await visit(t, "");
+  await see(page, "#open-requests", "2 open");
   await page.getByRole("link", { name: "Requests" }).click();
   await see(page, "#cases", `Alpine pad (pad-1). The reason on its card: “Because you viewed ${MARKUP}”`);
   await see(page, "#cases", "Birch pad (pad-2). No reason was recorded.");
   await auditPage(page, "complaint", true);
+});
+
+test("orders without consent test the rows, which have seen only the earlier ones", async (t) => {
+  const writeOrder = (_, number) => {
+    const day = new Date(Date.now() - (number < 150 ? 5 : 2) * 86_400_000).toISOString().slice(0, 10);
+    // Ten of the fifty later orders are the first of their products.
+    const pair = number < 190 ? number % 20 : 20;
+    return [`a${pair}`, `b${pair}`].map((item) => `${number},customer-${number},${day},${item},DE`);
+  };
+  await callApi("PUT", "items", ...Array.from({ length: 21 }, (_, pair) => [{ item: `a${pair}` }, { item: `b${pair}` }]).flat());
+  writeFileSync(join(folder, "orders.csv"), ["order,customer,date,sku,country", ...Array.from({ length: 200 }, writeOrder).flat()].join("\n"));
+  execFileSync(process.env.BAILIWICK, ["import", "events", "orders.csv"], { cwd: folder, stdio: "pipe" });
+  const page = await visit(t, "");
+  await see(page, "#quality li", /Bought together better.*50 orders.This row80 %/);
+  await see(page, "#quality li", /For youNot tested/);
+  await auditPage(page, "console-quality", true);
 });

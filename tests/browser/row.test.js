@@ -389,6 +389,16 @@ test("the page hears once of a guest's dropped purchase", async (t) => {
   assert.match(errors[0], /purchase of sea-1 is dropped/);
 });
 
+test("a named row has the heading of its kind, and a long word stays whole on a phone", async (t) => {
+  await call("PUT", "/v1/rows/beside", { kind: "similar", pins: [{ item: "sea-3" }] });
+  const { revision } = await call("PATCH", "/v1/items/sea-3", { title: "Gepäckträgertaschen" });
+  const attributes = { row: "beside", item: "sea-4", request: JSON.stringify({ revision }) };
+  const page = await visit(t, "/", attributes, { viewport: { width: 375, height: 800 } });
+  assert.equal(await page.locator("[part=heading]").textContent(), "Similar items");
+  const title = page.locator("[part=title]", { hasText: "Gepäck" });
+  assert.ok(await title.evaluate((it) => it.offsetHeight < 2 * parseFloat(getComputedStyle(it).fontSize)));
+});
+
 test("a row without data hides, or has no heading that it can't keep", async (t) => {
   const notices = [{ key: "too_few_users", text: "" }];
   const page = await openShop(t, "/");
