@@ -1,8 +1,9 @@
-// Runs `bailiwick dev` in a folder outside the checkout.
+// Runs `bailiwick dev` or `serve` in a folder outside the checkout.
 
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -17,31 +18,50 @@ export function runDev(cwd, ...flags) {
   return spawnSync(process.env.BAILIWICK, ["dev", ...flags], { cwd, encoding: "utf8", timeout: 60_000 });
 }
 
-/** Starts a cluster and waits until it is ready. `stop` returns all that it printed. */
-export async function startCluster(cwd, ...flags) {
+/** Starts the program, and waits until `isReady` accepts its output. `stop` returns all that it printed. */
+async function startProgram(words, options, isReady) {
   // A busy machine can stall for longer than the second of a request.
   const env = {
     ...process.env,
     BAILIWICK_ROUTER_LIMITS__REQUEST_TIMEOUT_MS: "10000",
     BAILIWICK_NODE_CLUSTER__REQUEST_TIMEOUT_MS: "10000",
+    ...options.env,
   };
-  const child = spawn(process.env.BAILIWICK, ["dev", "--base-port", "0", ...flags], { cwd, env, timeout: 600_000 });
+  const child = spawn(process.env.BAILIWICK, words, { timeout: 600_000, ...options, env });
   const closed = once(child, "close");
   let output = "";
-  const shop = await new Promise((resolve, reject) => {
-    const read = (text) => {
-      output += text;
-      const address = output.match(/^shop: (\S+)\/\n/m)?.[1];
-      if (address && output.includes("more tokens")) resolve(address);
-    };
+  await new Promise((resolve, reject) => {
+    const read = (text) => isReady((output += text)) && resolve();
     child.stdout.on("data", read);
     child.stderr.on("data", read);
-    closed.then(() => reject(new Error(`dev ended: ${output}`)), reject);
+    closed.then(() => reject(new Error(`${words[0]} ended: ${output}`)), reject);
   });
   const stop = async () => {
     child.kill();
     await closed;
     return output;
   };
-  return { shop, edge: output.match(/EU-DE +(\S+) +admin/)[1], output, pid: child.pid, stop };
+  return { output, pid: child.pid, stop };
+}
+
+export async function startCluster(cwd, ...flags) {
+  const findShop = (output) => output.match(/^shop: (\S+)\/\n/m)?.[1];
+  const isReady = (output) => findShop(output) && output.includes("more tokens");
+  const dev = await startProgram(["dev", "--base-port", "0", ...flags], { cwd }, isReady);
+  return { ...dev, shop: findShop(dev.output), edge: dev.output.match(/EU-DE +(\S+) +admin/)[1] };
+}
+
+function isFreePort(port) {
+  return new Promise((resolve) => {
+    const server = createServer().on("error", () => resolve(false));
+    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+  });
+}
+
+/** Starts `bailiwick serve` in Germany. It has no temporary folder, so any attempt to copy an upload fails. */
+export async function startServe(cwd) {
+  let port = 25_000;
+  while ((await Promise.all([0, 1000, 2100, 2200].map((offset) => isFreePort(port + offset)))).includes(false)) port++;
+  const words = ["serve", "--location", "DE", "--bind", "127.0.0.1", "--port", port];
+  return startProgram(words, { cwd, env: { TMPDIR: join(cwd, "missing") } }, (output) => output.includes("Bailiwick is "));
 }
