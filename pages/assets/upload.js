@@ -40,9 +40,10 @@ class UploadForm {
     };
     this.#find(".store").onclick = () => this.#queueImport(true);
     this.#find(".running button").onclick = () => this.#controller.abort();
-    this.#find(".report").onclick = ({ target: { dataset } }) => {
+    this.#find(".report").onclick = ({ target: { dataset, nextSibling } }) => {
       if (dataset.rejected) saveFile(`rejected-${this.#form.dataset.kind}.csv`, `\ufeff${dataset.rejected}`);
-      if (dataset.field) this.#focusField(`[name="${dataset.field}"]`);
+      const role = dataset.field === "column" && nextSibling?.textContent.match(/^ '?([a-z_]+)=/)?.[1];
+      if (dataset.field) this.#focusField(role ? `[data-role="${role}"]` : `[name="${dataset.field}"]`);
     };
     // A browser reports no change when the same file is chosen again, as after a correction in it.
     this.#find("[type=file]").oncancel = () => this.#queueImport(false);

@@ -27,7 +27,8 @@ async function startProgram(words, options, isReady) {
     BAILIWICK_NODE_CLUSTER__REQUEST_TIMEOUT_MS: "10000",
     ...options.env,
   };
-  const child = spawn(process.env.BAILIWICK, words, { timeout: 600_000, ...options, env });
+  const timeout = Number(process.env.CLUSTER_TIMEOUT_MS ?? 600_000);
+  const child = spawn(process.env.BAILIWICK, words, { timeout, ...options, env });
   const closed = once(child, "close");
   let output = "";
   await new Promise((resolve, reject) => {

@@ -314,3 +314,14 @@ test("orders without consent test the rows, which have seen only the earlier one
   await see(page, "#quality li", /For youNot tested/);
   await auditPage(page, "console-quality", true);
 });
+
+test("the page Upload names the console of another domain's orders", async (t) => {
+  const page = await visit(t, "");
+  await page.goto(new URL("/console/upload", page.url()).href);
+  const buffer = Buffer.from("order_id,customer_id,product_id,country\n1,anna,tent-1,DE\n2,joe,tent-1,US\n");
+  await page.getByLabel("File of orders").setInputFiles({ name: "orders.csv", mimeType: "text/csv", buffer });
+  await see(page, ".foreign", "domain us: 1.");
+  const other = new URL(await page.locator(".foreign a").getAttribute("href"));
+  assert.notEqual(other.origin, new URL(page.url()).origin);
+  assert.equal((await fetch(other)).status, 401, "that console asks for its own login");
+});
