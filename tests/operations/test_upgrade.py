@@ -14,7 +14,17 @@ import tomllib
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, Load, Process, StaffRecords, call, eventually, put_items, require, start_dev
+from harness import (
+    PROGRAM,
+    Load,
+    Process,
+    StaffRecords,
+    call,
+    eventually,
+    put_items,
+    require,
+    start_dev,
+)
 
 RELEASED = os.environ.get("RELEASED")
 # The last log version of that release.

@@ -42,7 +42,7 @@ grpc_service!(
             let mut shop = validate_shop(shop)?;
             shop.texts = validate_replacements(shop.texts)?;
             let first = self.users.shards.first();
-            first.group.open().await?;
+            first.group.open().await.map_err(Failure::from)?;
             first.group.require_log_version(LogVersion::SHOP)?;
             // The catalog needs other domains. If it refuses, nothing has changed.
             if let Some(names) = shop.take_private_attributes() {
