@@ -6,6 +6,7 @@ import { KINDS_WITH_PRODUCT, RowEditor } from "./row-editor.js";
 
 const PREVIEW_LENGTH = 8;
 const TYPING_PAUSE_MS = 200;
+const PIN_OBSTACLES = "Hiding, stock, filters and age limits beat a pin, and no product shows on its own page.";
 const ARMS = {
   main: "An experiment runs. This list is your row.",
   control: "An experiment runs. This list is the row that yours is compared with.",
@@ -170,6 +171,13 @@ export class ProductsPage {
     return build("li", "", buildPicture(card), title, build("span", "buttons", pin, this.#buildHideButton(card)));
   }
 
+  /** Returns the names of the pinned products that the preview should have, and lacks. */
+  async #listMissingPins({ pins = [] }, inView, cards) {
+    const due = pins.filter((pin) => !pin.when && pin.position <= PREVIEW_LENGTH && (!pin.with?.length || pin.with.includes(inView)));
+    const products = await Promise.all(due.map((pin) => this.catalog.fetchProduct(pin.item)));
+    return products.filter((product) => product && !cards.some(({ item }) => item === product.item)).map(nameProduct);
+  }
+
   async #buildPreview(row) {
     const needsProduct = KINDS_WITH_PRODUCT.includes(row.kind);
     const item = needsProduct ? this.product?.item : undefined;
@@ -181,9 +189,11 @@ export class ProductsPage {
     // A catalog need not have the attributes that the preview includes.
     const optional = include.filter((name) => !row.filter?.attributes?.[name]);
     const isOwn = ({ key, text }) => key === "unknown_attribute" && optional.some((name) => text.includes(`\`${name}\``));
+    const missing = arm === "control" ? [] : await this.#listMissingPins(row, item, items);
     return [
       arm ? build("p", "alert calm", ARMS[arm]) : "",
       ...notices.filter((notice) => !isOwn(notice)).map(({ text }) => build("p", "alert", `${text}.`)),
+      ...missing.map((name) => build("p", "alert", `“${name}” is pinned, but can't show here. ${PIN_OBSTACLES}`)),
       items.length
         ? build("ol", "", ...items.map((card) => this.#buildCard(card)))
         : build("p", "muted", "This row is empty."),

@@ -142,6 +142,8 @@ test("a built-in row takes pins and a filter, has pictures and HTML, and can be 
   await callApi("PATCH", "items/stove-1", { attributes: { image: "" } });
   const { items } = await callApi("POST", "recommendations", { context: { items: ["tent-1"] }, revision });
   assert.deepEqual(items.map(({ item }) => item), ["stove-1", "pad-1", "bag-1"]);
+  await pin(page, "Birch bag", 3);
+  await see(page, "#preview .alert", "“Birch bag” is pinned, but can't show here.");
   const [script, tag] = (await page.locator("#snippet").inputValue()).split("\n");
   assert.equal(script, `<script src="${cluster.edge}/assets/row.js" defer></script>`);
   assert.match(tag, /^<bailiwick-row row="cart" request=".*tent-1.*" currency="EUR">/);
