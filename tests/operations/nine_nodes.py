@@ -7,12 +7,15 @@ Its groups then miss their time limits, and it buffers events instead of storing
 """
 
 import json
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import Load, call, require
-from test_growth import CLIENTS, EDGE, PEOPLE, REGIONS, GrowingDomain, post_patiently
+from test_growth import CLIENTS, EDGE, PEOPLE, GrowingDomain, post_patiently
+
+EVENTS = 3000
 
 
 class Growth(GrowingDomain):
@@ -22,26 +25,31 @@ class Growth(GrowingDomain):
         files = [(self.folder / node).glob("data/snapshots/users-*/*") for node in nodes]
         return max(sum(file.stat().st_size for file in own) for own in files)
 
-    def measure_work(self, nodes, tokens, edges):
-        """Returns the CPU ticks of the busiest node, while users send events and get lists."""
+    def count_forwards(self, nodes):
+        pattern = r'calls_total{direction="out",lane="forwarded_call".*} (\d+)'
+        pages = [call(f"http://{node}:7200/metrics")[1] for node in nodes]
+        return sum(int(count) for page in pages for count in re.findall(pattern, page))
+
+    def measure_work(self, nodes, tokens):
+        """Returns the CPU ticks of each node, while users send events and get lists."""
 
         def read_ticks(node):
             stat = Path(f"/proc/{self.net.processes[node].child.pid}/stat").read_text()
             return sum(map(int, stat.rsplit(")", 1)[1].split()[11:13]))
 
         prefix = f"w{len(nodes)}-"
-        ids = [f"{prefix}{number}" for number in range(3000)]
+        ids = [f"{prefix}{number}" for number in range(EVENTS)]
 
         def act(number):
-            token, edge = tokens[number % len(tokens)], edges[number % len(edges)]
+            token = tokens[number % len(tokens)]
             body = {"events": [{"id": ids[number], "kind": "view", "item": "i1"}]}
-            post_patiently(f"{edge}/v1/events", body, token)
-            post_patiently(f"{edge}/v1/recommendations", {"limit": 5}, token)
+            post_patiently(f"{EDGE}/v1/events", body, token)
+            post_patiently(f"{EDGE}/v1/recommendations", {"limit": 5}, token)
 
         before = [read_ticks(node) for node in nodes]
         with ThreadPoolExecutor(CLIENTS) as clients:
             list(clients.map(act, range(len(ids))))
-        work = max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
+        work = [read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True)]
         for at, token in enumerate(tokens):
             events = require(f"{EDGE}/v1/me/export", token=token)["events"]
             stored = [event["id"] for event in events if event["id"].startswith(prefix)]
@@ -56,8 +64,7 @@ class Growth(GrowingDomain):
     def test_nine_nodes_each_hold_a_third_and_nothing_is_lost_on_the_way(self):
         three = self.start_three_nodes()
         tokens = [self.login.mint(f"p{person}") for person in range(100)]
-        edges = [EDGE, *(self.add_router(region, region) for region in REGIONS[1:])]
-        work_of_three = self.measure_work(three, tokens, edges)
+        work_of_three = self.measure_work(three, tokens)
         rows_of_three = self.measure_rows(three)
         quiet = self.login.mint(f"p{PEOPLE - 1}")
         export = require(f"{EDGE}/v1/me/export", token=quiet)["events"]
@@ -71,8 +78,15 @@ class Growth(GrowingDomain):
         for load in loads:
             load.finish()
         self.require_same(self.settle_lists(), lists)
-        work, rows = self.measure_work(nine, tokens, edges), self.measure_rows(nine)
-        print(f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}", flush=True)
+        forwards_before = self.count_forwards(nine)
+        work = self.measure_work(nine, tokens)
+        forwarded = (self.count_forwards(nine) - forwards_before) / (2 * EVENTS)
+        rows = self.measure_rows(nine)
+        total = sum(work) / sum(work_of_three)
+        fullest = max(work) / max(work_of_three)
+        print(f"  CPU ticks {work_of_three} and {work}: all {total:.2f}, fullest {fullest:.2f}")
+        print(f"  rows {rows / rows_of_three:.2f}, forwarded {forwarded:.3f}", flush=True)
+        self.assertTrue(0 < forwarded < 0.05, "only a user's first call lacks a hint")
         self.assertLessEqual(rows, 0.45 * rows_of_three)
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
 
