@@ -7,7 +7,6 @@ Its groups then miss their time limits, and it buffers events instead of storing
 """
 
 import json
-import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -24,11 +23,6 @@ class Growth(GrowingDomain):
         self.operate("compact")
         files = [(self.folder / node).glob("data/snapshots/users-*/*") for node in nodes]
         return max(sum(file.stat().st_size for file in own) for own in files)
-
-    def count_forwards(self, nodes):
-        pattern = r'calls_total{direction="out",lane="forwarded_call".*} (\d+)'
-        pages = [call(f"http://{node}:7200/metrics")[1] for node in nodes]
-        return sum(int(count) for page in pages for count in re.findall(pattern, page))
 
     def measure_work(self, nodes, tokens):
         """Returns the CPU ticks of each node, while users send events and get lists."""

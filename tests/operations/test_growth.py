@@ -147,6 +147,11 @@ class GrowingDomain(unittest.TestCase):
         tokens = [self.login.mint(f"p{person}") for person in range(0, PEOPLE, 100)]
         return [require(f"{EDGE}/v1/me/export", token=token)["events"] for token in tokens]
 
+    def count_forwards(self, nodes):
+        pattern = r'calls_total{direction="out",lane="forwarded_call".*} (\d+)'
+        pages = [call(f"http://{node}:7200/metrics")[1] for node in nodes]
+        return sum(int(count) for page in pages for count in re.findall(pattern, page))
+
     def keep_router_to_n0(self, nodes, people):
         """Returns the token of each of these people with the holders of their group."""
         self.net.cut("edge", set(nodes) - {"n0"})
@@ -187,6 +192,12 @@ class Forwarding(GrowingDomain):
         slate = require(f"{EDGE}/v1/recommendations", "POST", {}, token)
         return slate["served_by"]["node"], slate["decision"]["variant"]
 
+    def require_no_forwards(self, nodes, tokens):
+        before = self.count_forwards(nodes)
+        for token in tokens:
+            self.recommend(token)
+        self.assertEqual(self.count_forwards(nodes), before)
+
     def lose_event_at_n3(self, token):
         """Freezes n3 until an event has gone there, and then into the buffer. Returns its id.
 
@@ -212,7 +223,11 @@ class Forwarding(GrowingDomain):
         self.start_three_nodes()
         for number in range(3, 6):
             self.add_node(number)
-        holders = self.keep_router_to_n0(self.wait_until_spread(6), 24)
+        nodes = self.wait_until_spread(6)
+        tokens = [self.login.mint(f"p{person}") for person in range(24)]
+        # The first answers bring the hints. After the cut, these name unreachable nodes.
+        eventually(lambda: self.require_no_forwards(nodes, tokens))
+        holders = self.keep_router_to_n0(nodes, 24)
         token = next(token for token, own in holders.items() if "n0" not in own)
         # The holder in the region of n0.
         eventually(lambda: self.recommend(token) == ("n3", "profile_std"))
