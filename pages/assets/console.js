@@ -13,6 +13,7 @@ const TYPING_PAUSE_MS = 250;
 const POLL_PAUSE_MS = 500;
 const CLUSTER_PAUSE_MS = 2000;
 const QUALITY_PAUSE_MS = 3000;
+const QUALITY_PAUSE_MS_MAX = 60_000;
 const WATCH_MS_MAX = 3_600_000;
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -185,10 +186,10 @@ async function watchCluster(target) {
   }
 }
 
-/** Asks ever more rarely until the test of the rows has a result. */
+/** Asks again for some minutes, since the result may lack the orders of a recent upload. */
 async function watchQuality(target) {
   const load = createLoader(target);
-  for (let pause = QUALITY_PAUSE_MS; target.isConnected && !target.querySelector("li"); pause *= 1.3) {
+  for (let pause = QUALITY_PAUSE_MS; target.isConnected && pause < QUALITY_PAUSE_MS_MAX; pause *= 1.3) {
     await load("/console/products/quality");
     await sleep(pause);
   }

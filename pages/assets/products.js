@@ -46,7 +46,6 @@ function showSnippet({ name, kind }, item = "PRODUCT-ID", sample = {}) {
   if (/^[A-Z]{3}$/.test(sample.currency)) tag.setAttribute("currency", sample.currency);
   else if (sample.price !== undefined) notes.push('For a currency sign, add an attribute such as currency="EUR".');
   if (!sample.link && !sample.url) notes.push('Products without a link need a pattern such as link="/products/{item}".');
-  if (/\/(127\.0\.0\.1|localhost|\[::1\])[:/]/.test(script)) notes.push("This address works only on the router's own computer.");
   find("#snippet").value = `<script src="${script}" defer></script>\n${tag.outerHTML}`;
   find("#snippet-note").textContent = notes.join(" ");
 }

@@ -112,6 +112,8 @@ impl Router {
             grpc: Some(grpc.layer(build_cors_layer()).with_state(())),
             early_refusal: Some(EarlyRefusal::new(Arc::clone(&state))),
         };
+        let own_url =
+            public.local_addr().ok().map(|bound| console::address_to_url(bound, tls.is_some()));
         let public_config = ListenerConfig {
             name: "public",
             tls,
@@ -142,7 +144,8 @@ impl Router {
             refused_connections: Counter::default(),
             ..public_config.clone()
         };
-        let console = console.map(|config| console::build_routes(config, &state));
+        let console = console
+            .map(|config| console::build_routes(config, &state, own_url.unwrap_or_default()));
         let http = http::api::build_admin_routes(&state).merge(console.unwrap_or_default());
         let admin_routes = PortRoutes { http, grpc: None, early_refusal: None };
         let admin = serve::serve_port(admin, admin_routes, admin_config, &tasks)?;

@@ -19,8 +19,8 @@ pub(super) const ROW_KINDS: [(&str, &str); 9] = [
     ("again", "Again"),
 ];
 
-/// Renders the page. `edge_url` is the public address of the domain's routers.
-pub fn render_products(view: &StaffView, edge_url: Option<&str>) -> String {
+/// Renders the page. `edge_url` is the public address of the domain's routers, and `own_url` its stand-in.
+pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) -> String {
     let lead =
         "Find a product, see its rows with their reasons, and change them. A change holds at once.";
     let content = html! {
@@ -33,7 +33,7 @@ pub fn render_products(view: &StaffView, edge_url: Option<&str>) -> String {
                 section.panel #product hidden {}
                 (render_panel("Preview", render_preview()))
                 (render_panel("Pins", render_pins()))
-                (render_panel("Put this row on your page", render_snippet(edge_url)))
+                (render_panel("Put this row on your page", render_snippet(edge_url, own_url)))
                 (render_panel("How good are the rows?", html! { #quality {} }))
                 .thirds {
                     (render_panel("Definition", render_definition()))
@@ -86,10 +86,13 @@ fn render_pins() -> Markup {
     }
 }
 
-fn render_snippet(edge_url: Option<&str>) -> Markup {
-    let edge = edge_url.unwrap_or("https://ROUTER").trim_end_matches('/');
+fn render_snippet(edge_url: Option<&str>, own_url: &str) -> Markup {
+    let edge = edge_url.unwrap_or(own_url).trim_end_matches('/');
     html! {
-        @if edge_url.is_none() { p.alert { "This domain has no public address. Replace ROUTER with that of your router." } }
+        @if edge_url.is_none() { p.alert.calm {
+            "This address is for a trial on the router's own computer. For your visitors, put its public address there. "
+            code { "bailiwick serve --edge URL" } " sets it."
+        } }
         textarea #snippet readonly rows="3" aria-label="HTML of this row" data-script={ (edge) (ROW_SCRIPT.path) } {}
         small #snippet-note {}
         .buttons { button.button.primary #copy-snippet { "Copy the HTML" } }

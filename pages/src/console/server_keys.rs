@@ -19,7 +19,8 @@ pub fn render_server_keys(view: &StaffView) -> String {
     let lead = "A key lets your shop's server speak for its customers. A row for anonymous visitors needs none.";
     let form = html! { form #new-key {
         label {
-            "Name" input name="key" required autocomplete="off" placeholder="shop" maxlength="63";
+            "Name" input name="key" required autocomplete="off" placeholder="shop" maxlength="63"
+                pattern=r"[a-z0-9\-]+" title="Small letters, digits and hyphens";
             small { "Small letters, digits and hyphens." }
         }
         fieldset {

@@ -18,6 +18,7 @@ mod staff_pages;
 mod tests;
 pub(crate) mod upload;
 
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use axum::Router;
@@ -40,6 +41,8 @@ use crate::state::RouterState;
 struct Console {
     config: ConsoleConfig,
     router: Arc<RouterState>,
+    /// The URL of this router's public port, for a domain that states none.
+    own_url: String,
     /// The routes of the public API.
     api: Router,
     sessions: SessionStore,
@@ -54,10 +57,27 @@ struct Console {
 type SharedConsole = State<Arc<Console>>;
 type PageResult = Result<Html<String>, ConsoleError>;
 
-pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> Router {
+/// Returns the URL at which a browser on this machine reaches a port.
+pub(crate) fn address_to_url(mut bound: SocketAddr, has_tls: bool) -> String {
+    if bound.ip().is_unspecified() {
+        bound.set_ip(if bound.is_ipv4() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            Ipv6Addr::LOCALHOST.into()
+        });
+    }
+    format!("{}://{bound}", if has_tls { "https" } else { "http" })
+}
+
+pub(crate) fn build_routes(
+    config: ConsoleConfig,
+    router: &Arc<RouterState>,
+    own_url: String,
+) -> Router {
     let console = Arc::new(Console {
         config,
         router: Arc::clone(router),
+        own_url,
         api: crate::http::api::build_routes(router),
         sessions: SessionStore::new(sessions::SESSION_LIFETIME),
         links: SessionStore::new(links::LINK_LIFETIME),

@@ -38,7 +38,8 @@ async fn show_products(caller: LoggedIn) -> Result<Response, ConsoleError> {
     let view = caller.fetch_view().await?;
     let router = &caller.console.router;
     let edge_url = router.cluster_view.current().edge_urls.get(&router.local_domain).cloned();
-    let page = caller.render(move || render_products(&view, edge_url.as_deref())).await?;
+    let own_url = caller.console.own_url.clone();
+    let page = caller.render(move || render_products(&view, edge_url.as_deref(), &own_url)).await?;
     Ok(([(CONTENT_SECURITY_POLICY, CONTENT_POLICY)], page).into_response())
 }
 

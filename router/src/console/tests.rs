@@ -87,3 +87,10 @@ async fn sessions_are_bounded_by_person_number_and_time() {
     tokio::time::advance(SESSION_LIFETIME).await;
     assert_eq!(count_living(&crowd), 0);
 }
+
+#[test]
+fn a_port_on_all_addresses_is_reached_at_localhost() {
+    let to_url = |bound: &str, has_tls| super::address_to_url(bound.parse().unwrap(), has_tls);
+    assert_eq!(to_url("0.0.0.0:8080", false), "http://127.0.0.1:8080");
+    assert_eq!(to_url("[::]:8443", true), "https://[::1]:8443");
+}

@@ -12,15 +12,17 @@ fn describe_test(row: &str) -> Option<(&'static str, &'static str)> {
     let baskets = "with several products";
     let customers = "of returning customers whose history may be stored";
     Some(match row {
-        "together" | "related" => ("Beside one product: had it another one of the order?", baskets),
+        "together" | "related" => {
+            ("Beside one product: did it show another one of the order?", baskets)
+        }
         "similar" => {
             ("The same question. This row shows alternatives, so a low share is usual.", baskets)
         }
-        "cart" => ("Beside the rest of the order: had it the missing product?", baskets),
+        "cart" => ("Beside the rest of the order: did it show the missing product?", baskets),
         "for_you" => {
-            ("Had it a product of the next order that was new to the customer?", customers)
+            ("Did it show a product of the next order that was new to the customer?", customers)
         }
-        "again" => ("Had it a product of the customer's next order?", customers),
+        "again" => ("Did it show a product of the customer's next order?", customers),
         _ => return None,
     })
 }
