@@ -3,10 +3,11 @@
 use std::ops::ControlFlow;
 
 use super::ColumnRole::{self, *};
-use super::{ColumnMap, translate_item_name, translate_leaf};
+use super::{ColumnMap, translate_availability, translate_item_name, translate_leaf};
 use crate::formats::{Table, list_names};
+use crate::values::age_limit::{is_age_label, parse_age_limit};
 use crate::values::text::{fold_text, has_word, present_value};
-use crate::values::words::parse_flag;
+use crate::values::words::{parse_availability, parse_flag};
 use crate::{ReadError, ReadOptions};
 
 /// A kind of column that limits who is shown an item.
@@ -45,7 +46,7 @@ const LIMIT_KINDS: [LimitKind; 3] = [
         role: Available,
         declining_role: Hidden,
         words: "statut estado stato stav durum durumu visible visibility hidden published unpublished active inactive \
-            draft discontinued",
+            draft discontinued online offline",
         stems: "status sichtbar gesperrt freigegeben статус ステータス 公開 掲載 状态 狀態 상태",
     },
 ];
@@ -91,6 +92,37 @@ pub(crate) fn is_like_limit(name: &str) -> bool {
     find_limit_kind(name).is_some()
 }
 
+/// Returns the role that a column's name suggests, or else its values, such as `ab 18` or `draft`.
+fn guess_limit_role(table: &Table, column: usize) -> Option<ColumnRole> {
+    let name = table.column_name(column);
+    if let Some(kind) = find_limit_kind(name) {
+        return Some(kind.role);
+    }
+    // Options such as `M` or the tire size `R16` look like labels.
+    let is_age = |text: &str| {
+        is_age_label(text)
+            && text.contains(['+', ' ', '-'])
+            && matches!(parse_age_limit(text), Some(12..=18))
+    };
+    let is_off = |text: &str| {
+        has_word(
+            "draft private archived unpublished hidden outofstock soldout",
+            &fold_text(translate_availability(text)),
+        )
+    };
+    let values = || table.sample_values(column);
+    if translate_item_name(name).ends_with("value") {
+        None
+    } else if is_age(name)
+        || (values().all(|text| parse_age_limit(text).is_some()) && values().any(is_age))
+    {
+        Some(MinAge)
+    } else {
+        (values().all(|text| parse_availability(text).is_some()) && values().any(is_off))
+            .then_some(Available)
+    }
+}
+
 /// Returns those of `columns` that have a value in any row. An age limit of 0 is none.
 fn select_filled(
     table: &Table,
@@ -127,9 +159,7 @@ impl ColumnMap {
         for kind in &LIMIT_KINDS {
             let LimitKind { meaning, role, declining_role, .. } = *kind;
             let unread = (0..table.names.len()).filter(|column| {
-                !self.is_used(*column)
-                    && find_limit_kind(table.column_name(*column))
-                        .is_some_and(|own| own.role == role)
+                !self.is_used(*column) && guess_limit_role(table, *column) == Some(role)
             });
             let unread = select_filled(table, unread.collect(), role)?;
             let Some(&first) = unread.first() else { continue };

@@ -58,8 +58,9 @@ pub(super) const CONTAINERS: &str = "properties eventproperties eventparams para
 /// Fields of an item whose children describe it, except for their own id, name and type.
 pub(super) const ITEM_PARTS: &str = "offer offers param pricing inventory stock availability status details meta \
     metadata restrictions control mediagroup";
-/// Fields that hold the value of their parent, as in `price.amount`.
-pub(super) const VALUE_FIELDS: &str = "value amount text rendered";
+/// Fields that hold the value of their parent, as in `price.amount` and `title.en`.
+pub(super) const VALUE_FIELDS: &str =
+    "value amount text rendered en enus engb de dede fr frfr es it nl pl pt ru ja";
 /// Names of age limits, whatever their values.
 pub(crate) const AGE_LIMITS: &str = "minage minimumage agelimit requiredage fsk usk pegi";
 /// Names that stand for an age limit only above labels such as `PG-13`.
@@ -323,7 +324,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         visibilityincatalog catalogvisibility productonline \
         \
         variantavailable availablefororder allowpurchases displaystatus productstatus itemstatus \
-        publicationstatus privacystatus privacy access public ispublic availableforsale",
+        publicationstatus privacystatus privacy access public ispublic availableforsale isonline",
         )],
     ),
     (

@@ -65,6 +65,34 @@ pub(super) fn name_element(name: String, element: NestedValue) -> (String, Neste
     (name, element)
 }
 
+/// Turns a JSON list such as `"meta_data": [{"id": 3, "key": "min_age", "value": "18"}]` into fields.
+pub(super) fn name_listed_parameters(fields: &mut [(String, NestedValue)]) {
+    for (list_name, value) in fields {
+        let NestedValue::List(list) = value else { continue };
+        if !has_word(
+            "attributes meta_data metafields custom_attributes params parameters",
+            list_name,
+        ) {
+            continue;
+        }
+        for entry in list {
+            let Some(key) = read_field(entry, "name key attributecode").map(str::to_owned) else {
+                continue;
+            };
+            if let NestedValue::Object(parts) = entry
+                && let Some(at) =
+                    parts.iter().position(|(name, _)| has_word("value values option options", name))
+            {
+                let (_, value) = parts.swap_remove(at);
+                *parts = vec![(key, value)];
+            }
+        }
+        if list_name != "attributes" {
+            "param".clone_into(list_name);
+        }
+    }
+}
+
 impl FeedCategories {
     pub(super) fn add_category(&mut self, element: &NestedValue) {
         let parent = read_field(element, "parentid").unwrap_or_default();

@@ -13,6 +13,7 @@ use crate::ReadError;
 use crate::columns::FileContent;
 use crate::text::{LINE_BYTES_MAX, TextLine, TextReader};
 use crate::values::number::mark_typed_number;
+use crate::values::text::has_word;
 
 /// Keys of lists that are parts of one record.
 const PART_LISTS: [&str; 6] =
@@ -94,7 +95,10 @@ fn find_layout(text: &mut TextReader, content: FileContent) -> Result<JsonLayout
     // One item with a list of parts, such as its categories, is no envelope.
     let has_any = |names: &[&str]| names.iter().any(|name| find_field(&shared, name).is_some());
     let has_records = ["items", "products"].iter().any(|key| sizes.contains_key(*key));
-    if !is_events && !has_records && has_any(&["price", "sku"]) && has_any(&["title", "name"]) {
+    let has_only_parts =
+        sizes.keys().all(|key| has_word("categories genres tags attributes authors", key));
+    let is_item = has_any(&["price", "sku"]) || (has_only_parts && has_any(&["id"]));
+    if !is_events && !has_records && is_item && has_any(&["title", "name"]) {
         return Ok(JsonLayout::Sequence);
     }
     let usual_key = if is_events { "events" } else { "items" };

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use csv::StringRecord;
 
+use super::feed_fields::name_listed_parameters;
 use super::{ColumnNaming, LIST_SEPARATOR, RowSource, RowVisitor, Table};
 use crate::columns::{FileContent, is_like_limit, is_list_of_events};
 use crate::{ReadError, ReadOptions};
@@ -104,6 +105,9 @@ fn select_record(mut record: NestedValue, content: FileContent) -> Option<Nested
             "user" | "interaction" | "ranking" => return None,
             _ => {}
         }
+    }
+    if let (NestedValue::Object(fields), FileContent::Items) = (&mut record, content) {
+        name_listed_parameters(fields);
     }
     Some(record)
 }

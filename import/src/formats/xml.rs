@@ -21,6 +21,8 @@ const RECORD_NAMES: [&str; 12] = [
     "item", "entry", "product", "offer", "shopitem", "article", "artikel", "listing", "order",
     "event", "row", "record",
 ];
+/// The age limits of a channel. They hold for each record that lacks its own.
+const CHANNEL_LIMITS: &str = "itunes:explicit media:rating";
 /// The number of tokens that are searched for that element.
 const HEAD_TOKENS: usize = 200_000;
 /// The most bytes of one record. The limit keeps a tag that is never closed from filling the memory.
@@ -105,6 +107,7 @@ impl RecordSource for XmlRecords {
     fn scan_records(&self, visit: RecordVisitor<'_>) -> Result<Option<u64>, ReadError> {
         let mut tokens = XmlTokenizer::new(&self.input)?;
         let mut open: Vec<OpenElement> = Vec::new();
+        let mut channel_limits = BTreeMap::<String, String>::new();
         let mut categories = FeedCategories::default();
         while let Some(token) = tokens.next_token()? {
             // Records can also stand inside their category.
@@ -118,7 +121,9 @@ impl RecordSource for XmlRecords {
             let depth = open.len();
             match (token, open.last_mut()) {
                 (XmlToken::Start(element), None)
-                    if element.name == self.element || element.name == "category" =>
+                    if element.name == self.element
+                        || element.name == "category"
+                        || has_word(CHANNEL_LIMITS, &element.name) =>
                 {
                     open.push(element)
                 }
@@ -132,7 +137,20 @@ impl RecordSource for XmlRecords {
                     open.push(element);
                 }
                 (XmlToken::Text(text), Some(element)) => element.text.push_str(&text),
-                (XmlToken::End, Some(_)) => {
+                (XmlToken::End, Some(element)) => {
+                    if depth == 1 && is_record {
+                        for (name, limit) in &channel_limits {
+                            element
+                                .children
+                                .entry(name.clone())
+                                .or_insert_with(|| vec![NestedValue::Text(limit.clone())]);
+                        }
+                    } else if depth == 1 && has_word(CHANNEL_LIMITS, &element.name) {
+                        channel_limits.insert(
+                            element.name.clone(),
+                            element.text.trim().chars().take(32).collect(),
+                        );
+                    }
                     let Some((line, mut record)) = close_element(&mut open, self.content) else {
                         continue;
                     };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use csv::StringRecord;
 
 use super::categories::split_categories;
-use super::variants::{ItemLimits, ProductGroup, RowFacts};
+use super::variants::{ItemLimits, Offer, ProductGroup, RowFacts};
 use super::{ItemLayout, ItemRow, ItemValue};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
@@ -107,8 +107,9 @@ impl ItemLayout {
         if group.is_some() || parent.is_some() {
             offer.is_in_stock =
                 offer.is_in_stock.into_iter().chain(self.read_publication(cells, true)?).min();
-            if self.is_restricted(cells) {
-                offer.is_in_stock = Some(false);
+            // A private variant gives its product no price, option or stock.
+            if self.is_restricted(cells) && offer.is_in_stock != Some(false) {
+                offer = Offer::default();
             }
         }
         Ok(RowFacts {
@@ -238,7 +239,7 @@ impl ItemLayout {
             } else {
                 ItemValue::Text(cell)
             };
-            attributes.insert(name.to_owned(), Some(value));
+            attributes.insert(name.trim_start_matches("param.").to_owned(), Some(value));
         }
         attributes
     }

@@ -31,6 +31,9 @@ fn the_import_asks_about_a_limit_that_it_does_not_understand() {
     for (name, cell, reading, declining) in [
         ("viewerAgeFloor", "18", "min_age", "min_age="),
         ("age_restriction", "1", "adult", "min_age="),
+        ("Freigabe", "ab 18", "min_age", "min_age="),
+        ("18+", "yes", "adult", "min_age="),
+        ("phase", "draft", "available", "hidden="),
         ("Restbestand", "0", "stock", "stock="),
         ("status", "7", "available", "hidden="),
         ("Freigabestatus", "B", "available", "hidden="),

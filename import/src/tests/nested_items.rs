@@ -64,3 +64,15 @@ fn a_record_that_the_public_may_not_see_is_no_item() {
     let sizes = "id,item_group_id,title,private\ns,tee,Sample,1\nm,tee,Tee,0";
     assert_eq!(show_items(sizes), "tee Tee []");
 }
+
+#[test]
+fn an_age_limit_can_stand_in_a_channel_or_in_a_list_of_parameters() {
+    for file in [
+        "<rss><itunes:explicit>yes</itunes:explicit><item><guid>a</guid><title>Gin</title></item></rss>",
+        r#"{"id":"a","title":{"en":"Gin"},"attributes":[{"id":6,"name":"FSK","visible":false,"options":["18"]}]}"#,
+        r#"[{"id":"a","name":"Gin","meta_data":[{"id":3,"key":"_min_age","value":"18"}]}]"#,
+    ] {
+        assert_eq!(show_items(file), "a Gin []", "{file}");
+        assert_eq!(with_file(file, read_items).unwrap().0[0].min_age, 18, "{file}");
+    }
+}
