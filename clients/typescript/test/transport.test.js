@@ -132,7 +132,7 @@ test("a shop that was read can be changed and written, and a refusal names its f
   const changed = { name: "Velo", private_attributes: [] };
   cluster.script = [Response.json({ name: "Velo" }), Response.json(changed), fail(400, "invalid", { field: "name" })];
   const shop = await client.getShop("de&AT");
-  assert.ok(send.mock.calls.some((call) => call.arguments[0] === `${EU}/v1/shop?language=de%26AT`));
+  assert.equal(new URL(send.mock.calls.at(-1).arguments[0]).search, "?language=de%26AT");
   assert.deepEqual(await client.putShop({ ...shop, private_attributes: [] }), changed);
   const [read, write] = cluster.listCalls("/v1/shop");
   assert.deepEqual([read.method, write.method, write.body], ["GET", "PUT", changed]);

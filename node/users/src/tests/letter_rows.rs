@@ -26,8 +26,8 @@ fn build_request() -> CaseRow {
     }
 }
 
-fn put_shop(replica: &mut UsersReplica) -> Result<CommandOutcome, CommandRefusal> {
-    replica.apply(replica.builder.encode_command(Change::Shop(build_shop()), NOW))
+fn encode_shop(replica: &UsersReplica) -> Bytes {
+    unpin_bytes(replica.builder.encode_command(Change::Shop(build_shop()), NOW))
 }
 
 fn open_request(replica: &mut UsersReplica, user: &str) {
@@ -37,7 +37,7 @@ fn open_request(replica: &mut UsersReplica, user: &str) {
 }
 
 fn store_rows(mut replica: UsersReplica, user: &str) -> UsersReplica {
-    put_shop(&mut replica).unwrap();
+    replica.apply_raw(&encode_shop(&replica));
     open_request(&mut replica, user);
     replica.record_events(user, &[test_event("view", "tent", "view"), build_impression(0, "tent")]);
     replica
@@ -112,10 +112,16 @@ fn an_erasure_and_a_restore_to_an_earlier_time_remove_only_the_reason() {
 fn a_group_stores_them_only_after_its_last_member_of_release_0_4_has_left() {
     let mut replica = UsersReplica::new();
     replica.group.log_version = LogVersion::PERSONS;
-    assert!(put_shop(&mut replica).is_err());
     open_request(&mut replica, "anna");
     replica.record_events("anna", &[build_impression(1, "tent")]);
     assert_eq!(list_requests(&replica), [CaseRow { remarks: None, ..build_request() }]);
     replica.group.log_version = LogVersion::NEWEST;
     check_user_rows(&mut store_rows(replica, "anna"), "anna");
+}
+
+#[test]
+fn a_shop_in_an_older_log_halts_a_replica_as_it_would_halt_release_0_4() {
+    let mut replica = UsersReplica::new();
+    replica.group.log_version = LogVersion::PERSONS;
+    assert!(replica.try_apply(&encode_shop(&replica)).is_err());
 }
