@@ -65,6 +65,7 @@ async function storeFile(form) {
 
 /** Opens a page of another origin that has only the pasted HTML. */
 async function openOwnPage(t, snippet) {
+  assert.match(snippet, /src="http:\/\/(127\.0\.0\.1|localhost):\d+\//);
   const html = `<!doctype html><html lang="de"><meta charset="utf-8"><title>Radladen</title><main><h1>Radladen</h1>${snippet}</main>`;
   const server = createServer((_, response) => response.setHeader("content-type", "text/html").end(html));
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -101,14 +102,19 @@ test("an owner gets from two files to a pinned row on her page in fifteen clicks
   assert.match(await chooseFile(orders, "bestellungen.csv", writeOrders(1, 60)), /120 events, 3 items, 60 people/);
   assert.match(await storeFile(orders), /120 counted, 0 stored before/);
   await page.getByRole("link", { name: "See your rows" }).click();
-  await page.locator("#products:not([aria-busy]) #preview li").first().waitFor();
+  await page.locator("#products:not([aria-busy])").waitFor();
   await page.getByLabel("Product to pin").fill("R5");
   await page.keyboard.press("Enter");
   await page.locator("#preview li:first-child b", { hasText: "Luftpumpe" }).waitFor();
   await page.getByRole("button", { name: "Copy the HTML" }).click();
+  await page.getByText("Copied.").waitFor();
 
   const own = await openOwnPage(t, await page.evaluate(() => navigator.clipboard.readText()));
-  await own.locator("[part=title]").nth(2).waitFor();
+  // The node learns from the orders in the background.
+  while (!(await own.locator("[part=title]").allInnerTexts()).includes("Bügelschloss")) {
+    await own.reload();
+    await own.locator("[part=title]").first().waitFor();
+  }
   assert.equal(await own.locator("[part=title]").first().innerText(), "Luftpumpe");
   await auditPage(own, "own-page", true);
   t.diagnostic(`${clicks} clicks`);

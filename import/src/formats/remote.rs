@@ -75,3 +75,33 @@ impl Seek for BlockReader {
         Ok(self.position)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::{FileContent, FilePreview, ReadError, ReadOptions};
+
+    #[test]
+    fn the_limit_of_an_upload_holds_for_its_unpacked_bytes() {
+        let text = String::from_iter((0..500).map(|number| format!("p{number},i{number}\n")));
+        let workbook = include_bytes!("../../tests/files/orders.xlsx").to_vec();
+        for bytes in [zstd::encode_all(text.as_bytes(), 1).unwrap(), workbook] {
+            let open_file = |unpacked_bytes_max| {
+                let bytes = bytes.clone();
+                let remote = RemoteFile {
+                    size_bytes: bytes.len() as u64,
+                    unpacked_bytes_max,
+                    fetch_block: Arc::new(move |at, length| {
+                        Ok(bytes[at as usize..][..length].to_vec())
+                    }),
+                };
+                let options = ReadOptions { remote: Some(remote), ..ReadOptions::default() };
+                FilePreview::open(Path::new("orders"), FileContent::Events, &options)
+            };
+            assert!(open_file(1 << 20).is_ok());
+            assert!(matches!(open_file(1000), Err(ReadError::TooLarge { .. })));
+        }
+    }
+}

@@ -116,18 +116,21 @@ impl ImportOutput for PageOutput<'_> {
         };
         report.outcome.push(format_counts(summary));
         report.outcome.extend(fate.lines().map(str::to_owned));
-        require_rows(summary, outcome, report.first_rows.len() as u64)?;
-        if !matches!(outcome, ImportOutcome::DryRun) {
-            report.roles.retain(|role| role.choice.is_some());
-        }
-        Ok(())
+        require_rows(summary, outcome, report.first_rows.len() as u64)
     }
+}
+
+/// Writes two decimals, or three where the price has them.
+fn format_price(price: f64) -> String {
+    let text = format!("{price:.3}");
+    text.strip_suffix('0').unwrap_or(&text).to_owned()
 }
 
 fn event_to_cells(event: &EventRow) -> Vec<String> {
     let quantity = event.quantity.unwrap_or(1);
     let price = event.price.zip(event.currency);
-    let amount = price.map(|(price, currency)| format!("{quantity} × {price} {currency}"));
+    let amount =
+        price.map(|(price, currency)| format!("{quantity} × {} {currency}", format_price(price)));
     vec![
         event.line.to_string(),
         event.person.clone(),
@@ -142,7 +145,7 @@ fn event_to_cells(event: &EventRow) -> Vec<String> {
 
 fn item_to_cells(item: &ItemRow) -> Vec<String> {
     let price = match item.attributes.get("price") {
-        Some(Some(ItemValue::Number(price))) => price.to_string(),
+        Some(Some(ItemValue::Number(price))) => format_price(*price),
         _ => String::new(),
     };
     vec![

@@ -99,6 +99,7 @@ fn render_fields(fields: &[OptionField]) -> Markup {
 pub(super) fn render_advice(sentence: &str) -> Markup {
     let sentence =
         sentence.replace("`import items`", "step 1").replace("`import events`", "step 2");
+    let sentence = sentence.replace('`', "\"");
     let mut parts = sentence.split("--");
     let start = parts.next().unwrap_or_default();
     html! {
