@@ -103,9 +103,9 @@ class Upgrade(unittest.TestCase):
         leads = re.findall(r'(raft_leads{group="users-.*?"}) (\d)', self.metrics(name))
         return all(own == "0" and f"{metric} 1" in others for metric, own in leads)
 
-    def token(self, subject, scope="recommend events person", program=RELEASED):
+    def token(self, subject, scope="recommend events person"):
         words = ["dev", "token", "--dir", self.state, "--sub", subject, "--scope", scope]
-        return subprocess.check_output([program, *words], text=True).split()[-1]
+        return subprocess.check_output([RELEASED, *words], text=True).split()[-1]
 
     def operate(self, domain, *words):
         node = next(name for name in self.nodes if name.startswith(domain))
@@ -153,9 +153,11 @@ class Upgrade(unittest.TestCase):
             "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
         )
 
-        staff = self.token("staff", StaffRecords.SCOPES, PROGRAM)
-        records = StaffRecords(edge, staff)
-        self.assertEqual(records.store_all(), [503, 503])
+        # The issuer of release 0.3 may not grant the desk's scope.
+        has_desk = self.released_version > RELEASE_0_3
+        if has_desk:
+            records = StaffRecords(edge, self.token("staff", StaffRecords.SCOPES))
+            self.assertEqual(records.store_all(), [503, 503])
 
         back = Load(edge, self.token("bob"), "rollback")
         self.swap(european, RELEASED)
@@ -171,8 +173,9 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
         eventually(lambda: self.log_versions() == {14})
         again.finish()
-        eventually(lambda: records.store_all() == [200, 200])
-        eventually(records.check_stored)
+        if has_desk:
+            eventually(lambda: records.store_all() == [200, 200])
+            eventually(records.check_stored)
         if not self.is_before_0_3:
             self.assertEqual(self.import_orders(PROGRAM), (0, 30))
         self.assertTrue(load.check_stored() and back.check_stored())
