@@ -2,6 +2,7 @@
 
 use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_cli_client::{ApiClient, parse_response};
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::item_id;
@@ -88,8 +89,17 @@ async fn a_profile_follows_a_login_and_a_move_and_what_is_undone_stays_so() {
     assert!(!move_home(&mover, json!({"from": "US"})).await.done);
     assert_eq!(list_items(&mover).await, ["b", "a"]);
     let undos = json!([{"id": "3", "item": "a", "kind": "undo", "of": "purchase"}, {"id": "4", "item": "b", "kind": "undo", "of": "like"}]);
-    send(&mover, undos).await;
-    assert!(move_home(&mover, json!({"from": "US", "erase_rest": true})).await.done);
+    let undo_count = send(&mover, undos).await.accepted;
+    // Each undo is on its way to the former home. If it arrives during the move, the answer asks to repeat that.
+    let client = mover.client_at("in");
+    let request = json!({"from": "US", "erase_rest": true});
+    let mut moved: Result<v1::MoveResponse, _> = client.post("/v1/me/move", &request).await;
+    for _ in 0..undo_count {
+        if moved.as_ref().is_err_and(|error| error.kind() == ErrorKind::Uncertain) {
+            moved = client.post("/v1/me/move", &request).await;
+        }
+    }
+    assert!(moved.unwrap().done);
     assert!(list_items(&mover).await.is_empty());
 }
 
