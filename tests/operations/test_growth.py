@@ -192,11 +192,11 @@ class Forwarding(GrowingDomain):
         slate = require(f"{EDGE}/v1/recommendations", "POST", {}, token)
         return slate["served_by"]["node"], slate["decision"]["variant"]
 
-    def require_no_forwards(self, nodes, tokens):
+    def can_list_without_forwards(self, nodes, tokens):
         before = self.count_forwards(nodes)
         for token in tokens:
             self.recommend(token)
-        self.assertEqual(self.count_forwards(nodes), before)
+        return self.count_forwards(nodes) == before
 
     def lose_event_at_n3(self, token):
         """Freezes n3 until an event has gone there, and then into the buffer. Returns its id.
@@ -226,7 +226,7 @@ class Forwarding(GrowingDomain):
         nodes = self.wait_until_spread(6)
         tokens = [self.login.mint(f"p{person}") for person in range(24)]
         # The first answers bring the hints. After the cut, these name unreachable nodes.
-        eventually(lambda: self.require_no_forwards(nodes, tokens))
+        eventually(lambda: self.can_list_without_forwards(nodes, tokens))
         holders = self.keep_router_to_n0(nodes, 24)
         token = next(token for token, own in holders.items() if "n0" not in own)
         # The holder in the region of n0.
