@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
+use std::time::Duration;
 
-use bailiwick_cli_client::{ApiClient, ClientError, parse_response};
+use bailiwick_cli_client::{ApiClient, ClientError, RetryBackoff, parse_response};
 use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
 use serde_json::{Value, json};
@@ -21,6 +22,10 @@ const PLANTED_LEAKS: [(&str, &str); 7] = [
     ("marker", "received"),
     ("rows", "users"),
 ];
+
+/// The time for which a call is repeated while the cluster is busy. A visitor's event, for example, gets 503 if home
+/// takes over 250 ms to note the visit.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(5);
 
 struct TestPerson {
     probe: v1::ResidencyProbe,
@@ -80,7 +85,16 @@ impl TestPerson {
             body.to_string()
         };
         let path = operation.path().replace("{item}", "none").replace("{id}", &"0".repeat(32));
-        Ok(edge.send(operation.method(), &path, body.into()).await?.status.as_u16())
+        let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
+        loop {
+            let answer = edge.send(operation.method(), &path, body.clone().into()).await?;
+            if let Err(error) = parse_response::<Value>(&answer)
+                && backoff.wait_for_retry(error).await.is_ok()
+            {
+                continue;
+            }
+            return Ok(answer.status.as_u16());
+        }
     }
 
     /// Uses all routes of one edge. Abroad, the marker goes only where the edge must redirect: the law may let that edge
