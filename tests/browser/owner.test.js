@@ -23,7 +23,8 @@ const faults = [];
 let serve, browser, context, uploadUrl;
 
 before(async () => {
-  [serve, browser] = await Promise.all([startServe(folder), launchBrowser()]);
+  serve = await startServe(folder);
+  browser = await launchBrowser();
   context = await browser.newContext({ permissions: ["clipboard-read", "clipboard-write"] });
   context.on("weberror", (fault) => faults.push(fault.error().message));
   context.on("console", (line) => /Content.Security.Policy/i.test(line.text()) && faults.push(line.text()));
