@@ -3,11 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};
 use bailiwick_tests::person::{TestUser, recommend_request};
+use bailiwick_tests::wait::eventually;
 use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
@@ -125,6 +127,10 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
     assert_eq!(run_audit(&cluster, &["replay"])["ok"], true, "an erasure changes no record");
 
     cluster.stop_node(&node).await;
+    // A busy node may end before it has handed over its groups, and an audit needs their leaders.
+    for group in ["users-eu-0", "users-eu-1"] {
+        eventually(group, Duration::from_secs(60), || cluster.find_leader(group)).await;
+    }
     let verdict = run_audit(&cluster, &["verify"]);
     assert_eq!(
         [&verdict["domains"][0]["missing_nodes"], &verdict["domains"][0]["findings"]],

@@ -212,6 +212,18 @@ impl<'a> TestUser<'a> {
         .unwrap()
     }
 
+    /// Waits until all nodes at home have the user's writes so far. A read without a revision may be a second behind.
+    ///
+    /// # Panics
+    /// If a node stays behind.
+    pub async fn await_replicas(&self) {
+        // An export asks the leader. So its revision also covers the age, which is stored after a consent.
+        let (export, _) = eventually("the export", Duration::from_secs(60), || self.export()).await;
+        let revision = export.consent.unwrap().revision.unwrap();
+        let nodes = self.cluster.node_names_in(&self.home_domain());
+        self.cluster.await_revision(&nodes, &revision).await;
+    }
+
     /// Returns everything that is stored about the user.
     ///
     /// # Errors

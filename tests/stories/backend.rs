@@ -79,14 +79,15 @@ const RECOMMEND: &str = "POST /v1/recommendations";
 
 #[tokio::test]
 async fn a_key_names_the_same_user_as_a_token_until_it_is_revoked() {
-    let key = run_key(&["create", "webshop"]).await.unwrap();
+    let key = create_known_key("webshop").await;
     let backend = connect("eu", &key).await;
     let jorg = name_adult(&backend, "j%C3%B6rg%20k", "DE");
     expect(&jorg, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
     let like = json!({"events": [{"id": "1", "item": item_id("noir", 1), "kind": "like"}]});
     assert_eq!(expect(&jorg, "POST /v1/events", like).await["stored"], "linked@eu");
-    let by_login = TestUser::new(cluster().await, "jörg k", "EU-DE").export().await.unwrap();
-    assert_eq!(by_login.events.len(), 1);
+    let by_login = TestUser::new(cluster().await, "jörg k", "EU-DE");
+    assert_eq!(by_login.export().await.unwrap().events.len(), 1);
+    by_login.await_replicas().await;
 
     // The key stays at home, wherever its user is.
     let abroad =
@@ -188,7 +189,8 @@ async fn each_list_of_a_batch_has_its_own_decision() {
         run_key(&["create", "mail", "--domain", "us", "--client", "demo-social"]).await.unwrap();
     let gone = TestUser::new(cluster, "mail-gone", "US-TX");
     settle(&gone, json!({"consent": "granted"})).await;
-    erase(&gone).await;
+    let revision = erase(&gone).await.revision.unwrap();
+    cluster.await_revision(&cluster.node_names_in("us"), &revision).await;
     let entry = |user: &str, home: &str, age: &str, hour: u32| {
         let request = json!({"limit": 2, "purpose": "notification", "local_hour": hour});
         json!({"user": user, "home": home, "age_band": age, "jurisdiction": home, "request": request})

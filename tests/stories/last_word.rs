@@ -133,6 +133,7 @@ async fn rows_that_stay_behind_keep_no_consent_until_their_user_returns() {
 async fn a_corrected_age_is_stored_by_any_request() {
     let adult = TestUser::new(cluster().await, "wim", "EU-DE");
     settle(&adult, json!({"consent": "granted"})).await;
+    adult.await_replicas().await;
     let stored_age = || async { adult.export().await.unwrap().facts.unwrap().age_band };
     adult.clone().with_age(AgeBand::Fourteen).recommend("eu", &recommend_request(1)).await;
     assert_eq!(stored_age().await, "14");

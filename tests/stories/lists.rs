@@ -229,6 +229,7 @@ async fn filters_hold_in_every_variant() {
     refused.set_consent(json!({"consent": "refused"})).await;
     let child = TestUser::new(cluster, "lea", "EU-DE").with_age("15".parse().unwrap());
     child.set_guardian_consent(json!({"consent": "parental"})).await;
+    child.await_replicas().await;
     let californian = TestUser::new(cluster, "cal", "US-CA");
     let stranger = TestUser::new(cluster, "zoe", "ZZ");
     let everybody = [&granted, &refused, &child, &californian, &stranger];

@@ -236,6 +236,7 @@ async fn a_list_obeys_the_younger_age_at_home_abroad_and_after_a_move() {
     let cluster = cluster().await;
     let teen = TestUser::new(cluster, "teen", "US-TX").with_age(AgeBand::Fifteen);
     teen.set_consent(json!({"consent": "granted"})).await;
+    teen.await_replicas().await;
     let lists = open_backend("ages", "us", "recommend").await;
     let is_minor =
         |list: &Value| list["decision"]["reason_codes"].to_string().contains("MINOR_RULE");

@@ -142,7 +142,10 @@ async fn a_user_keeps_an_arm_guests_draw_anew_and_the_better_arm_is_found() {
     assert_eq!(refusal["error"]["field"], "experiment.share");
     expect(&backend, "PUT /v1/rows/trial", json!({"kind": "new"})).await;
     fetch_report(&backend, "trial", "/experiments/0/is_running", false.into()).await;
-    expect(&backend, "PUT /v1/rows/trial", first_row).await;
+    let put = expect(&backend, "PUT /v1/rows/trial", first_row).await;
+    // A node that lacks the last two changes still reports the first experiment as running.
+    let nodes = cluster().await.node_names_in("eu");
+    cluster().await.await_revision(&nodes, put["revision"].as_str().unwrap()).await;
     let report = fetch_report(&backend, "trial", "/experiments/0/is_running", true.into()).await;
     assert!(report["experiments"][0]["result"].is_null(), "the same row begins anew: {report}");
     assert_eq!(report["experiments"].as_array().unwrap().len(), 2, "a repeated PUT began none");

@@ -1,9 +1,12 @@
 //! Each domain has its own shop, which anybody can read.
 
+use std::time::Duration;
+
 use bailiwick_cli_client::ApiClient;
 use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::TestUser;
+use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
 
 use crate::backend::{call, connect, expect, expect_refusal, name_adult, run_key};
@@ -41,7 +44,13 @@ async fn only_its_own_domain_changes_a_shop() {
             .await
     };
     assert_eq!(read_shop("in", "").await, shop);
-    assert_eq!(read_shop("in", "?language=nl-BE").await["texts"], json!({"nl": texts["nl"]}));
+    // A read for one language does not ask the leader, so its replica may lack the shop.
+    let read_dutch = || async {
+        let found = read_shop("in", "?language=nl-BE").await;
+        if found["name"] == shop["name"] { Ok(found) } else { Err(found.to_string()) }
+    };
+    let (dutch, _) = eventually("the shop arrives", Duration::from_secs(60), read_dutch).await;
+    assert_eq!(dutch["texts"], json!({"nl": texts["nl"]}));
     assert_eq!(read_shop("in", "?language=%3C-").await["texts"], json!({}));
     assert_ne!(read_shop("us", "").await["name"], shop["name"]);
     check_private_attributes(&seller, shop).await;
