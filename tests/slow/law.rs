@@ -136,6 +136,7 @@ async fn shorten_a_time(desk: &StaffDesk) {
     let at = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(60 * 24);
     user.store_events(&json!([{"id": "1", "kind": "like", "item": "a", "at": at.to_string()}]))
         .await;
+    user.await_replicas().await;
     let count_after_compact = || async {
         let compact = Command::new(BINARY)
             .args(["cluster", "compact", "--domain", "eu"])

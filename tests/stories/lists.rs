@@ -432,6 +432,10 @@ async fn run_case(cluster: &Cluster, case: &[String], expected: &str) {
         "case {id} over gRPC"
     );
     if user.home_domain() == at && purpose == "feed" {
+        // Events carry no revision, so their replica may lack a refusal.
+        if let Some(revision) = &request.revision {
+            cluster.await_revision(&cluster.node_names_in(&at), revision).await;
+        }
         let event = user.send_event("e", "view", &catalog::item_id("drama", 5)).await;
         assert_eq!(
             event.stored,
