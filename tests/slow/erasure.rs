@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use bailiwick_core::ids::GroupId;
 use bailiwick_net::TrustBundle;
 use bailiwick_node_users::crypto::{DomainSecret, SecretKey};
 use bailiwick_proto::store::WrappedKey;
@@ -21,6 +22,7 @@ use serde_json::{Value, json};
 use crate::BINARY;
 
 const LONG: Duration = Duration::from_secs(120);
+const USERS_GROUPS: u16 = 2;
 
 /// Returns each file under `dir` that holds `word`, with the bytes after it.
 fn search_files(dir: &Path, word: &[u8]) -> Vec<(PathBuf, Vec<u8>)> {
@@ -39,11 +41,26 @@ fn search_files(dir: &Path, word: &[u8]) -> Vec<(PathBuf, Vec<u8>)> {
         .collect()
 }
 
+fn read_secret(cluster: &Cluster) -> DomainSecret {
+    let secret = fs::read(cluster.layout().pki_dir().join("eu/keys/row.key")).unwrap();
+    DomainSecret::new(&SecretKey::new(secret.try_into().unwrap()))
+}
+
+/// Lists the files of the snapshots that the backup has of a user's group.
+fn list_snapshot_files(cluster: &Cluster, backup: &Path, subject: &str) -> Vec<PathBuf> {
+    let secret = read_secret(cluster);
+    let user = secret.user_key(&"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
+    let number = secret.slot_of(&user).get() % USERS_GROUPS;
+    let group = GroupId::Users { domain: "eu".parse().unwrap(), number };
+    let chains = fs::read_dir(backup.join(format!("eu/{group}"))).unwrap().flatten();
+    let parts = chains.flat_map(|chain| fs::read_dir(chain.path().join("snapshot"))).flatten();
+    parts.flatten().map(|part| part.path()).collect()
+}
+
 /// Finds a user's wrapped key in the log. In a command, it follows the key of the user's rows.
 fn find_wrapped_key(cluster: &Cluster, subject: &str) -> Vec<u8> {
-    let secret = fs::read(cluster.layout().pki_dir().join("eu/keys/row.key")).unwrap();
-    let secret = DomainSecret::new(&SecretKey::new(secret.try_into().unwrap()));
-    let user = secret.user_key(&"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
+    let user =
+        read_secret(cluster).user_key(&"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
     let found =
         search_files(&cluster.state_dir(), &[&[0x0a, 32], &user.as_bytes()[..], &[0x12]].concat());
     WrappedKey::decode_length_delimited(&found[0].1[..]).unwrap().sealed
@@ -89,6 +106,8 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
     let [erased, kept] = ["anna", "bert"].map(|name| find_wrapped_key(&cluster, name));
     let run = async |words| eventually(words, LONG, || async { operate(&cluster, words) }).await.0;
     run("backup now --domain eu").await;
+    let old_snapshots = list_snapshot_files(&cluster, &backup, "anna");
+    assert!(!old_snapshots.is_empty());
     anna.send_event("2", "like", "b").await;
 
     let nodes = cluster.node_names_in("eu");
@@ -121,6 +140,7 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
             .and_then(|found| if found.done { Ok(found) } else { Err(format!("{found:?}")) })
     })
     .await;
+    assert_eq!(old_snapshots.iter().find(|file| file.exists()), None);
     assert_eq!(verify(&cluster, &done.signature.unwrap())["done"], true);
     assert_eq!(
         Vec::from_iter(search_files(scratch.path(), &erased).into_iter().map(|it| it.0)),
@@ -128,8 +148,17 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
     );
     assert!(search_files(&state, &kept).len() >= nodes.len());
 
-    // The backup is sealed, so its one remaining chain is searched as a restore opens it.
-    assert!(run("backup list --domain eu").await.matches("a snapshot").count() == 4);
+    // After a rewrite, each group begins a chain and then deletes its last one. `done` waits only for those with the key.
+    eventually("one chain for each of the four groups", LONG, || async {
+        let list = operate(&cluster, "backup list --domain eu")?;
+        if list.matches("a snapshot").count() == 4 { Ok(()) } else { Err(list) }
+    })
+    .await;
+    // A running node could delete the chain that the restore reads.
+    for node in &nodes {
+        cluster.kill_node(node).await;
+    }
+    // The backup is sealed, so its chain is searched as a restore opens it.
     let mut restore = Command::new(BINARY);
     restore
         .args(["restore", "--config"])
