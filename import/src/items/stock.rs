@@ -9,7 +9,7 @@ use crate::ColumnRole::{self, *};
 use crate::columns::{ColumnMap, translate_item_name, translate_leaf};
 use crate::formats::Table;
 use crate::values::number::{is_positive_count, parse_number};
-use crate::values::text::{fold_text, has_word};
+use crate::values::text::{fold_text, has_word, present_value};
 use crate::values::words::{parse_availability, parse_flag};
 use crate::{ReadOptions, RowReport};
 
@@ -32,6 +32,8 @@ pub(super) struct StockLayout {
     prefers_verdict: bool,
     /// Magento's flag that puts the shop's default in the place of `manage_stock`.
     default_tracking: Option<usize>,
+    /// Shopify's field that is null while a product is off the storefront.
+    publication_time: Option<usize>,
 }
 
 impl StockLayout {
@@ -55,6 +57,8 @@ impl StockLayout {
                 columns.reassign_column(column, Stock);
             }
         }
+        let is_shopify = locate("handle").is_some()
+            && table.names.iter().any(|name| name.starts_with("variants."));
         Self {
             has_variant_rows: has_handles
                 || locate("displaystatus").is_some()
@@ -66,6 +70,8 @@ impl StockLayout {
                 .iter()
                 .any(|column| is_named(*column, TRACKERS)),
             default_tracking: locate("useconfigmanagestock"),
+            publication_time: locate("publishedat")
+                .filter(|_| is_shopify && !options.is_chosen(PublishedAt)),
         }
     }
 
@@ -189,6 +195,9 @@ impl ItemLayout {
                 && (leaf == "productonline" || leaf.ends_with("status"));
             verdicts
                 .push(parse_availability(text).ok_or_else(|| describe_problem(name))? && !is_off);
+        }
+        if let Some(column) = self.stock.publication_time {
+            verdicts.push(cells.get(column).and_then(present_value).is_some());
         }
         for (text, name) in self.read_named_values(cells, Hidden) {
             verdicts.push(!parse_flag(text).ok_or_else(|| describe_problem(name))?);

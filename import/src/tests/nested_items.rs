@@ -76,3 +76,21 @@ fn an_age_limit_can_stand_in_a_channel_or_in_a_list_of_parameters() {
         assert_eq!(with_file(file, read_items).unwrap().0[0].min_age, 18, "{file}");
     }
 }
+
+#[test]
+fn a_shopify_product_without_a_time_of_publication_is_hidden() {
+    let product = |id: u8, published_at: &str| {
+        format!(
+            r#"{{"id":{id},"title":"Tee","handle":"tee-{id}","status":"active","published_at":{published_at},
+                "variants":[{{"sku":"S-{id}","price":"9.00"}},{{"sku":"M-{id}","price":"9.00"}}]}}"#
+        )
+    };
+    let list_available = |file: String| {
+        Vec::from_iter(with_file(file, read_items).unwrap().0.iter().map(|item| item.available))
+    };
+    let shown = product(1, r#""2020-01-01T00:00:00Z""#);
+    let hidden = product(2, "null");
+    assert_eq!(list_available(format!(r#"{{"products":[{shown},{hidden}]}}"#)), [true, false]);
+    assert_eq!(list_available(format!("[{hidden}]")), [false]);
+    assert_eq!(list_available(r#"{"id":"a","title":"Lamp","published_at":null}"#.into()), [true]);
+}
