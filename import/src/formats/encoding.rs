@@ -8,7 +8,7 @@ use crate::columns::{FileContent, count_known_names, fold_name, translate_name};
 use crate::text::TextLine;
 
 const CANDIDATES: &str = "shift_jis euc-jp gbk big5 euc-kr windows-1251 koi8-r windows-1250 iso-8859-2 windows-1253 \
-    windows-1254 windows-874 macintosh";
+    windows-1254 windows-1255 windows-1256 windows-874 macintosh";
 /// The lines in which a header is looked for.
 const HEADER_LINES: usize = 4;
 const LINE_BYTES_MAX: usize = 4096;

@@ -54,3 +54,17 @@ fn garbled_titles_are_refused_under_an_english_header_too() {
         "1 Süße Grüße für größere Füße []"
     );
 }
+
+#[test]
+fn an_order_is_undone_in_its_shops_language() {
+    for (status, state) in [
+        ("Visszamondva", Some("cancelled")),
+        ("Rambursată", Some("refunded")),
+        ("Neúspešná", Some("not completed")),
+        ("בוטל", Some("cancelled")),
+        ("Részben visszatérítve", None),
+        ("Teljesítve", None),
+    ] {
+        assert_eq!(crate::values::words::find_undone_state(status), state, "{status}");
+    }
+}

@@ -22,22 +22,24 @@ const UNDONE_ORDERS: [(&str, &str); 3] = [
         "refunded",
         "refund chargeback return erstatt retour rembours reembols rimbors devuelt terugbetaald возврат 退款 \
         estornad zwrocon aterbetal hyvitetty palautettu vracen iadeedildi возвращ 返金 返品 환불 반품 \
-        επιστρ dikembalikan повернен hoantiền 退貨",
+        επιστρ dikembalikan повернен hoantiền 退貨 \
+        visszaterit rambursat vraten възстанов הוחזר مسترد",
     ),
     (
         "cancelled",
         "cancel void storn abgebrochen annul anulad anulow отмен 取消 キャンセル avbruten makuler kanseller peruttu peruutettu zrusen iptal 취소 \
-        ακυρ batal скасов hủy ยกเลิก 交易关闭",
+        ακυρ batal скасов hủy ยกเลิก 交易关闭 visszamond lemond torolve anulat otkazan отказан анулиран בוטל ملغ لغو",
     ),
     (
         "not completed",
         "fail declined expired rejected abandoned draft trash fraud fehlgeschlagen echou fallid fallit \
-        malsucedid falhad mislukt nieudan misslyck mislykk epaonnist selhal basarisiz неудал 失败 失敗 실패",
+        malsucedid falhad mislukt nieudan misslyck mislykk epaonnist selhal basarisiz неудал 失败 失敗 실패 \
+        sikertelen esuat neuspes neuspj неуспеш נכשל فشل ناموفق",
     ),
 ];
 /// The stems that limit or deny such a state.
 const PARTIAL_STATES: &str = "parti parcial parzial teil gedeeltelijk czesciow delvis osittain castecn kismen \
-    частичн 部分 一部 부분 not nicht";
+    частичн 部分 一部 부분 not nicht reszben reszleges ciastocn djelomicn חלקי جزئي جزئی";
 const LANGUAGES: [&str; 14] = [
     "en eng english englisch anglais ingles",
     "de deu ger german deutsch allemand aleman",
