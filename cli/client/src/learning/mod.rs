@@ -25,6 +25,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest wait until all nodes serve the model. A node that needs longer has a fault.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(300);
+/// The wait for a node that tells nothing of its lists. It may be busy building them, or down.
+const SILENT_NODE_TIMEOUT: Duration = POLL_INTERVAL.saturating_mul(10);
 const LEARNING_PATH: &str = "/v1/learning";
 
 /// Returns the latest run, the served model and the other domains.
@@ -145,13 +147,14 @@ async fn wait_for_own_circle(
     client: &ApiClient,
     status: v1::LearningStatus,
 ) -> Result<v1::LearningStatus, LearnError> {
-    wait_until_served(
+    let served = wait_until_served(
         client,
         v1::LearningStatus { domains: Vec::new(), ..status },
         SERVING_TIMEOUT,
     )
     .await?;
-    fetch_status(client).await
+    // A busy node can miss one request, and would then seem to serve no model.
+    Ok(v1::LearningStatus { nodes: served.nodes, ..fetch_status(client).await? })
 }
 
 /// Lists each node with its domain's active model. A domain whose run is not done is not waited for.
@@ -200,7 +203,10 @@ async fn wait_until_served(
         let missing =
             others.map(|(node, _)| node.as_str()).chain(list_nodes_with_old_lists(&status));
         let missing = Vec::from_iter(BTreeSet::from_iter(missing));
-        if missing.is_empty() {
+        let mut nodes = status.domains.iter().flat_map(|domain| &domain.nodes);
+        let awaits_answer = nodes.any(|node| node.lists_run.is_none())
+            && began.elapsed() < SILENT_NODE_TIMEOUT.min(timeout);
+        if missing.is_empty() && !awaits_answer {
             return Ok(status);
         }
         if began.elapsed() >= timeout {
