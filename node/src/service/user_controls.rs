@@ -87,7 +87,7 @@ grpc_service!(
         ) -> RpcResult<v1::ExportResponse> {
             let (caller, request) =
                 self.context.accept_for_method("Person/ExportLocal", request)?;
-            let user = self.users.locate_user(&caller).await?;
+            let user = self.users.locate_confirmed_user(&caller).await?;
             let mut export = self.export_user_data(&caller, &user, &request).await?;
             // Only home vouches for a consent.
             export.consent.iter_mut().for_each(|consent| consent.receipt = None);

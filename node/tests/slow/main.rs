@@ -19,4 +19,5 @@ mod orders;
 mod outbox;
 mod retention;
 mod shipping;
+mod visitors;
 mod world;

@@ -155,6 +155,7 @@ impl UserService {
         };
         // A visitor's slice stands under the same key, and this domain's staff may only export it.
         let user = self.users.locate_user(&subject).await?;
+        self.users.confirm_absence(&user).await?;
         self.users.ensure_fresh(&user).await?;
         if let Some(other) = self.users.find_visitor_home(&user) {
             let words = format!(

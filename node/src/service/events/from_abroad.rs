@@ -57,7 +57,8 @@ impl EventService {
     }
 
     async fn begin_at_home(&self, caller: &VerifiedCaller) -> Result<PendingEvents, Failure> {
-        let user = self.users.require_local_user(caller).await?;
+        self.users.require_local_home(caller)?;
+        let user = self.users.locate_user(caller).await?;
         user.shard.group.require_log_version(LogVersion::INSTRUCTIONS)?;
         Ok(self.begin_batch(caller, user))
     }

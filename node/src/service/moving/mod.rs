@@ -152,9 +152,10 @@ impl UserService {
         self.users.require_local_home(caller)?;
         let token = caller.require_token()?;
         if token.server_key.is_none() {
-            return Ok((self.users.locate_user(caller).await?, None));
+            return Ok((self.users.locate_confirmed_user(caller).await?, None));
         }
         let user = self.users.locate_unchecked(token).await?;
+        self.users.confirm_absence(&user).await?;
         let visited_from = self.users.find_visitor_home(&user);
         Ok((user, visited_from))
     }

@@ -244,7 +244,9 @@ impl RecommendService {
         let age_max = self.context.time_limits.consent_age_max;
         let within = self.context.time_limits.read_timeout;
         user.shard.group.ensure_fresh(age_max, within).await?;
-        Ok((Some(self.users.open_user(&user)?), ProfileSource::VisitorSlice))
+        let slice = self.users.open_user(&user)?;
+        self.users.recheck_user(caller, &user).await?;
+        Ok((Some(slice), ProfileSource::VisitorSlice))
     }
 
     fn rank_items(

@@ -79,7 +79,7 @@ impl UserAccess {
         caller: &VerifiedCaller,
     ) -> Result<LocalUser, Failure> {
         self.require_local_home(caller)?;
-        self.locate_user(caller).await
+        self.locate_confirmed_user(caller).await
     }
 
     /// Does the same, and also finds the rows of a user whose home has lost its pack or its host. Such a user can still
@@ -91,7 +91,7 @@ impl UserAccess {
         if self.find_home_domain(caller)?.is_some() {
             return self.require_local_user(caller).await;
         }
-        let user = self.locate_user(caller).await?;
+        let user = self.locate_confirmed_user(caller).await?;
         self.ensure_fresh(&user).await?;
         if users::read::has_traces(user.shard.group.reader(), &user.key)? {
             Ok(user)
@@ -235,6 +235,50 @@ impl UserAccess {
         self.locate_subject(token, token.user_subject()).await
     }
 
+    /// Does the same for a call that goes on to read or change the leader's rows.
+    pub(in crate::service) async fn locate_confirmed_user(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<LocalUser, Failure> {
+        let token = caller.require_token()?;
+        let user = self.locate_unchecked(token).await?;
+        if self.is_confined(token) {
+            Box::pin(self.confirm_absence(&user)).await?;
+        }
+        self.confine_user(token, user).await
+    }
+
+    /// Catches up with the leader if this replica lacks a user. The rows on their way may be barred to the caller.
+    pub(in crate::service) async fn confirm_absence(
+        &self,
+        user: &LocalUser,
+    ) -> Result<(), Failure> {
+        if !users::read::has_rows(user.shard.group.reader(), &user.key)? {
+            user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks after a read that no barred rows have arrived since the user was located.
+    pub(in crate::service) async fn recheck_user(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<(), Failure> {
+        let token = caller.require_token()?;
+        if self.is_confined(token)
+            && Box::pin(self.confine_user(token, user.clone())).await?.key != user.key
+        {
+            return Err(Failure::new(ErrorKind::Unavailable, "the node is catching up; try again"));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the stored home decides if a token opens its user's rows.
+    fn is_confined(&self, token: &VerifiedToken) -> bool {
+        token.names_only_some_users() || self.find_own_key(token).is_some()
+    }
+
     /// Returns the place of a user's rows, unless the stored user lives where the token's issuer may not speak.
     pub(in crate::service) async fn locate_subject(
         &self,
@@ -242,6 +286,14 @@ impl UserAccess {
         subject: &Subject,
     ) -> Result<LocalUser, Failure> {
         let user = self.locate_key(self.shards.user_key(&token.issuer, subject)).await?;
+        self.confine_user(token, user).await
+    }
+
+    async fn confine_user(
+        &self,
+        token: &VerifiedToken,
+        user: LocalUser,
+    ) -> Result<LocalUser, Failure> {
         // A key writes its user's home itself, and a visitor's slice stands under the same id as a user from here.
         if let Some(key) = self.find_own_key(token)
             && let Some(home) = self.find_visitor_home(&user)

@@ -175,6 +175,11 @@ impl UserAccess {
                     Some(user) => self.load_home_context(caller, user, receipt, home).await?,
                     None => None,
                 };
+                if let Some(user) = &at_home
+                    && context.is_some()
+                {
+                    self.recheck_user(caller, user).await?;
+                }
                 let context = context
                     .unwrap_or_else(|| self.consent_from_receipt(caller, receipt, Some(home)));
                 Ok(UserContext { at_home, ..context })
