@@ -274,9 +274,11 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
     let event = v1::ImportedEvent {
         of: None,
         event: None,
-        former: row
-            .former
-            .map(|former| v1::FormerIdentity { ids: former.ids, order: former.order }),
+        former: row.former.map(|former| v1::FormerIdentity {
+            ids: former.ids,
+            order: former.order,
+            person: former.person,
+        }),
         person,
         home,
         age_band,

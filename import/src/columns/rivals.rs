@@ -67,6 +67,24 @@ pub(super) fn has_part(parts: &str, name: &str) -> bool {
 }
 
 impl ColumnMap {
+    /// Lets the app's ids name the people in place of a tool's own. Returns the column of the tool's ids.
+    pub(crate) fn replace_tool_ids(
+        &mut self,
+        table: &Table,
+        options: &ReadOptions,
+        notes: &mut Vec<String>,
+    ) -> Option<usize> {
+        let tool_ids = *self.columns_of(Person).first().filter(|_| !options.is_chosen(Person))?;
+        let name = table.column_name(tool_ids);
+        let app_ids = find_app_ids(table, name)?;
+        notes.push(format!(
+            "`{name}` is the exporting tool's own id, so `{}` names the person. Events that release 0.4 has imported stay under `{name}`.",
+            table.column_name(app_ids)
+        ));
+        self.reassign_column(app_ids, Person);
+        Some(tool_ids)
+    }
+
     /// Checks the column of people against its rivals. In a shop's orders, `user_id` can be the cashier.
     pub(crate) fn settle_person(
         &mut self,
@@ -79,14 +97,6 @@ impl ColumnMap {
         }
         let Some(&first) = self.columns_of(Person).first() else { return Ok(()) };
         let name = table.column_name(first);
-        if let Some(column) = find_app_ids(table, name) {
-            notes.push(format!(
-        "`{name}` is the exporting tool's own id, so `{}` names the person. Release 0.4 read `{name}`: for a file that it has imported, add --column person={name}.",
-        table.column_name(column)
-    ));
-            self.reassign_column(column, Person);
-            return Ok(());
-        }
         let rivals = self.list_rival_people(table);
         let buyer = rivals.iter().copied().find(|rival| {
             let own = table.column_name(*rival);

@@ -67,6 +67,7 @@ impl<'a> EventConverter<'a> {
         let is_unowned =
             matches!(action, Some(RowAction::Event("purchase"))) && self.is_unowned_order(cells);
         let person = if is_unowned { "" } else { self.read_person(cells)? };
+        let former_person = layout.read_former_person(cells).unwrap_or(person).to_owned();
         let person = layout.options.spell_person(person);
         let items = items
             .ok_or("no item id")?
@@ -121,8 +122,12 @@ impl<'a> EventConverter<'a> {
                 consent,
                 undone_state,
             };
-            let source =
-                EventSource { cells, written_item: written, shop: self.read_value(cells, Shop) };
+            let source = EventSource {
+                cells,
+                written_item: written,
+                shop: self.read_value(cells, Shop),
+                former_person: &former_person,
+            };
             self.file.identify_event(event, &source)
         };
         Ok(items.into_iter().map(build).collect())

@@ -17,6 +17,8 @@ pub struct FormerIdentity {
     pub ids: Vec<String>,
     /// The number of its order in release 0.4.
     pub order: Option<String>,
+    /// Its person in release 0.4: a tool's own id, or an address with its capitals.
+    pub person: Option<String>,
 }
 
 /// The place in a file that an event comes from.
@@ -26,6 +28,8 @@ pub(super) struct EventSource<'a> {
     pub(super) written_item: &'a str,
     /// The cell with the shop, of this row or of its order's first.
     pub(super) shop: Option<&'a str>,
+    /// The person as release 0.4 read it.
+    pub(super) former_person: &'a str,
 }
 
 pub(super) fn read_order_number<'a>(
@@ -59,10 +63,14 @@ impl EventFile {
         }
         former.ids.retain(|own| *own != id);
         former.ids.dedup();
+        former.order = former.order.filter(|_| !former.ids.is_empty());
+        former.person =
+            (source.former_person != event.person).then(|| source.former_person.to_owned());
+        let is_changed = !former.ids.is_empty() || former.person.is_some();
         EventRow {
             id,
             order: full_number.filter(|_| event.kind == "purchase").map(name_order),
-            former: (!former.ids.is_empty()).then(|| Box::new(former)),
+            former: is_changed.then(|| Box::new(former)),
             ..event
         }
     }
@@ -85,6 +93,7 @@ impl EventFile {
         Some(FormerIdentity {
             ids: vec![self.derive_id(event, source, at.as_deref(), number)],
             order: number.map(name_order),
+            person: None,
         })
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use bailiwick_core::ids::Subject;
 use csv::StringRecord;
 
 use super::EventOptions;
@@ -13,9 +14,9 @@ use crate::columns::{
     name_to_english,
 };
 use crate::formats::{ColumnNaming, Table};
-use crate::values::id::IdParser;
+use crate::values::id::{IdParser, strip_zero_fraction, unwrap_id};
 use crate::values::kind::{RowAction, parse_action};
-use crate::values::text::{fold_text, has_word};
+use crate::values::text::{fold_text, has_word, present_value};
 use crate::values::time::{WrittenTime, parse_time};
 use crate::values::words::parse_flag;
 use crate::{ColumnChoice, ReadError, ReadOptions};
@@ -36,6 +37,8 @@ pub(super) struct EventLayout {
     pub(super) has_late_numbers: bool,
     /// PostHog's flag that tells a user from a browser.
     identified_column: Option<usize>,
+    /// The column with an analytics tool's own ids of people, which release 0.4 read.
+    tool_id_column: Option<usize>,
     pub(super) options: EventOptions,
     pub(super) person_ids: IdParser,
     pub(super) item_ids: IdParser,
@@ -68,7 +71,9 @@ impl EventLayout {
         if options.person.is_none() {
             columns.require_role(table, Person, PERSON_ADVICE)?;
         }
-        if !options.is_literal {
+        let tool_id_column =
+            if options.is_literal { None } else { columns.replace_tool_ids(table, read, notes) };
+        if !options.is_literal && tool_id_column.is_none() {
             columns.settle_person(table, read, notes)?;
         }
         if options.kinds.iter().all(|choice| choice.name.is_none()) {
@@ -129,6 +134,7 @@ impl EventLayout {
                 .iter()
                 .position(|name| name.ends_with("$is_identified"))
                 .filter(|_| !read.is_chosen(Person)),
+            tool_id_column,
             columns,
             options,
             person_ids,
@@ -143,6 +149,13 @@ impl EventLayout {
     /// Returns whether a row's person is a browser that has not logged in.
     pub(super) fn is_unidentified(&self, cells: &StringRecord) -> bool {
         self.identified_column.and_then(|column| parse_flag(cells.get(column)?)) == Some(false)
+    }
+
+    /// Returns the tool's own id of a row's person, if the cluster can have stored it.
+    pub(super) fn read_former_person<'a>(&self, cells: &'a StringRecord) -> Option<&'a str> {
+        let id = present_value(cells.get(self.tool_id_column?)?).and_then(unwrap_id)?;
+        let id = strip_zero_fraction(id).unwrap_or(id);
+        id.parse::<Subject>().is_ok().then_some(id)
     }
 
     /// Returns a row's action, or `None` if it is unknown.

@@ -88,7 +88,7 @@ fn two_shops_can_share_an_order_number() {
     let [bare, north, south] =
         ["", "shop:north", "shop:south"].map(|flags| read_rows(one, flags).remove(0));
     assert_ne!(north.id, south.id);
-    assert!(*north.former.unwrap() == FormerIdentity { ids: vec![bare.id], order: None });
+    assert!(*north.former.unwrap() == FormerIdentity { ids: vec![bare.id], ..Default::default() });
 }
 
 #[test]
@@ -116,6 +116,16 @@ fn the_person_is_the_id_that_the_app_knows() {
         ("user_id,external_user_id,item\nx,a,p", "", "a p view"),
         ("user_id,distinct_id,item\na,x,p", "", "a p view"),
     ]);
+}
+
+#[test]
+fn a_line_carries_the_person_that_an_earlier_import_read() {
+    let read_former = |file, flags| read_rows(file, flags).remove(0).former?.person;
+    let posthog = "person_id,distinct_id,item\nx,a,p";
+    assert_eq!(read_former(posthog, "").unwrap(), "x");
+    assert_eq!(read_former(posthog, "column:person=distinct_id"), None);
+    assert_eq!(read_former("Email,SKU\nA@b.example,p", "lowercase:yes").unwrap(), "A@b.example");
+    assert_eq!(read_former("Email,SKU\na@b.example,p", "lowercase:yes"), None);
 }
 
 #[test]

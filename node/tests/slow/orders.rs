@@ -32,12 +32,16 @@ fn build_order(world: &TestCluster, customer: usize, days_ago: i64) -> [v1::Impo
     })
 }
 
-/// Returns the numbers of linked, counted and repeated rows.
-async fn import(world: &TestCluster, rows: &[v1::ImportedEvent]) -> [u32; 3] {
+async fn send_rows(world: &TestCluster, rows: &[v1::ImportedEvent]) -> v1::ImportEventsResponse {
     let mut client = ImportsClient::new(world.services(NODE).build_routes());
     let rows = futures::stream::iter(rows.to_vec());
     let answer = client.events(request(world.caller("shop", "US-CA", "import"), rows)).await;
-    let answer = answer.unwrap().into_inner();
+    answer.unwrap().into_inner()
+}
+
+/// Returns the numbers of linked, counted and repeated rows.
+async fn import(world: &TestCluster, rows: &[v1::ImportedEvent]) -> [u32; 3] {
+    let answer = send_rows(world, rows).await;
     assert_eq!(answer.left_out, []);
     [answer.linked, answer.counted, answer.duplicates]
 }
@@ -100,6 +104,7 @@ async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
     assert!(list_counts(&world) == counts);
     confirm_page_order(&world).await;
     renumber_orders(&world).await;
+    rename_people(&world).await;
     world.stop().await;
 }
 
@@ -108,7 +113,11 @@ fn renumber_line(line: &v1::ImportedEvent, order: &str) -> v1::ImportedEvent {
     v1::ImportedEvent {
         id: format!("{order}-{}", line.id),
         order: Some(order.into()),
-        former: Some(v1::FormerIdentity { ids: vec![line.id.clone()], order: line.order.clone() }),
+        former: Some(v1::FormerIdentity {
+            ids: vec![line.id.clone()],
+            order: line.order.clone(),
+            person: None,
+        }),
         ..line.clone()
     }
 }
@@ -140,6 +149,37 @@ async fn renumber_orders(world: &TestCluster) {
     let call = request(world.caller("shop", "US-CA", "import"), futures::stream::iter(refunds));
     assert_eq!(client.events(call).await.unwrap().into_inner().undone, 3);
     assert_eq!(import(world, &new).await, [0, 0, 4]);
+}
+
+/// An earlier import named people by an analytics tool's own ids.
+async fn rename_people(world: &TestCluster) {
+    let list_views = |customer| {
+        build_order(world, customer, 1).map(|line| v1::ImportedEvent {
+            kind: "view".into(),
+            order: None,
+            ..line
+        })
+    };
+    let rename = |line: v1::ImportedEvent| v1::ImportedEvent {
+        person: format!("app-{}", line.person),
+        former: Some(v1::FormerIdentity { person: Some(line.person), ..Default::default() }),
+        ..line
+    };
+    let [linked, refused, erased] = [20, 21, 22].map(list_views);
+    assert_eq!(
+        import(world, &[&linked[..1], &refused[..1], &erased[..1]].concat()).await,
+        [2, 1, 0]
+    );
+    let linked = linked.map(rename);
+    assert_eq!(import(world, &linked).await, [1, 0, 1]);
+    assert_eq!(import(world, &refused.map(rename)).await, [0, 1, 1]);
+    let later = v1::ImportedEvent { former: None, ..linked[1].clone() };
+    assert_eq!(import(world, &[later]).await, [0, 0, 1], "the new view has the app's id");
+
+    let call = request(world.caller("c22", "US-CA", "person"), v1::EraseRequest {});
+    world.services(NODE).users.erase(call).await.unwrap();
+    let answer = send_rows(world, &erased.map(rename)).await;
+    assert_eq!([answer.linked, answer.counted], [0, 0], "{answer:?}");
 }
 
 /// A page sends the order of a customer who has refused, and the shop's file has it a day later.

@@ -1235,6 +1235,9 @@ pub struct FormerIdentity {
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
+    /// The user's id in that import. An event that is stored or was erased under that id stays with it.
+    #[prost(string, optional, tag = "3")]
+    pub person: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

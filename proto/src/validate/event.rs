@@ -100,6 +100,8 @@ pub struct FormerIdentity {
     pub ids: Vec<EventId>,
     /// The number that its order may have had.
     pub order: Option<EventId>,
+    /// The id that its user may have had.
+    pub person: Option<Subject>,
 }
 
 /// Checks events. An invalid one does not stop the others, since an app would send the same batch again for ever.
@@ -213,6 +215,7 @@ fn validate_former(former: v1::FormerIdentity) -> ValidationResult<FormerIdentit
     Ok(FormerIdentity {
         ids: former.ids.iter().map(|id| parse_id("former.ids", id)).collect::<Result<_, _>>()?,
         order: validate_optional(former.order, |text| parse_id("former.order", &text))?,
+        person: validate_optional(former.person, |text| parse_id("former.person", &text))?,
     })
 }
 

@@ -137,7 +137,9 @@ impl ObserverClues {
             Route::RecordEvents => json!({"events": self.guess_orders()}),
             Route::ImportEvents => {
                 let to_line = |event| event_to_line(&event, PERSON_ID, self.home, "granted");
-                self.guess_orders().into_iter().map(to_line).collect()
+                let view = json!({"id": self.step.to_string(), "kind": "view", "item": COMMON_ITEM, "former": {"person": PERSON_ID}});
+                let renamed = event_to_line(&view, SCRATCH_NAME, self.home, "none");
+                self.guess_orders().into_iter().map(to_line).chain([renamed]).collect()
             }
             Route::ResolveHomes => json!({"homes": [place, other_place]}),
             Route::PutConsent => json!({"consent": "granted", "sensitive": "yes", "toggle": "on"}),

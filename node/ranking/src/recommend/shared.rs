@@ -1,6 +1,6 @@
 //! The slates that equal requests without a history share.
 //!
-//! A shared slate is ranked without `exclude`, and serves each request that excludes none of its items. The first request
+//! A shared slate is ranked without `exclude`, and serves each request that allows all of its items. The first request
 //! takes the same way as later ones, so no answer shows whether another visitor has asked. The slates belong to one
 //! release of popular items in one revision of the catalog, so a changed item, row, model or list ends them.
 

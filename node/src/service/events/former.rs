@@ -1,21 +1,69 @@
-//! Finds the events that an earlier import has stored under another id or order number.
+//! Finds the events that an earlier import has stored under another id, order number or user.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bailiwick_core::ids::EventId;
-use bailiwick_node_users::UserEvent;
+use bailiwick_auth::VerifiedToken;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{EventId, Subject};
 use bailiwick_node_users::read::{read_event_states, read_former_states};
+use bailiwick_node_users::{AnswerMeaning, UserAnswer as _, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
-use bailiwick_proto::validate::FormerIdentity;
+use bailiwick_proto::validate::{FormerIdentity, ImportRow};
+use futures::{StreamExt as _, TryStreamExt as _};
 
+use super::import::CONCURRENT_USERS;
 use super::orders::OrderLines;
 use super::{EventService, PendingEvents};
+use crate::service::user::access::LocalUser;
 
 /// The former identities of one user's events, by their present ids.
 pub(super) type FormerIdentities = BTreeMap<EventId, FormerIdentity>;
 
+/// A valid row of an import, after the number of its line.
+pub(super) type NumberedRow = (u32, ImportRow);
+
 impl EventService {
+    /// Returns the lines that stay with their former user. Under the present id they would be stored again.
+    pub(super) async fn find_lines_of_former_users(
+        &self,
+        token: &VerifiedToken,
+        rows: &[NumberedRow],
+    ) -> Result<BTreeSet<u32>, Failure> {
+        let mut by_user = BTreeMap::<_, Vec<_>>::new();
+        for numbered @ (_, row) in rows {
+            if let Some(FormerIdentity { person: Some(subject), .. }) = &row.former {
+                by_user.entry(subject).or_default().push(numbered);
+            }
+        }
+        let searches = Vec::from_iter(
+            by_user.iter().map(|(subject, rows)| self.find_known_lines(token, subject, rows)),
+        );
+        futures::stream::iter(searches).buffer_unordered(CONCURRENT_USERS).try_concat().await
+    }
+
+    /// Returns the lines whose events a user has, has forgotten or refuses.
+    async fn find_known_lines(
+        &self,
+        token: &VerifiedToken,
+        subject: &Subject,
+        rows: &[&NumberedRow],
+    ) -> Result<BTreeSet<u32>, Failure> {
+        let user = match self.users.locate_subject(token, subject).await {
+            Err(failure) if failure.kind != ErrorKind::Unavailable => return Ok(BTreeSet::new()),
+            located => located?,
+        };
+        let known = self.users.read_known(&user)?;
+        let refuses = known.choices.consent.meaning() == AnswerMeaning::Refuses;
+        let ids = Vec::from_iter(rows.iter().flat_map(|(_, row)| list_event_ids(row)));
+        let stored = read_id_states(&user, &ids).await?;
+        let is_known = |row: &ImportRow| {
+            let is_forgotten = known.forgotten_at.is_some_and(|end| row.event.at <= Some(end));
+            refuses || is_forgotten || list_event_ids(row).any(|id| stored.contains_key(id))
+        };
+        Ok(rows.iter().filter(|(_, row)| is_known(row)).map(|(line, _)| *line).collect())
+    }
+
     /// Gives each line the state that it has under its former identity, and points undos at the stored events.
     /// Returns the marks that keep those states under the present numbers.
     pub(super) async fn inherit_former_states(
@@ -29,7 +77,8 @@ impl EventService {
             return Ok(marks);
         }
         let by_order = self.read_former_orders(&pending.events, identities).await?;
-        let by_id = read_former_ids(pending, identities).await?;
+        let ids = Vec::from_iter(identities.values().flat_map(|former| &former.ids));
+        let by_id = read_id_states(&pending.user(), &ids).await?;
         for event in &mut pending.events {
             let Some(former) = identities.get(&event.id) else { continue };
             let stored = former.ids.iter().filter_map(|id| by_id.get_key_value(id));
@@ -73,15 +122,21 @@ impl EventService {
     }
 }
 
-/// Returns the states of the former ids that the user's group knows.
-async fn read_former_ids(
-    pending: &PendingEvents,
-    identities: &FormerIdentities,
+/// Lists the ids that a row's event may be stored under. An undo goes where its target is.
+fn list_event_ids(row: &ImportRow) -> impl Iterator<Item = &EventId> {
+    let former = row.former.iter().flat_map(|former| &former.ids);
+    let target = row.event.undo.as_ref().and_then(|undo| undo.event.as_ref());
+    former.chain(target).chain([&row.event.id])
+}
+
+/// Returns the states of the ids that the user's group knows.
+async fn read_id_states(
+    user: &LocalUser,
+    ids: &[&EventId],
 ) -> Result<BTreeMap<EventId, LineState>, Failure> {
-    let PendingEvents { key, shard, .. } = pending;
-    let ids = Vec::from_iter(identities.values().flat_map(|former| &former.ids));
-    let states = shard.group.read(|rows| read_event_states(rows, &shard.cipher, key, &ids)).await?;
-    Ok(index_states(&ids, states))
+    let LocalUser { key, shard } = user;
+    let states = shard.group.read(|rows| read_event_states(rows, &shard.cipher, key, ids)).await?;
+    Ok(index_states(ids, states))
 }
 
 fn index_states(ids: &[&EventId], states: Vec<LineState>) -> BTreeMap<EventId, LineState> {

@@ -22,7 +22,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
-use bailiwick_proto::validate::{self, OrderCurrencies};
+use bailiwick_proto::validate::{self, ImportRow, OrderCurrencies};
 use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
@@ -39,7 +39,7 @@ use crate::service::log_decision::DecisionSubject;
 use crate::service::user::access::LocalUser;
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.
-const CONCURRENT_USERS: usize = 64;
+pub(super) const CONCURRENT_USERS: usize = 64;
 /// Nobody waits for a single command of an import, so it may take longer than an app's.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -83,8 +83,9 @@ grpc_service!(
             let mut report = ImportEventsResponse::default();
             let token = caller.require_token()?;
             self.events.users.shards.list_confirmed(COMMAND_TIMEOUT).await?;
+            self.catch_up_with_catalog().await;
             let now = self.events.clock_monitor.now()?;
-            let users = self.group_by_user(token, rows, now, &mut report);
+            let users = self.group_by_user(token, rows, now, &mut report).await?;
             let events =
                 users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
             let orders = self.events.read_orders(&Vec::from_iter(events)).await?;
@@ -140,43 +141,76 @@ grpc_service!(
 );
 
 impl ImportService {
+    /// Waits for the items that were imported a moment ago. Without a leader, this replica's catalog counts.
+    async fn catch_up_with_catalog(&self) {
+        let EventService { catalog_group, context, .. } = &*self.events;
+        if let Some(group) = catalog_group
+            && !context.policy.leases.is_alone()
+        {
+            let _ = group.read_barrier(context.time_limits.write_timeout).await;
+        }
+    }
+
     fn find_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
         self.events.context.resolve_law(home, home).home.domain.clone()
     }
 
     /// Sorts the valid rows of this domain by user. A row of another domain leaves no trace but its line number.
-    fn group_by_user(
+    async fn group_by_user(
         &self,
         token: &VerifiedToken,
         rows: Vec<v1::ImportedEvent>,
         now: UnixMillis,
         report: &mut ImportEventsResponse,
-    ) -> BTreeMap<RowOwner, UserRows> {
-        let mut users = BTreeMap::new();
+    ) -> Result<BTreeMap<RowOwner, UserRows>, Failure> {
+        let mut valid = Vec::new();
         for (line, row) in (1..).zip(rows) {
+            match self.validate_row(token, row) {
+                Ok(row) => valid.push((line, row)),
+                Err(failure) => report.leave_out(&failure.message, 1, [line]),
+            }
+        }
+        let former_lines = self.events.find_lines_of_former_users(token, &valid).await?;
+        let mut users = BTreeMap::new();
+        for (line, mut row) in valid {
+            if let Some(former) = &mut row.former
+                && !former_lines.contains(&line)
+            {
+                former.person = None;
+            }
             if let Err(failure) = self.add_row(token, line, row, now, &mut users) {
                 report.leave_out(&failure.message, 1, [line]);
             }
         }
-        users
+        Ok(users)
     }
 
+    fn validate_row(
+        &self,
+        token: &VerifiedToken,
+        row: v1::ImportedEvent,
+    ) -> Result<ImportRow, Failure> {
+        let row = validate::validate_import_row(row)?;
+        let home = row.home.as_ref().unwrap_or(&token.home);
+        if self.find_domain(home).as_ref() != Some(self.events.context.domain()) {
+            return Err(Failure::new(ErrorKind::Refused, "the home is not in the token's domain"));
+        }
+        if !token.may_speak_for(home) {
+            return Err(TokenRefusal::Home.into());
+        }
+        Ok(row)
+    }
+
+    /// Gives a row's event to its former user, if it names one. Its age and refusal then hold for both users.
     fn add_row(
         &self,
         token: &VerifiedToken,
         line: u32,
-        row: v1::ImportedEvent,
+        row: ImportRow,
         now: UnixMillis,
         users: &mut BTreeMap<RowOwner, UserRows>,
     ) -> Result<(), Failure> {
-        let row = validate::validate_import_row(row)?;
         let home = row.home.unwrap_or_else(|| token.home.clone());
-        if self.find_domain(&home).as_ref() != Some(self.events.context.domain()) {
-            return Err(Failure::new(ErrorKind::Refused, "the home is not in the token's domain"));
-        }
-        if !token.may_speak_for(&home) {
-            return Err(TokenRefusal::Home.into());
-        }
         let facts = StoredRequestFacts {
             location: home.clone(),
             home,
@@ -188,10 +222,19 @@ impl ImportService {
         };
         let owner = row.person.map(RowOwner::User).or(row.event.order.clone().map(RowOwner::Order));
         let owner = owner.ok_or_else(|| Failure::invalid_field("person", "person is empty"))?;
-        let rows = users.entry(owner).or_default();
+        let mut rows = users.entry(owner).or_default();
         rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
+        if let Some(subject) = row.former.as_ref().and_then(|former| former.person.clone()) {
+            // A consent would link counted events under an id that the app's erasure misses.
+            let refuses = row.consent.meaning() == AnswerMeaning::Refuses;
+            let consent = if refuses { row.consent } else { Consent::None };
+            rows = users.entry(RowOwner::User(subject)).or_default();
+            rows.stated = rows.stated.merge(UserClaim::Import(&facts, consent))?;
+        }
         rows.currencies.check_event("", &row.event)?;
-        if let Some(former) = row.former {
+        if let Some(former) = row.former
+            && (!former.ids.is_empty() || former.order.is_some())
+        {
             rows.former.insert(row.event.id.clone(), former);
         }
         rows.lacks_times |= row.event.at.is_none();
