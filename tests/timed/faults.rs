@@ -326,7 +326,8 @@ async fn a_node_whose_clock_is_off_is_not_ready_and_says_by_how_much() {
     let (_turn, cluster) = whole_cluster().await;
     let (user, _) = german(cluster, "clock-1").await;
     let node = cluster.node_names_in("eu").remove(0);
-    for seconds in [600, -600] {
+    // The measured skew includes a hello's travel time, so only its first digit is certain.
+    for seconds in [650, -650] {
         cluster.kill_node(&node).await;
         cluster.restart_node_ahead(&node, seconds);
         let wanted = if seconds > 0 { "clock is 6" } else { "clock is -6" };
