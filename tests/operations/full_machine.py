@@ -7,7 +7,16 @@ import time
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, Process, call, require, start_dev
+from harness import (
+    LATE_STATUSES,
+    PROGRAM,
+    Process,
+    ask_list,
+    call,
+    check_status,
+    require,
+    start_dev,
+)
 
 EDGE = "http://127.0.0.1:8080"
 SLOWDOWN_MAX = 12
@@ -38,8 +47,9 @@ class FullMachine(unittest.TestCase):
                 changes += 1
                 item = {"item": "clock", "title": f"Clock {changes}"}
                 # A list must meet the change while that still waits for its lock.
-                call(f"{EDGE}/v1/items", "PUT", item, self.token, timeout_ms=100)
-            require(f"{EDGE}/v1/recommendations", "POST", {}, timeout_ms=1000)
+                status, text = call(f"{EDGE}/v1/items", "PUT", item, self.token, timeout_ms=100)
+                check_status(status, [200, *LATE_STATUSES], text)
+            ask_list(EDGE, timeout_ms=1000)
             lists += 1
             time.sleep(0.1)
         self.assertEqual(learning.child.returncode, 0, learning.log.read_text())

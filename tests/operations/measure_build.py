@@ -21,7 +21,7 @@ from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 
-from harness import PROGRAM, Login, Process, eventually, require
+from harness import PROGRAM, Login, Process, check_status, eventually, require
 
 MOVIELENS = Path(__file__).resolve().parents[2] / "deploy/demo"
 STATE = Path("state").resolve()
@@ -126,7 +126,9 @@ def send_lists(requests):
     for body, headers in requests:
         patient = {"x-request-timeout-ms": "10000", **headers}
         link.request("POST", "/v1/recommendations", json.dumps(body), patient)
-        answer = json.load(link.getresponse())
+        response = link.getresponse()
+        answer = json.load(response)
+        check_status(response.status, [200], answer)
         assert len(answer.get("items", [])) > 1, answer
         assert "HOME_UNREACHABLE" not in answer["decision"]["reason_codes"], answer
     return True

@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from harness import eventually
+from harness import FULL_VARIANT, eventually
 from one_node import OneNode, count_cpu_ms, read_cpu
 
 ITEMS, EVENTS_PER_USER, USERS_PER_CALL, REQUESTS, ROUNDS = 5000, 20, 250, 600, 7
@@ -99,7 +99,7 @@ def ask(node, users):
         node.connection.request(
             "POST", "/v1/recommendations", "{}", {"authorization": f"Bearer {token}"}
         )
-        assert json.load(node.connection.getresponse())["decision"]["variant"].startswith("profile")
+        assert json.load(node.connection.getresponse())["decision"]["variant"] == FULL_VARIANT
     return count_cpu_ms(node.processes, before) / REQUESTS
 
 

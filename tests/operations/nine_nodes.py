@@ -6,12 +6,11 @@ PROGRAM must be a release build. On two cores, the clients of this story overloa
 Its groups then miss their time limits, and it buffers events instead of storing them.
 """
 
-import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import Load, call, require
+from harness import Load, erase_user, require
 from test_growth import CLIENTS, EDGE, PEOPLE, GrowingDomain, post_patiently
 
 EVENTS = 3000
@@ -87,7 +86,7 @@ class Growth(GrowingDomain):
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
 
         erased = self.login.mint("p0")
-        receipt = json.loads(call(f"{EDGE}/v1/me", "DELETE", token=erased)[1])
+        receipt = erase_user(EDGE, erased)
         self.operate("compact")
         report = require(f"{EDGE}/v1/erasures/{receipt['id']}", token=erased)
         self.assertEqual((report["done"], len(report["members"])), (True, 9), report)

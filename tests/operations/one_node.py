@@ -9,7 +9,7 @@ from pathlib import Path
 
 import psutil
 
-from harness import PROGRAM, Login, Process, call, eventually
+from harness import LATE_STATUSES, PROGRAM, Login, Process, call, check_status, eventually
 
 
 def read_cpu(processes):
@@ -60,8 +60,10 @@ class OneNode:
             connection = http.client.HTTPConnection("127.0.0.1", self.router_port)
             connection.request(method, path, body, {"authorization": f"Bearer {token}"})
             answer = connection.getresponse()
-            if answer.status not in (429, 503, 504):
-                return json.load(answer)
+            if answer.status not in LATE_STATUSES:
+                text = answer.read()
+                check_status(answer.status, [200], text)
+                return json.loads(text)
             time.sleep(int(answer.headers.get("retry-after", 1)))
 
     def send_lines(self, method, lines):

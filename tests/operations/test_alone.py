@@ -9,7 +9,21 @@ import time
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, Load, Login, call, eventually, put_items, require
+from harness import (
+    FULL_VARIANT,
+    LATE_STATUSES,
+    NEW_KEY_STATUSES,
+    PROGRAM,
+    Load,
+    Login,
+    ask_list,
+    call,
+    erase_user,
+    eventually,
+    put_items,
+    require,
+    run_to_end,
+)
 from machines import Network, shell
 
 CUT_SECONDS = int(os.environ.get("BAILIWICK_TESTS_CUT_SECONDS", "70"))
@@ -24,8 +38,13 @@ def to_edge(domain):
 
 
 def read_variant(domain, token):
-    slate = require(f"{to_edge(domain)}/v1/recommendations", "POST", {}, token)
-    return slate["decision"]["variant"]
+    return ask_list(to_edge(domain), token)["decision"]["variant"]
+
+
+def wait_for_revocation(edge, token):
+    """A router may accept a revoked token for 5 more seconds."""
+    url = f"{edge}/v1/recommendations"
+    eventually(lambda: require(url, "POST", {}, token, 401, late=(200, *LATE_STATUSES)), 5)
 
 
 class OperatedDomains(unittest.TestCase):
@@ -41,8 +60,7 @@ class OperatedDomains(unittest.TestCase):
         cls.domains = []
 
     def run_program(self, *words, code=0):
-        command = [PROGRAM, *map(str, words)]
-        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True)
+        done = run_to_end([PROGRAM, *words], cwd=self.folder)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout + done.stderr if code else done.stdout
 
@@ -101,14 +119,15 @@ class OperatedDomains(unittest.TestCase):
             shell(f"ip netns exec m{number} nft delete table ip cut")
 
     def sign_up(self, domain, name, home):
-        """Returns the token of a user who has consented, and the variant of their lists."""
+        """Returns the token of a user who has consented, once their lists have the profile."""
         token = self.login.mint(name, home=home)
 
         def look():
             require(f"{to_edge(domain)}/v1/me/consent", "PUT", GRANT, token)
-            return (variant := read_variant(domain, token)).startswith("profile") and variant
+            return read_variant(domain, token) == FULL_VARIANT
 
-        return token, eventually(look)
+        eventually(look)
+        return token
 
     def restart_nodes(self, domain):
         hosts = [f"{domain}-{number}" for number in range(3)]
@@ -125,7 +144,7 @@ class OperatedDomains(unittest.TestCase):
 class Alone(OperatedDomains):
     def suspend(self, domain, place):
         """Starts the command. As soon as it has its answer, no list of the place has a profile."""
-        token, _ = self.sign_up(domain, f"felix-{place}", place)
+        token = self.sign_up(domain, f"felix-{place}", place)
         staff = self.folder / "staff.token"
         staff.write_text(self.login.mint("ada", STAFF_SCOPES, HOMES[domain]))
         words = ["policy", "suspend", "profiling", "--place", place, "--reason", "a drill"]
@@ -135,15 +154,15 @@ class Alone(OperatedDomains):
         self.assertIn(b"stored and spreading", command.stderr.readline())
         # The router spreads these over the domain's nodes.
         variants = {read_variant(domain, token) for _ in range(9)}
-        self.assertFalse([variant for variant in variants if variant.startswith("profile")])
+        self.assertNotIn(FULL_VARIANT, variants)
         return command
 
     def stand_alone(self, domain, place):
         loads = {}
         for own in self.domains:
             name = f"{own}-during-{place}"
-            token, variant = self.sign_up(own, name, HOMES[own])
-            loads[own] = Load(to_edge(own), token, name, own, variant, pause=1)
+            token = self.sign_up(own, name, HOMES[own])
+            loads[own] = Load(to_edge(own), token, name, own, pause=1)
         self.cut_off(domain)
         ends_at = time.monotonic() + CUT_SECONDS
         with self.suspend(domain, place) as command:
@@ -157,10 +176,9 @@ class Alone(OperatedDomains):
             load.finish()
         self.restart_nodes(domain)
         token = loads[domain].token
-        eventually(lambda: read_variant(domain, token) == loads[domain].variant)
+        eventually(lambda: read_variant(domain, token) == FULL_VARIANT)
         eventually(loads[domain].check_stored)
-        erasure = eventually(lambda: call(f"{to_edge(domain)}/v1/me", "DELETE", token=token))
-        self.assertIn(erasure[0], (200, 202), erasure)
+        erase_user(to_edge(domain), token)
         self.work_alone(domain, place.lower())
 
         self.heal()
@@ -170,9 +188,9 @@ class Alone(OperatedDomains):
     def work_alone(self, domain, name):
         """Operators and staff do their work, and hear what is cut off."""
         edge, key = to_edge(domain), self.create_key(domain, name)
-        eventually(lambda: require(f"{edge}/v1/recommendations", "POST", {}, key))
+        eventually(lambda: ask_list(edge, key, late=NEW_KEY_STATUSES))
         self.run_program("key", "revoke", name, "--domain", domain)
-        eventually(lambda: call(f"{edge}/v1/recommendations", "POST", {}, key)[0] == 401, 5)
+        wait_for_revocation(edge, key)
         require(f"{edge}/v1/report", token=self.login.mint("ada", "reports:read", HOMES[domain]))
         self.run_program("backup", "now", "--domain", domain)
         if domain == "eu":
@@ -197,7 +215,7 @@ class Alone(OperatedDomains):
 
     def test_01_each_of_two_domains_stands_alone(self):
         self.add_domain("eu")
-        eventually(lambda: put_items(to_edge("eu"), self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(to_edge("eu"), self.login.mint("shop", "items:write")))
         self.add_domain("us")
         self.stand_alone("eu", "EU-PT")
         self.stand_alone("us", "US-NV")

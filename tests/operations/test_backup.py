@@ -9,7 +9,18 @@ import time
 import unittest
 from datetime import UTC, datetime
 
-from harness import Load, Process, StaffRecords, call, eventually, put_items, require, start_dev
+from harness import (
+    Load,
+    Process,
+    StaffRecords,
+    ask_list,
+    call,
+    erase_user,
+    eventually,
+    put_items,
+    require,
+    start_dev,
+)
 from machines import OPERATOR_ADDRESS, shell
 from test_traps import EU, GRANT, OperatedCluster
 
@@ -42,7 +53,7 @@ class Wishes:
             send(edge, token, "first")
 
     def say(self, edge):
-        assert call(f"{edge}/v1/me", "DELETE", token=self.tokens[0])[0] == 202
+        erase_user(edge, self.tokens[0])
         require(f"{edge}/v1/me/consent", "PUT", {"consent": "withdrawn"}, self.tokens[1])
         send(edge, self.tokens[2], "second", "block", "i2")
 
@@ -89,7 +100,7 @@ class Bucket(OperatedCluster):
         with (self.folder / "pki/eu/settings.toml").open("a") as settings:
             settings.write('[storage]\nbackup = "s3://backups/shop"\n')
         self.start_region("abc")
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         wishes, load = (Wishes(EU, self.login.mint), Load(EU, self.login.mint("anna"), "anna"))
         self.run_program("backup", "now")
         verify = ["backup", "verify", "--config", self.config("a")]
@@ -280,7 +291,7 @@ class RestoreUnderStress(OperatedCluster):
             self.net.join(host, self.invite(host, "eu", "--host", host))
         self.net.join("edge", self.invite("edge", "eu", *router))
         self.wait_for_status("is well: 3 of 3")
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         wishes = Wishes(EU, self.login.mint)
         roster = self.folder / "pki/eu/roster.toml"
         early_roster = roster.read_text()
@@ -337,7 +348,7 @@ class Leaver(OperatedCluster):
         self.run_program("cluster", "drain", "eu-west-1")
 
         def ask_the_leaver():
-            slate = require(f"{EU}/v1/recommendations", "POST", {}, token)
+            slate = ask_list(EU, token)
             return slate["served_by"]["node"] == "eu-west-2" and slate["decision"]["log_id"]
 
         log_id = eventually(ask_the_leaver)

@@ -92,9 +92,9 @@ class Causes(OperatedCluster):
         self.net.join("edge", self.invite("edge", "eu", "--role", "router", "--location", "EU-DE"))
         eventually(lambda: self.run_program("status").count("; voters 3") == 14)
         self.assertIn('raft_voters{group="control"} 3', call("http://c:7200/metrics")[1])
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         load = Load(EU, self.login.mint("anna"), "anna", pause=0.2)
-        eventually(lambda: len(load.acknowledged) >= 10)
+        load.wait_for_events()
         log = self.net.processes["c"].log
         for host in "ab":
             self.net.processes[host].kill()
@@ -116,4 +116,4 @@ class Causes(OperatedCluster):
         self.assertEqual(command, "cluster recover --lost eu-west-1,eu-west-2")
         self.run_program(*command.split(), "--accept-loss")
         self.wait_for_status("is well: 1 of 1")
-        load.finish(failures_allowed=math.inf)
+        load.finish(late_answers_max=math.inf)

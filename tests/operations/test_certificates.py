@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from unittest import mock
 
-from harness import call, eventually, put_items, require
+from harness import ask_list, call, eventually, put_items, require
 from test_traps import EU, GRANT, OperatedCluster
 
 DAY_SECONDS = 86400
@@ -52,14 +52,14 @@ class ShiftedRegion(OperatedCluster):
         self.invite("edge", "eu", *ROUTER)
         self.start(*HOSTS)
         self.wait_for_status("is well: 3 of 3")
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         self.run_program("cluster", "compact")
 
     def check_service(self):
         with mock.patch("time.time", return_value=time.time() + self.days * DAY_SECONDS):
             token = self.login.mint(f"user-{self.days}")
         eventually(lambda: require(f"{EU}/v1/me/consent", "PUT", GRANT, token))
-        eventually(lambda: require(f"{EU}/v1/recommendations", "POST", {}, token)["items"])
+        eventually(lambda: ask_list(EU, token)["items"])
 
     def read_days_left(self, host):
         metrics = call(f"http://{host}:{7200 if host in 'abc' else 9080}/metrics")[1]
@@ -103,7 +103,7 @@ class UnwatchedRegion(ShiftedRegion):
     def test_3_one_command_revives_it_after_two_years_but_no_revoked_router(self):
         self.invite("stolen", "eu", *ROUTER, "--name", "stolen")
         self.start("stolen")
-        eventually(lambda: require("http://stolen:8080/v1/recommendations", "POST", {}))
+        eventually(lambda: ask_list("http://stolen:8080"))
         self.stop("stolen")
         self.run_program("cluster", "revoke", "stolen")
         self.stop(*HOSTS)
@@ -126,10 +126,8 @@ class UnwatchedRegion(ShiftedRegion):
 
 class EarlierRelease(ShiftedRegion):
     def test_one_command_gives_an_upgraded_region_the_longer_lives(self):
-        if (
-            not RELEASED
-            or subprocess.run([RELEASED, "help", "join"], capture_output=True).returncode
-        ):
+        version = subprocess.check_output([RELEASED, "--version"], text=True) if RELEASED else ""
+        if not re.search(r" 0\.[34]\.", version):
             self.skipTest("needs a release from 0.3 to 0.4")
         with mock.patch("machines.PROGRAM", RELEASED), mock.patch("test_traps.PROGRAM", RELEASED):
             self.found_region()

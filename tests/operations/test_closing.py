@@ -1,8 +1,6 @@
 """Of three domains, one is lost and one is given up. Both close, and the third goes on."""
 
-import json
-
-from harness import Load, call, eventually, put_items, require
+from harness import Load, ask_list, call, erase_user, eventually, put_items, require, send_event
 from test_traps import GRANT, OperatedCluster
 
 PLACES = {"eu": "EU-DE", "us": "US-CA", "in": "IN"}
@@ -16,15 +14,13 @@ class Closing(OperatedCluster):
     def visit_germany(self, name):
         token = self.login.mint(name, home="US-CA")
         eventually(lambda: require(f"{US}/v1/me/consent", "PUT", GRANT, token))
-        like = {"events": [{"id": "1", "item": "i1", "kind": "like"}]}
-        eventually(lambda: require(f"{EU}/v1/events", "POST", like, token)["stored"] == "linked@eu")
+        like = {"id": "1", "item": "i1", "kind": "like"}
+        eventually(lambda: send_event(EU, token, like)["stored"] == "linked@eu")
         return token
 
     def erase(self, token):
         """Returns a function that lists the other domains in the erasure's report."""
-        status, text = call(f"{US}/v1/me", "DELETE", token=token)
-        self.assertEqual(status, 202, text)
-        url = f"{US}/v1/erasures/{json.loads(text)['id']}"
+        url = f"{US}/v1/erasures/{erase_user(US, token)['id']}"
         return lambda: [part["domain"] for part in require(url, token=token)["slices"]]
 
     def test_1_a_lost_domain_closes_and_no_erasure_waits_for_it(self):
@@ -43,7 +39,7 @@ class Closing(OperatedCluster):
         for domain in ("eu", "us"):
             router = ["--role", "router", "--location", PLACES[domain]]
             self.net.join(f"{domain}-edge", self.invite(f"{domain}-edge", domain, *router))
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         eventually(lambda: self.run_program("status").count("; voters 3") == 2)
         self.run_program("cluster", "new-keys", "--domain", "in")
         token = self.visit_germany("gus")
@@ -81,9 +77,9 @@ class Closing(OperatedCluster):
         load.finish()
         stranger = self.login.mint("ivy", home="US-CA")
         self.assertEqual(call(f"{EU}/v1/me/consent", "PUT", GRANT, stranger)[0], 403)
-        self.assertTrue(require(f"{EU}/v1/recommendations", "POST", {}, stranger)["items"])
+        self.assertTrue(ask_list(EU, stranger)["items"])
         self.assertTrue(require(f"{EU}/v1/me/export/local", token=token)["events"])
-        self.assertEqual(call(f"{EU}/v1/me", "DELETE", token=token)[0], 202)
+        erase_user(EU, token)
         self.assertFalse(require(f"{EU}/v1/me/export/local", token=token)["events"])
 
     def test_3_the_last_domain_restarts_and_grows_and_an_old_disk_opens_nothing(self):

@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import signal
-import subprocess
 import tempfile
 import time
 import unittest
@@ -13,7 +12,20 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from harness import PROGRAM, Load, Login, call, eventually, put_items, require
+from harness import (
+    PROGRAM,
+    Load,
+    Login,
+    ask_list,
+    call,
+    check_status,
+    erase_user,
+    eventually,
+    put_items,
+    require,
+    run_to_end,
+    send_event,
+)
 from machines import Network, shell
 
 EDGE = "http://edge:8080"
@@ -30,7 +42,7 @@ def post_patiently(url, body, token):
         if status != 429:
             break
         time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
-    assert status == 200, f"{url}: {status} {text}"
+    check_status(status, [200], f"{url}: {text}")
     return json.loads(text)
 
 
@@ -47,8 +59,7 @@ class GrowingDomain(unittest.TestCase):
         return self.run_program("cluster", *words, "--domain", "eu", code=code)
 
     def run_program(self, *words, code=0):
-        command = [PROGRAM, *map(str, words)]
-        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True)
+        done = run_to_end([PROGRAM, *words], cwd=self.folder)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout if code == 0 or "--json" in words else done.stdout + done.stderr
 
@@ -189,7 +200,7 @@ class GrowingDomain(unittest.TestCase):
 
 class Forwarding(GrowingDomain):
     def recommend(self, token):
-        slate = require(f"{EDGE}/v1/recommendations", "POST", {}, token)
+        slate = ask_list(EDGE, token)
         return slate["served_by"]["node"], slate["decision"]["variant"]
 
     def can_list_without_forwards(self, nodes, tokens):
@@ -209,8 +220,7 @@ class Forwarding(GrowingDomain):
             eventually(lambda: self.recommend(token)[0] == "n3")
             self.net.processes["n3"].child.send_signal(signal.SIGSTOP)
             event = {"id": str(time.time_ns()), "kind": "view", "item": "i2"}
-            status, text = call(f"{EDGE}/v1/events", "POST", {"events": [event]}, token)
-            return (status, json.loads(text).get("stored")) == (202, "buffer@eu") and event["id"]
+            return send_event(EDGE, token, event)["stored"] == "buffer@eu" and event["id"]
 
         return eventually(freeze_and_send)
 
@@ -232,9 +242,9 @@ class Forwarding(GrowingDomain):
         # The holder in the region of n0.
         eventually(lambda: self.recommend(token) == ("n3", "profile_std"))
 
-        for consent in ["refused", "granted"] * 5:
+        for consent, variant in [("refused", "contextual"), ("granted", "profile_std")] * 5:
             require(f"{EDGE}/v1/me/consent", "PUT", {"consent": consent}, token)
-            self.assertEqual(self.recommend(token)[1] == "profile_std", consent == "granted")
+            self.assertEqual(self.recommend(token)[1], variant)
 
         event = self.lose_event_at_n3(token)
         eventually(lambda: self.recommend(token)[1] == "profile_std")
@@ -244,7 +254,7 @@ class Forwarding(GrowingDomain):
         self.assertEqual([own["id"] for own in events].count(event), 1)
 
         self.lose_event_at_n3(token)
-        eventually(lambda: call(f"{EDGE}/v1/me", "DELETE", token=token)[0] == 202)
+        eventually(lambda: erase_user(EDGE, token))
         require(f"{EDGE}/v1/me/consent", "PUT", {"consent": "granted"}, token)
         self.wake_n3()
         self.assertFalse(require(f"{EDGE}/v1/me/export", token=token).get("events"))
@@ -253,7 +263,7 @@ class Forwarding(GrowingDomain):
 class Division(GrowingDomain):
     def erase(self, person):
         token = self.login.mint(f"p{person}")
-        return json.loads(call(f"{EDGE}/v1/me", "DELETE", token=token)[1])["id"], token
+        return erase_user(EDGE, token)["id"], token
 
     def list_pending_stores(self, erasure, token):
         members = require(f"{EDGE}/v1/erasures/{erasure}", token=token)["members"]
@@ -383,7 +393,7 @@ class TroubledMoves(GrowingDomain):
 
         eventually(has_given_all_away, 180)
         token = self.login.mint("p1")
-        receipt = json.loads(call(f"{EDGE}/v1/me", "DELETE", token=token)[1])
+        receipt = erase_user(EDGE, token)
         url = f"{EDGE}/v1/erasures/{receipt['id']}"
         self.operate("compact", code=1)
 
@@ -412,7 +422,7 @@ class TroubledMoves(GrowingDomain):
 
         def have_all_arrived():
             command = [PROGRAM, "cluster", "status", "--domain", "eu"]
-            text = subprocess.run(command, cwd=self.folder, capture_output=True, text=True).stdout
+            text = run_to_end(command, cwd=self.folder).stdout
             waiting = re.findall(r"(n[78]) \(waits for the snapshot\)", text)
             if len(waiting) > len(set(waiting)):
                 raise RuntimeError(text)

@@ -1,13 +1,11 @@
 """A shop without an OpenID provider runs on one server key."""
 
-import json
 import subprocess
 import tempfile
 import unittest
-import urllib.request
 from pathlib import Path
 
-from harness import PROGRAM, Process, call, eventually, require
+from harness import PROGRAM, Process, call, eventually, mint_with_key, require
 
 EDGE = "http://127.0.0.1:8080"
 
@@ -38,10 +36,7 @@ class Keys(unittest.TestCase):
         facts = ["--home", "DE", "--age", "18+", "--kind", "purchase"]
         self.run_program("import", "events", "orders.csv", *facts, *access)
 
-        headers = {"authorization": f"Bearer {key}", "x-user": "anna", "x-user-home": "DE"}
-        request = urllib.request.Request(f"{EDGE}/v1/tokens", b"", headers)
-        with urllib.request.urlopen(request) as answer:
-            token = json.load(answer)["token"]
+        token = mint_with_key(EDGE, key, "anna", "DE")
         events = require(f"{EDGE}/v1/me/export", token=token)["events"]
         self.assertEqual([event["item"] for event in events], ["tent"])
 

@@ -11,7 +11,19 @@ import unittest
 import zlib
 from pathlib import Path
 
-from harness import PROGRAM, Load, Login, Process, call, eventually, put_items, require
+from harness import (
+    LATE_STATUSES,
+    PROGRAM,
+    Load,
+    Login,
+    Process,
+    ask_list,
+    call,
+    eventually,
+    put_items,
+    require,
+    run_to_end,
+)
 from machines import OPERATOR_ADDRESS, MockServices, Network, shell
 
 EDGE = "http://edge:8080"
@@ -36,8 +48,7 @@ class Region(unittest.TestCase):
         cls.lines = {}
 
     def operate(self, *words, fails=False, domain="eu"):
-        command = [PROGRAM, "cluster", *map(str, words), "--domain", domain]
-        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True)
+        done = run_to_end([PROGRAM, "cluster", *words, "--domain", domain], cwd=self.folder)
         if fails is not None:
             self.assertEqual(done.returncode, int(fails), done.stdout + done.stderr)
         return done.stdout + done.stderr if fails else done.stdout
@@ -92,7 +103,7 @@ class Region(unittest.TestCase):
         self.add("c", **traces)
         self.add("edge", "--role", "router", "--location", "EU-DE", **traces)
         status = self.wait_until_well(3)
-        eventually(lambda: put_items(EDGE, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EDGE, self.login.mint("shop", "items:write")))
         print(f"\n  a region in {time.monotonic() - began:.0f} s\n{status}", flush=True)
         self.assertIn("issuing key 1094 days left", status)
         root = (self.folder / "pki/eu/ca.key").read_bytes()
@@ -120,7 +131,7 @@ class Region(unittest.TestCase):
         load = self.load("alice-the-shopper")
         self.operate("drain", "eu-west-1")
         self.assertNotIn("led by eu-west-1", self.operate("status"))
-        slates = [require(f"{EDGE}/v1/recommendations", "POST", {}) for _ in range(30)]
+        slates = [ask_list(EDGE) for _ in range(30)]
         self.assertNotIn("eu-west-1", {slate["served_by"]["node"] for slate in slates})
         self.operate("drain", "eu-west-1", "--undo")
         for host in "bc":
@@ -158,8 +169,8 @@ class Region(unittest.TestCase):
     def test_06_certificates_change_and_only_the_revoked_process_fails(self):
         router = ["--role", "router", "--location", "EU-DE", "--name", "stolen"]
         self.add("edge2", *router)
-        ask = lambda: call("http://edge2:8080/v1/recommendations", "POST", {})[0]  # noqa: E731
-        eventually(lambda: ask() == 200)
+        stolen = "http://edge2:8080"
+        eventually(lambda: ask_list(stolen))
         self.add("e", "--name", "spare")
         self.wait_until_well(4)
         load, before = self.load("dora"), self.nodes()["eu-west-3"]["certified_by"]
@@ -167,10 +178,11 @@ class Region(unittest.TestCase):
         # One is that of the unused first line. `replace` has revoked that of the burned node.
         self.assertIn("revoked: 2", self.operate("revoke", "--former-issuers"))
         eventually(lambda: before not in {node["certified_by"] for node in self.nodes().values()})
-        self.assertEqual(ask(), 200)
+        ask_list(stolen)
         began = time.monotonic()
         self.operate("revoke", "stolen")
-        eventually(lambda: ask() == 503, seconds=10)
+        url = f"{stolen}/v1/recommendations"
+        eventually(lambda: require(url, "POST", {}, status=503, late=(200, *LATE_STATUSES)), 10)
         print(f"\n  revoked in {time.monotonic() - began:.1f} s", flush=True)
         self.operate("revoke", "spare")
         eventually(lambda: not self.nodes()["spare"]["reachable"], seconds=15)
@@ -243,9 +255,7 @@ class Region(unittest.TestCase):
         self.add("edge3", "--role", "router", "--location", "US-CA", domain="us")
         self.wait_until_well(4)
         token = self.login.mint("gus", home="US-CA")
-        slate = eventually(
-            lambda: require("http://edge3:8080/v1/recommendations", "POST", {}, token)
-        )
+        slate = eventually(lambda: ask_list("http://edge3:8080", token))
         self.assertEqual(slate["decision"]["event_store"], "linked@us")
         self.assertEqual(len(slate["items"]), 20)
         load.finish()

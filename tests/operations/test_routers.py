@@ -4,9 +4,18 @@ import json
 import subprocess
 import time
 import tomllib
-import urllib.request
 
-from harness import OPENER, Load, call, eventually, put_items, require
+from harness import (
+    NEW_KEY_STATUSES,
+    Load,
+    ask_list,
+    call,
+    erase_user,
+    eventually,
+    mint_with_key,
+    put_items,
+    require,
+)
 from test_traps import EU, GRANT, OperatedCluster
 
 READINESS = "http://edge:9080/readyz"
@@ -15,23 +24,18 @@ LEASE_SECONDS = 60
 
 
 def send_like(token, event):
+    """Returns the status, and the store if the answer names one."""
     body = {"events": [{"id": event, "kind": "like", "item": "i1"}]}
-    return call(f"{EU}/v1/events", "POST", body, token, timeout_ms=1000)[0]
+    status, text = call(f"{EU}/v1/events", "POST", body, token, timeout_ms=1000)
+    return status, json.loads(text).get("stored")
 
 
-def ask_list(token):
-    return require(f"{EU}/v1/recommendations", "POST", {}, token, timeout_ms=1000)
+def ask_quickly(token):
+    return ask_list(EU, token, timeout_ms=1000)
 
 
 def export_events(token):
     return sorted(event["id"] for event in require(f"{EU}/v1/me/export", token=token)["events"])
-
-
-def mint_by_key(key, user):
-    headers = {"authorization": f"Bearer {key}", "content-type": "application/json"}
-    headers |= {"x-user": user, "x-user-home": "EU-DE", "x-user-age-band": "18+"}
-    with OPENER.open(urllib.request.Request(f"{EU}/v1/tokens", b"{}", headers)) as answer:
-        return json.load(answer)["token"]
 
 
 class Routers(OperatedCluster):
@@ -60,7 +64,7 @@ class Routers(OperatedCluster):
         self.start("edge", "a", "b", "c")
         self.wait_for_status("is well: 3 of 3")
         eventually(lambda: len(self.nodes_file().read_text().splitlines()) == 3)
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         # The settings rarely name the later nodes. They must not help here.
         settings = self.config("edge")
         settings.write_text(settings.read_text().replace('"b:', '"a:').replace('"c:', '"a:'))
@@ -73,7 +77,7 @@ class Routers(OperatedCluster):
     def test_2_the_last_of_three_nodes_answers_each_list_and_keeps_each_event(self):
         key = self.run_program("key", "create", "shop").split()[-1]
         users = [self.login.mint(f"user-{number}") for number in range(5)]
-        users.append(eventually(lambda: mint_by_key(key, "kim")))
+        users.append(eventually(lambda: mint_with_key(EU, key, "kim", late=NEW_KEY_STATUSES)))
         for token in users:
             require(f"{EU}/v1/me/consent", "PUT", GRANT, token)
         self.kill("a", "b")
@@ -83,8 +87,8 @@ class Routers(OperatedCluster):
         def visit():
             sent.append(f"like-{len(sent):03}")
             for token in users:
-                self.assertEqual(send_like(token, sent[-1]), 202)
-                self.assertTrue(ask_list(token)["items"])
+                self.assertEqual(send_like(token, sent[-1]), (202, "buffer@eu"))
+                self.assertTrue(ask_quickly(token)["items"])
             require(READINESS)
 
         end = time.monotonic() + LEASE_SECONDS + 2
@@ -95,15 +99,17 @@ class Routers(OperatedCluster):
         visit()
         self.kill("c")
         self.start("c")
-        self.assertEqual(eventually(lambda: ask_list(users[0]))["decision"]["variant"], "editorial")
+        self.assertEqual(
+            eventually(lambda: ask_quickly(users[0]))["decision"]["variant"], "editorial"
+        )
         visit()
-        self.assertEqual(send_like(self.login.mint("gus", home="US-CA"), "abroad"), 503)
+        self.assertEqual(send_like(self.login.mint("gus", home="US-CA"), "abroad"), (503, None))
 
         self.kill("c")
         self.start("a", "b")
         refusing, erasing, *others = users
         eventually(lambda: require(f"{EU}/v1/me/consent", "PUT", {"consent": "refused"}, refusing))
-        eventually(lambda: call(f"{EU}/v1/me", "DELETE", token=erasing)[0] == 202)
+        eventually(lambda: erase_user(EU, erasing))
         self.start("c")
         eventually(lambda: all(export_events(token) == sent for token in others))
         eventually(lambda: not any((self.folder / "c/data/buffer").iterdir()))
@@ -132,4 +138,4 @@ class Routers(OperatedCluster):
         eventually(lambda: self.nodes_file().read_text() == "eu-west-3 eu eu-west c:7100\n", 10)
         eventually(lambda: "router_nodes_up 1\n" in call("http://edge:9080/metrics")[1], 15)
         self.assertNotIn("no router", self.wait_for_status("is well: 1 of 1"))
-        self.assertEqual(ask_list(None)["served_by"]["node"], "eu-west-3")
+        self.assertEqual(ask_quickly(None)["served_by"]["node"], "eu-west-3")

@@ -1,6 +1,5 @@
 """`bailiwick serve`, as docs/one-machine.md tells it. FirstDay needs no root."""
 
-import json
 import os
 import re
 import shutil
@@ -15,7 +14,18 @@ from contextlib import ExitStack, suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
-from harness import OPENER, PROGRAM, Load, Login, Process, call, eventually, require
+from harness import (
+    PROGRAM,
+    Load,
+    Login,
+    Process,
+    ask_list,
+    call,
+    eventually,
+    mint_with_key,
+    require,
+    run_to_end,
+)
 from machines import Network
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -49,8 +59,7 @@ class ServeStory(unittest.TestCase):
         (self.root / "products.csv").write_text(PRODUCTS)
 
     def run_command(self, *words, code=0, launch=(PROGRAM,), **env):
-        options = {"capture_output": True, "text": True, "timeout": 120, "env": os.environ | env}
-        done = subprocess.run([*launch, *map(str, words)], cwd=self.shop, **options)
+        done = run_to_end([*launch, *words], cwd=self.shop, timeout=120, env=os.environ | env)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stderr if code else done.stdout.strip()
 
@@ -72,11 +81,7 @@ class ServeStory(unittest.TestCase):
         self.key = self.run_command("key", "create", "shop")
 
     def mint_token(self, user, home="DE"):
-        headers = {"authorization": f"Bearer {self.key}", "content-type": "application/json"}
-        headers |= {"x-user": user, "x-user-home": home, "x-user-age-band": "18+"}
-        request = urllib.request.Request(f"{self.edge}/v1/tokens", b"{}", headers)
-        with OPENER.open(request, timeout=15) as answer:
-            return json.load(answer)["token"]
+        return mint_with_key(self.edge, self.key, user, home)
 
     def visit_console(self, *flags):
         link = self.run_command("console", *flags)
@@ -100,7 +105,7 @@ class FirstDay(ServeStory):
     def test_four_commands_give_a_list_and_the_folder_keeps_all(self):
         serve = self.start_serve(*self.flags, "--host-places", "UK,CH")
         self.open_shop()
-        self.assertTrue(require(f"{self.edge}/v1/recommendations", "POST", {}, self.key)["items"])
+        self.assertTrue(ask_list(self.edge, self.key)["items"])
         advice = r"import items.*\n.*key create.*\n.*curl(?s:.*)Copy \S*/pki/.*No backup opens"
         self.assertRegex(serve.log.read_text(), advice)
         self.assertEqual({path.name for path in self.shop.iterdir()}, {"pki", "keys", "data"})
@@ -123,7 +128,7 @@ class FirstDay(ServeStory):
         shutil.rmtree(self.shop / "pki")
         serve = self.start_serve("--port", find_free_port(self.port + 1))
         self.assertIn("granted", self.run_command("user", "export", "ann", "--home", "UK"))
-        self.assertTrue(require(f"{self.edge}/v1/recommendations", "POST", {}, self.key)["items"])
+        self.assertTrue(ask_list(self.edge, self.key)["items"])
         self.visit_console()
         serve.stop()
 

@@ -5,10 +5,19 @@ import json
 import re
 import shutil
 import time
-import urllib.request
 
-from harness import OPENER, Load, Login, call, eventually, put_items, require
-from test_alone import HOMES, OperatedDomains, to_edge
+from harness import (
+    NEW_KEY_STATUSES,
+    Load,
+    Login,
+    ask_list,
+    erase_user,
+    eventually,
+    mint_with_key,
+    put_items,
+    require,
+)
+from test_alone import HOMES, OperatedDomains, to_edge, wait_for_revocation
 
 EU = to_edge("eu")
 # The start of a user's key row: its format, and a wrapped key with its epoch and its nonce.
@@ -19,15 +28,12 @@ KEY_PREFIX = bytes.fromhex("302a300506032b6570032100")
 MARK_SECONDS = 20
 
 
-def mint_with_key(key):
-    headers = {"authorization": f"Bearer {key}", "content-type": "application/json"}
-    headers |= {"x-user": "mia", "x-user-home": "EU-DE", "x-user-age-band": "18+"}
-    with OPENER.open(urllib.request.Request(f"{EU}/v1/tokens", b"{}", headers)) as answer:
-        return json.load(answer)["token"]
+def mint_for_mia(key):
+    return mint_with_key(EU, key, "mia", late=NEW_KEY_STATUSES)
 
 
 def ask(domain, token):
-    return call(f"{to_edge(domain)}/v1/recommendations", "POST", {}, token)[0]
+    return ask_list(to_edge(domain), token, late=NEW_KEY_STATUSES)
 
 
 def decode(text):
@@ -36,8 +42,8 @@ def decode(text):
 
 class Theft(OperatedDomains):
     def start_load(self, domain, name):
-        token, variant = self.sign_up(domain, name, HOMES[domain])
-        return Load(to_edge(domain), token, name, domain, variant, pause=0.2)
+        token = self.sign_up(domain, name, HOMES[domain])
+        return Load(to_edge(domain), token, name, domain, pause=0.2)
 
     def list_epochs(self):
         """Returns the epochs that wrap the users' keys in the snapshots of one node."""
@@ -56,11 +62,11 @@ class Theft(OperatedDomains):
 
     def test_01_the_keys_are_replaced_under_load_and_across_a_cut(self):
         self.add_domain("eu")
-        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
         self.add_domain("us")
         key = self.create_key("eu", "shop")
-        former = eventually(lambda: mint_with_key(key))
-        eventually(lambda: ask("eu", former) == ask("us", former) == 200)
+        former = eventually(lambda: mint_for_mia(key))
+        eventually(lambda: ask("eu", former) and ask("us", former))
         self.operate("eu", "revoke", "eu-2")
         self.assertIn("eu-2 does not answer", self.operate("eu", "new-keys", code=1))
         self.operate("eu", "remove", "eu-2")
@@ -70,8 +76,8 @@ class Theft(OperatedDomains):
         self.operate("eu", "compact")
         self.assertEqual(self.list_epochs(), {1})
         self.assertIn("receipt key 1", self.operate("eu", "new-keys"))
-        self.assertEqual(ask("eu", former), 401)
-        eventually(lambda: ask("us", former) == 401, 5)
+        require(f"{EU}/v1/recommendations", "POST", {}, former, status=401)
+        wait_for_revocation(to_edge("us"), former)
         put_items(EU, self.login.mint("shop", "items:write"))
         self.operate("eu", "new-epoch")
         self.operate("eu", "compact")
@@ -82,11 +88,11 @@ class Theft(OperatedDomains):
         for load in loads:
             load.finish()
 
-        eventually(lambda: ask("us", mint_with_key(key)) == 200)
+        eventually(lambda: ask("us", mint_for_mia(key)))
         self.add_machine("eu", "eu-2", "--host", "eu-2")
         self.wait_until_well()
         eventually((self.folder / "us-1/etc/keys/cluster-eu-2.key").exists)
-        erasure = json.loads(call(f"{EU}/v1/me", "DELETE", token=loads[0].token)[1])
+        erasure = erase_user(EU, loads[0].token)
         self.check_signature(erasure["signature"])
 
     def swap_disks(self, hosts, put_away, put_in):
@@ -114,7 +120,7 @@ class Theft(OperatedDomains):
         self.net.join("eu-0", self.lines["eu-0"])
         self.assertEqual(self.net.processes["eu-0"].child.wait(30), 1)
         self.assertIn("older copy", self.net.processes["eu-0"].log.read_text().splitlines()[-1])
-        require(f"{to_edge('us')}/v1/recommendations", "POST", {})
+        ask_list(to_edge("us"))
 
         self.swap_disks(hosts, "refused", "newer")
         self.wait_until_well()

@@ -8,7 +8,19 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, Login, Process, call, eventually, put_items, require
+from harness import (
+    FULL_VARIANT,
+    PROGRAM,
+    Login,
+    Process,
+    WrongAnswerError,
+    ask_list,
+    call,
+    eventually,
+    put_items,
+    require,
+    run_to_end,
+)
 from machines import OPERATOR_ADDRESS, MockServices, Network, shell
 
 EU, US = "http://edge:8080", "http://far:8080"
@@ -29,13 +41,7 @@ class OperatedCluster(unittest.TestCase):
         cls.lines = {}
 
     def run_program(self, *words, code=0, **env):
-        done = subprocess.run(
-            [PROGRAM, *map(str, words)],
-            cwd=self.folder,
-            capture_output=True,
-            text=True,
-            env=os.environ | env,
-        )
+        done = run_to_end([PROGRAM, *words], cwd=self.folder, env=os.environ | env)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout + done.stderr if code else done.stdout
 
@@ -81,9 +87,7 @@ class Traps(OperatedCluster):
             "doctor", "--config", self.config("edge"), "--token", token, code=1
         )
         self.assertIn("`items:write` is dropped", doctor)
-        eventually(
-            lambda: put_items(EU, self.login.mint("shop", "items:write", "FR", PARTNER)) or True
-        )
+        eventually(lambda: put_items(EU, self.login.mint("shop", "items:write", "FR", PARTNER)))
 
     def test_02_a_partner_s_issuer_does_not_reach_a_german(self):
         require(f"{EU}/v1/me/consent", "PUT", GRANT, self.login.mint("anna"))
@@ -120,8 +124,11 @@ class Traps(OperatedCluster):
         token = self.login.mint("anna")
 
         def is_served_at_home():
-            slate = require(f"{US}/v1/recommendations", "POST", {}, token, timeout_ms=1000)
-            return slate["served_by"]["domain"] == "eu" and len(slate["items"]) == 20
+            slate = ask_list(US, token, timeout_ms=1000)
+            is_at_home = slate["served_by"]["domain"] == "eu"
+            if not is_at_home and slate["decision"]["variant"] == FULL_VARIANT:
+                raise WrongAnswerError(f"the profile was read abroad: {slate}")
+            return is_at_home and len(slate["items"]) == 20
 
         eventually(is_served_at_home)
         self.assertTrue(all(is_served_at_home() for _ in range(10)))
@@ -149,7 +156,7 @@ class Traps(OperatedCluster):
         router = self.net.processes["edge"].child
         router.terminate()
         eventually(lambda: call("http://edge:9080/readyz")[0] == 503)
-        require(f"{EU}/v1/recommendations", "POST", {})
+        ask_list(EU)
         self.assertEqual(router.wait(30), 0)
         self.wait_for_status("no router of eu calls", code=1)
 

@@ -23,6 +23,7 @@ from harness import (
     eventually,
     put_items,
     require,
+    run_to_end,
     start_dev,
 )
 
@@ -31,6 +32,8 @@ RELEASED = os.environ.get("RELEASED")
 RELEASE_0_3 = 11
 # The first log version with `new-keys`.
 NEW_KEYS = 13
+# The log version of this build. Release 0.5 has it too, and so leaves nothing to finalize.
+NEWEST = 14
 # The seconds from the start of a step to its kill, for each node of `eu`.
 KILL_DELAYS = (0.05, 0.3, 0.8)
 
@@ -118,7 +121,7 @@ class Upgrade(unittest.TestCase):
             "--node",
             self.config(node)["listen"]["edge"],
         ]
-        return subprocess.run(command, capture_output=True, text=True)
+        return run_to_end(command)
 
     def log_versions(self):
         done = self.operate("eu", "status", "--json")
@@ -149,20 +152,22 @@ class Upgrade(unittest.TestCase):
         load.finish()
         self.swap(routers, PROGRAM)
         self.assertEqual(max(self.log_versions()), self.released_version)
-        self.assertIn(
-            "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
-        )
+        needs_finalizing = self.released_version < NEWEST
+        advice = "until `bailiwick cluster finalize-upgrade`"
+        status = self.operate("eu", "status").stdout
+        self.assertIn("Domain eu", status)
+        self.assertEqual(advice in status, needs_finalizing, status)
 
         # The issuer of release 0.3 may not grant the desk's scope.
         has_desk = self.released_version > RELEASE_0_3
         if has_desk:
             records = StaffRecords(edge, self.token("staff", StaffRecords.SCOPES))
-            self.assertEqual(records.store_all(), [503, 503])
+            self.assertEqual(records.store_all(), [503, 503] if needs_finalizing else [200, 200])
 
         back = Load(edge, self.token("bob"), "rollback")
         self.swap(european, RELEASED)
-        # The released build answers before it has caught up, so only losses count here.
-        back.finish(failures_allowed=math.inf)
+        # The released build answers before it has caught up, so any number of late answers pass.
+        back.finish(late_answers_max=math.inf)
         load.check_stored()
         eventually(self.check_replicas)
 
@@ -171,10 +176,11 @@ class Upgrade(unittest.TestCase):
         for domain in ["eu", "us", "in"]:
             done = self.operate(domain, "finalize-upgrade")
             self.assertEqual(done.returncode, 0, done.stderr)
-        eventually(lambda: self.log_versions() == {14})
+        eventually(lambda: self.log_versions() == {NEWEST})
         again.finish()
         if has_desk:
-            eventually(lambda: records.store_all() == [200, 200])
+            if needs_finalizing:
+                eventually(lambda: records.store_all() == [200, 200])
             eventually(records.check_stored)
         if not self.is_before_0_3:
             self.assertEqual(self.import_orders(PROGRAM), (0, 30))
@@ -201,9 +207,9 @@ class Upgrade(unittest.TestCase):
         self.swap(abroad, PROGRAM)
         for domain in ["eu", "us", "in"]:
             eventually(lambda: self.operate(domain, "finalize-upgrade").returncode == 0)  # noqa: B023
-        eventually(lambda: self.log_versions() == {14})
+        eventually(lambda: self.log_versions() == {NEWEST})
         self.assertIn("receipt key 1", self.operate("eu", "new-keys").stdout)
-        load.finish(failures_allowed=math.inf)
+        load.finish(late_answers_max=math.inf)
         eventually(self.check_replicas)
 
     def import_orders(self, program):
@@ -240,7 +246,8 @@ class Upgrade(unittest.TestCase):
 
         before = eventually(lambda: len((found := read_all())[-1][1]) == 200 and found)
         european = [name for name in self.nodes if name.startswith("eu")]
-        load = Load(edge, self.token("alice"), "kills")
+        # The kills also hit the router of this load.
+        load = Load(edge, self.token("alice"), "kills", is_router_stopped=True)
         for name in self.files:
             self.kill_and_start(name)
             if name in european:
@@ -259,8 +266,8 @@ class Upgrade(unittest.TestCase):
                 self.wait_until_ready()
             for domain in ["eu", "us", "in"]:
                 eventually(lambda: self.operate(domain, *words).returncode == 0)  # noqa: B023
-            eventually(lambda: self.log_versions() == {14})
-        load.finish(failures_allowed=math.inf)
+            eventually(lambda: self.log_versions() == {NEWEST})
+        load.finish(late_answers_max=math.inf)
         self.assertEqual(read_all(), before)
         eventually(self.check_replicas)
         snapshots = self.files[european[0]].parent.glob("data/snapshots/users-*/*")
