@@ -1,0 +1,1 @@
+"""The folders of releases, and the means to run and call a program."""
