@@ -210,7 +210,7 @@ impl ClaimReader<'_> {
         // Some providers name the scopes of users in one claim, and those of programs in another.
         let values = match self.rules.claim_names.get("scope") {
             Some(names) => names.iter().filter_map(|name| follow_path(self.claims, name)).collect(),
-            None => Vec::from_iter(self.get_value("scope")),
+            None => self.get_value("scope").into_iter().collect::<Vec<_>>(),
         };
         let mut words = Vec::new();
         for value in values {

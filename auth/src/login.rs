@@ -162,7 +162,7 @@ impl LoginClient {
         let url = document.find_url("token_endpoint")?;
         let mut request = self.http.post(url.clone());
         let encode =
-            |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
+            |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
         match client_secret {
             Some(secret) => request = request.basic_auth(encode(client_id), Some(encode(secret))),
             None => form.push(("client_id", client_id)),

@@ -115,7 +115,7 @@ pub fn mint_user_token(
         "iat": now.0 / 1000, "iat_ms": now.0, "exp": user.expires.0 / 1000,
         "sub": user.subject, "home": user.home,
         "age_band": user.age_band, "age_assurance": user.age_assurance.to_string(),
-        "scope": Vec::from_iter(user.scopes.iter().map(|scope| scope.as_str())).join(" "),
+        "scope": user.scopes.iter().map(|scope| scope.as_str()).collect::<Vec<_>>().join(" "),
     });
     user.role.mark_claims(&mut claims);
     sign_claims(claims, sign)
@@ -166,7 +166,8 @@ pub(super) struct KnownServerKey {
 impl KnownServerKey {
     /// A record that this release can't read gives no key.
     fn from_record(record: &ServerKey) -> Option<Self> {
-        let scopes = BTreeSet::from_iter(record.scopes.iter().filter_map(|word| word.parse().ok()));
+        let scopes: BTreeSet<_> =
+            record.scopes.iter().filter_map(|word| word.parse().ok()).collect();
         let rules = IssuerRules {
             clients: Some([(record.client.clone(), record.service.parse().ok()?)].into()),
             users_of: Some(record.users_of.parse().ok()?),

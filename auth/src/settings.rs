@@ -139,7 +139,7 @@ impl TokenSettings {
             client => *name == client,
         };
         let Some((client, service)) = clients.iter().find(is_meant) else {
-            let names = Vec::from_iter(clients.keys().map(String::as_str)).join(", ");
+            let names = clients.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             return Err(format!("name a registered app with --client: {names}"));
         };
         key.client = client.clone();
@@ -163,7 +163,7 @@ impl TokenSettings {
             .iter()
             .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
         let guests = if self.only_marked_guests { " only marked guests" } else { "" };
-        format!("{:?}{guests}", Vec::from_iter(rules))
+        format!("{:?}{guests}", rules.into_iter().collect::<Vec<_>>())
     }
 }
 

@@ -98,9 +98,9 @@ pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
 /// ranks the pairs of group and node, so most groups stay where they are when a node comes or goes.
 pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocation>> {
     let copies = DOMAIN_VOTERS_MAX.min(nodes.len());
-    let regions = BTreeSet::from_iter(nodes.iter().map(|node| &node.region)).len();
-    let mut pairs =
-        Vec::from_iter((0..count).flat_map(|group| nodes.iter().map(move |n| (group, n))));
+    let regions = nodes.iter().map(|node| &node.region).collect::<BTreeSet<_>>().len();
+    let mut pairs: Vec<_> =
+        (0..count).flat_map(|group| nodes.iter().map(move |n| (group, n))).collect();
     pairs.sort_by_cached_key(|(group, node)| rank_node((*group).into(), node));
     let mut holders: Vec<Vec<&NodeLocation>> = vec![Vec::new(); count.into()];
     let mut held: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
@@ -111,7 +111,7 @@ pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocatio
         let even = (copies * usize::from(count)).div_ceil(nodes.len());
         even.min((per_region * usize::from(count)).div_ceil(in_region))
     };
-    let shares = BTreeMap::from_iter(nodes.iter().map(|node| (node, share_of(node))));
+    let shares: BTreeMap<_, _> = nodes.iter().map(|node| (node, share_of(node))).collect();
     while holders.iter().any(|chosen| chosen.len() < copies) {
         for &(group, node) in &pairs {
             let Some(chosen) = holders.get_mut(usize::from(group)) else { continue };
@@ -185,8 +185,8 @@ mod tests {
             let sites = list_sites(regions);
             let groups = spread_groups(12, &sites);
             for holders in &groups {
-                assert_eq!(BTreeSet::from_iter(holders).len(), 3);
-                let used = BTreeSet::from_iter(holders.iter().map(|node| &node.region));
+                assert_eq!(holders.iter().collect::<BTreeSet<_>>().len(), 3);
+                let used: BTreeSet<_> = holders.iter().map(|node| &node.region).collect();
                 assert_eq!(used.len(), regions.len(), "{regions:?}");
             }
             for site in &sites {

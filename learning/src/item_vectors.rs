@@ -24,7 +24,7 @@ pub fn learn_item_vectors(
     let support = ItemSupport::from_domains(domains);
     let floor = SupportFloor::default();
     let is_supported = |item| support.is_supported(item, floor.item_min);
-    let domains = &Vec::from_iter(domains.iter().map(|users| users.retain_items(is_supported)));
+    let domains = &domains.iter().map(|users| users.retain_items(is_supported)).collect::<Vec<_>>();
     let TrainingOptions { seed, contrastive, .. } = TrainingOptions::default();
     let round = TrainingRound {
         seed,

@@ -32,7 +32,7 @@ fn texts() -> TextIndex {
         creator: Some(format!("creator {}", item % 7)),
         ..ItemMetadata::new(item.to_string().parse().unwrap())
     };
-    TextIndex::default().with_items(Vec::from_iter((0..ITEMS).map(describe)).iter().map(Some))
+    TextIndex::default().with_items((0..ITEMS).map(describe).collect::<Vec<_>>().iter().map(Some))
 }
 
 fn people() -> impl Strategy<Value = Vec<Vec<u32>>> {

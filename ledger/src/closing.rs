@@ -28,7 +28,8 @@ impl Ledger {
 
     pub(crate) fn record_closing(&mut self, origin: &StatementOrigin) {
         let domain = &origin.domain;
-        let nodes = Vec::from_iter(self.nodes().keys().filter(|it| it.domain == *domain).cloned());
+        let nodes: Vec<_> =
+            self.nodes().keys().filter(|it| it.domain == *domain).cloned().collect();
         for node in &nodes {
             self.registry.remove_node(node, origin.at);
         }

@@ -197,7 +197,7 @@ impl Ledger {
                     self.staff.insert(domain.clone(), DomainStaff::from_first_keys(&first).ok()?);
                 }
                 let own = |place| (place, domain.clone());
-                let hosts = Vec::from_iter(parse_places(&first.hosts).ok()?.into_iter().map(own));
+                let hosts: Vec<_> = parse_places(&first.hosts).ok()?.into_iter().map(own).collect();
                 self.claims.extend(parse_places(&first.places).ok()?.into_iter().map(own));
                 self.claims.extend(hosts.iter().cloned());
                 self.hosts.extend(hosts);
@@ -254,7 +254,7 @@ impl Ledger {
     /// Returns the number of statements, and a hash of the whole ledger.
     pub fn head(&self) -> LedgerHead {
         let unsigned =
-            || hash_parts(&Vec::from_iter(self.unsigned_rows.values().map(|h| h.as_slice())));
+            || hash_parts(&self.unsigned_rows.values().map(|h| h.as_slice()).collect::<Vec<_>>());
         let digest = self.entries.last().map_or_else(unsigned, |last| last.digest);
         LedgerHead { position: self.position(), digest: digest.to_vec() }
     }

@@ -25,7 +25,7 @@ pub struct RetentionLaw {
 impl RetentionLaw {
     fn list_retentions(&self, place: &Jurisdiction, day: Date) -> Vec<PlaceRetention> {
         let find = |set: &PackSet| set.find_retention(place, day);
-        let current = Vec::from_iter(self.current.iter().filter_map(find));
+        let current: Vec<_> = self.current.iter().filter_map(find).collect();
         if current.is_empty() { self.former.iter().filter_map(find).collect() } else { current }
     }
 
@@ -42,7 +42,7 @@ impl RetentionLaw {
     /// Returns the most days among the places of a domain.
     pub fn find_longest_days(&self, domain: &DomainId, kind: LimitKind, day: Date) -> u32 {
         let files = self.current.iter().chain(&self.former).flat_map(PackSet::packs);
-        let places = BTreeSet::from_iter(files.map(|file| file.pack()));
+        let places: BTreeSet<_> = files.map(|file| file.pack()).collect();
         let all = places.into_iter().flat_map(|place| self.list_retentions(place, day));
         let own = all.filter(|retention| retention.domains.contains(domain));
         own.map(|retention| retention.limits.get(kind)).max().unwrap_or(kind.built_in())

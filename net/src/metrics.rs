@@ -168,7 +168,7 @@ mod tests {
         let mut text = String::new();
         metrics.register(&mut registry);
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-        let mut calls = Vec::from_iter(text.lines().filter(|line| line.starts_with("net_calls")));
+        let mut calls: Vec<_> = text.lines().filter(|line| line.starts_with("net_calls")).collect();
         calls.sort_unstable();
         assert_eq!(
             calls,

@@ -21,8 +21,8 @@ pub async fn resolve_address(address: &HostAddress) -> io::Result<Vec<SocketAddr
         HostAddress::Ip(ip) => return Ok(vec![*ip]),
         HostAddress::Name(host, port) => (host.as_str(), *port),
     };
-    let mut found =
-        Vec::from_iter(tokio::net::lookup_host((host, port)).await.into_iter().flatten());
+    let mut found: Vec<_> =
+        tokio::net::lookup_host((host, port)).await.into_iter().flatten().collect();
     found.sort();
     found.dedup();
     found.truncate(ADDRESSES_MAX);
@@ -46,7 +46,8 @@ pub(crate) async fn dial_any<T, E: From<io::Error>, F: Future<Output = Result<T,
     address: &HostAddress,
     dial: impl Fn(SocketAddr) -> F,
 ) -> Result<T, E> {
-    let dials = Vec::from_iter(resolve_address(address).await?.into_iter().map(dial).map(Box::pin));
+    let dials: Vec<_> =
+        resolve_address(address).await?.into_iter().map(dial).map(Box::pin).collect();
     select_ok(dials).await.map(|(connection, _)| connection)
 }
 
@@ -65,7 +66,8 @@ fn describe_unknown(address: &HostAddress) -> String {
 /// One address of each IP version is usual.
 fn describe_ambiguity(address: &HostAddress, found: &[SocketAddr]) -> Option<String> {
     let v4_count = found.iter().filter(|ip| ip.is_ipv4()).count();
-    let listed = Vec::from_iter(found.iter().map(|address| address.ip().to_string())).join(" and ");
+    let listed =
+        found.iter().map(|address| address.ip().to_string()).collect::<Vec<_>>().join(" and ");
     (v4_count.max(found.len() - v4_count) > 1)
         .then(|| format!("the name of {address} resolves to {listed}: give it only its own"))
 }

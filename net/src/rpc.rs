@@ -297,7 +297,10 @@ mod tests {
     #[test]
     fn released_methods_keep_their_numbers() {
         let names = |codes: std::ops::RangeInclusive<u32>| {
-            Vec::from_iter(codes.map(|code| RpcMethod::from_code(code).unwrap().as_str())).join(" ")
+            codes
+                .map(|code| RpcMethod::from_code(code).unwrap().as_str())
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         assert_eq!(names(1..=8), "append vote pre_vote snapshot transfer propose read_index hello");
         assert_eq!(

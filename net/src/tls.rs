@@ -180,7 +180,8 @@ impl PeerVerifier {
     /// Refuses further certificates, and cuts their connections. No revocation is ever taken back.
     pub fn add_revocations(&self, revocations: &[Revocation]) {
         let mut known = self.revocations.write();
-        let new = Vec::from_iter(revocations.iter().filter(|told| !known.contains(told)).cloned());
+        let new: Vec<_> =
+            revocations.iter().filter(|told| !known.contains(told)).cloned().collect();
         if !new.is_empty() {
             known.extend(new);
             drop(known);

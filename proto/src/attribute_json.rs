@@ -165,7 +165,7 @@ mod tests {
     fn attributes_come_back_as_they_were_sent_and_texts_stay_in_the_released_map() {
         let sent = json!({"price": 19.9, "stock": 3, "size": "042", "tags": ["eco"], "none": []});
         let item: Item = read_json(json!({"attributes": sent}).to_string().as_bytes()).unwrap();
-        assert_eq!(Vec::from_iter(item.attributes.values()), ["042"]);
+        assert_eq!(item.attributes.values().collect::<Vec<_>>(), ["042"]);
         assert_eq!(serde_json::to_value(&item).unwrap()["attributes"], sent);
         let refusal = read_json::<Item>(br#"{"attributes": {"eco": true}}"#).unwrap_err();
         assert_eq!(refusal.field.as_deref(), Some("attributes.eco"));

@@ -16,7 +16,7 @@ impl HolderHint {
     /// Takes as many of the names as a group has voters.
     pub fn from_names(names: &[NodeName]) -> Self {
         let names = names.iter().take(DOMAIN_VOTERS_MAX).map(NodeName::as_str);
-        Self(Vec::from_iter(names).join(",").into())
+        Self(names.into_iter().collect::<Vec<_>>().join(",").into())
     }
 
     /// Reads the hint of an answer. A hint that is too long or no text counts as none.
@@ -49,7 +49,7 @@ mod tests {
         let mut metadata = MetadataMap::new();
         HolderHint::from_names(&names).write_metadata(&mut metadata);
         let hint = HolderHint::from_metadata(&metadata).unwrap();
-        assert_eq!(Vec::from_iter(hint.list_names()), texts[..DOMAIN_VOTERS_MAX]);
+        assert_eq!(hint.list_names().collect::<Vec<_>>(), texts[..DOMAIN_VOTERS_MAX]);
         metadata.insert(HOLDERS, texts.join(",").parse().unwrap());
         assert!(HolderHint::from_metadata(&metadata).is_none());
     }

@@ -60,7 +60,7 @@ pub(crate) fn write_present_list<S: Serializer>(
     list: &[String],
     writer: S,
 ) -> Result<S::Ok, S::Error> {
-    let texts = Vec::from_iter(list.iter().filter(|text| !text.is_empty()));
+    let texts: Vec<_> = list.iter().filter(|text| !text.is_empty()).collect();
     (!list.is_empty()).then_some(texts).serialize(writer)
 }
 

@@ -53,7 +53,7 @@ impl NodeConnector for MutualTlsConnector {
             .revocations
             .iter()
             .filter(|revoked| is_domestic || revoked.domain == from.as_str());
-        self.0.verifier.add_revocations(&Vec::from_iter(revoked.cloned()));
+        self.0.verifier.add_revocations(&revoked.cloned().collect::<Vec<_>>());
     }
 
     fn learn_trust(&self, topology: &Topology) {

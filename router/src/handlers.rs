@@ -105,7 +105,7 @@ impl RouterState {
                 items <= PART_ITEMS_MAX
             };
             let rest = batch.requests.iter().skip(answers.len());
-            let requests = Vec::from_iter(rest.take_while(fits).cloned());
+            let requests: Vec<_> = rest.take_while(fits).cloned().collect();
             let deadline = admitted.started_at + admitted.request_timeout;
             self.key_quotas.wait_for_turn(key, requests.len() as u32, deadline).await?;
             let part: v1::RecommendBatchResponse = self

@@ -401,11 +401,14 @@ impl RouterState {
     pub(crate) fn list_warnings(&self) -> Vec<String> {
         let view = self.cluster_view.current();
         let domain = &self.local_domain;
-        let own = Vec::from_iter(view.nodes.iter().filter(|node| node.domain() == domain));
+        let own: Vec<_> = view.nodes.iter().filter(|node| node.domain() == domain).collect();
         let mut warnings = Vec::new();
         if !own.is_empty() && own.iter().all(|node| !node.health.is_up()) {
-            let addresses =
-                Vec::from_iter(own.iter().map(|node| node.endpoint.address.to_string())).join(", ");
+            let addresses = own
+                .iter()
+                .map(|node| node.endpoint.address.to_string())
+                .collect::<Vec<_>>()
+                .join(", ");
             warnings.push(format!(
 "no node of {domain} answers at {addresses}: start one; if all are replaced, join with a new invitation"
 ));

@@ -50,7 +50,7 @@ fn check_residency(cluster: &Cluster) {
     let flags = tokens.iter().flat_map(|token| ["--token", token]);
     let clean = run_audit(
         cluster,
-        &Vec::from_iter(["residency", "--router", &router].into_iter().chain(flags)),
+        &["residency", "--router", &router].into_iter().chain(flags).collect::<Vec<_>>(),
     );
     assert_eq!(
         (&clean["ok"], clean["nodes"].as_array().unwrap().len()),

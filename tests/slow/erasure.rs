@@ -29,7 +29,7 @@ fn search_files(dir: &Path, word: &[u8]) -> Vec<(PathBuf, Vec<u8>)> {
     let search = |path: PathBuf| match fs::read(&path) {
         Ok(bytes) => {
             let at = bytes.windows(word.len()).position(|it| it[0] == word[0] && it == word);
-            Vec::from_iter(at.map(|at| (path, bytes[at + word.len()..].to_vec())))
+            at.map(|at| (path, bytes[at + word.len()..].to_vec())).into_iter().collect::<Vec<_>>()
         }
         Err(_) => search_files(&path, word),
     };
@@ -143,7 +143,7 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
     assert_eq!(old_snapshots.iter().find(|file| file.exists()), None);
     assert_eq!(verify(&cluster, &done.signature.unwrap())["done"], true);
     assert_eq!(
-        Vec::from_iter(search_files(scratch.path(), &erased).into_iter().map(|it| it.0)),
+        search_files(scratch.path(), &erased).into_iter().map(|it| it.0).collect::<Vec<_>>(),
         [""; 0].map(PathBuf::from)
     );
     assert!(search_files(&state, &kept).len() >= nodes.len());

@@ -205,7 +205,7 @@ async fn tighten(desk: &StaffDesk) {
 
 async fn loosen_and_withdraw(desk: &StaffDesk) {
     let text = format!("\u{feff}{}", write_germany(4, ""));
-    desk.write_file("lax.toml", Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes)));
+    desk.write_file("lax.toml", text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
     desk.pass_loosening("draft lax.toml").await;
     desk.assert_variant("profile_std").await;
     let id = desk.begin_draft("withdraw EU-DE 4");

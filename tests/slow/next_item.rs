@@ -51,7 +51,7 @@ impl Shop {
             title: format!("{:x}", self.rng.next_u64()),
             ..Default::default()
         };
-        let items = Vec::from_iter(ids.into_iter().map(describe));
+        let items: Vec<_> = ids.into_iter().map(describe).collect();
         add_items(&self.cluster, &items).await;
     }
 
@@ -98,7 +98,7 @@ impl Shop {
     async fn orders_without_consent_teach_pairs(&mut self) {
         self.add(["tent", "gas", "map"].map(String::from)).await;
         let line = |user: usize, order: usize, item: &str| json!({"person": format!("de-{user}"), "id": format!("{order}-{item}"), "order": order.to_string(), "item": item, "kind": "purchase"});
-        let mut rows = Vec::from_iter((0..20).map(|user| line(user, 0, "tent")));
+        let mut rows: Vec<_> = (0..20).map(|user| line(user, 0, "tent")).collect();
         rows.extend((0..5).flat_map(|user| [line(user, 0, "gas"), line(user, 1, "map")]));
         rows.extend((2..11).flat_map(|order| [line(0, order, "tent"), line(0, order, "map")]));
         self.import("eu", "EU-DE", &rows).await;
@@ -108,7 +108,7 @@ impl Shop {
         let reasons = |answer: &v1::RecommendResponse, key: &str| {
             let items =
                 answer.items.iter().filter(|item| item.why.iter().any(|why| why.key == key));
-            Vec::from_iter(items.map(|item| item.item.clone()))
+            items.map(|item| item.item.clone()).collect::<Vec<_>>()
         };
         assert_eq!(reasons(&self.ask("eu", &viewing("tent")).await, "bought_with"), ["gas"]);
         assert_eq!(reasons(&self.ask("eu", &recommend_request(20)).await, "popular")[0], "tent");
@@ -125,11 +125,11 @@ impl Shop {
             let parts = (user % 25..user % 25 + 5).map(|part| format!("part-{part}"));
             views(
                 &format!("us-{user}"),
-                &Vec::from_iter(parts.chain(planted_items("planted", user))),
+                &parts.chain(planted_items("planted", user)).collect::<Vec<_>>(),
                 9,
             )
         };
-        self.import("us", "US-CA", &Vec::from_iter((0..PLANTED).flat_map(history))).await;
+        self.import("us", "US-CA", &(0..PLANTED).flat_map(history).collect::<Vec<_>>()).await;
         self.learn("us").await.unwrap();
         assert_eq!(item_ids(&self.ask("us", &viewing("part-7")).await)[0], "part-8");
         let mut found = [0, 0];
@@ -163,7 +163,7 @@ impl Shop {
                 planted_items("planted", user).into_iter().chain(["tent".into(), "gas".into()]);
             items.map(move |item| json!({"person": format!("{domain}-{user}"), "age_band": "18+", "id": format!("bought-{item}"), "order": format!("planted-{user}"), "item": item, "kind": "purchase"}))
         };
-        self.import(domain, home, &Vec::from_iter((0..PLANTED).flat_map(order))).await;
+        self.import(domain, home, &(0..PLANTED).flat_map(order).collect::<Vec<_>>()).await;
         self.learn(domain).await.unwrap();
         for user in 0..PLANTED {
             let known = planted_items("planted", user);
@@ -183,7 +183,7 @@ impl Shop {
         let rows = (0..30).flat_map(|user| {
             views(&format!("fan-{user}"), &["part-28", "finale"].map(String::from), 0)
         });
-        self.import("us", "US-CA", &Vec::from_iter(rows)).await;
+        self.import("us", "US-CA", &rows.into_iter().collect::<Vec<_>>()).await;
         eventually("the new item is a neighbor, and rises", FIVE_MINUTES, || async {
             let beside = self.ask("us", &viewing("part-28")).await;
             let guest = self.ask("us", &recommend_request(20)).await;

@@ -75,7 +75,8 @@ async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
 fn import_baskets(cluster: &Cluster) {
     import(cluster, "id,title\ntent,Tent\ngas,Gas\n", &["items"]).unwrap();
     let at = jiff::Timestamp::now().as_second() - 60;
-    let orders = Vec::from_iter((0..5).map(|n| format!("{n},c{n},tent,{at}\n{n},c{n},gas,{at}\n")));
+    let orders: Vec<_> =
+        (0..5).map(|n| format!("{n},c{n},tent,{at}\n{n},c{n},gas,{at}\n")).collect();
     let file = format!("order,customer,item,date\n{}", orders.concat());
     import(cluster, &file, &["events", "--home", "DE", "--age", "18+"]).unwrap();
 }

@@ -105,7 +105,7 @@ async fn a_named_row_is_filtered_pinned_and_paged(cluster: &Cluster, user: &Test
     }
     assert_eq!((request.page, shown.first()), (None, Some(&46.5)));
     shown.sort_by(f64::total_cmp);
-    assert_eq!(shown, Vec::from_iter((0..10).map(|model| 10.5 + f64::from(model * 4))));
+    assert_eq!(shown, (0..10).map(|model| 10.5 + f64::from(model * 4)).collect::<Vec<_>>());
 }
 
 async fn nightly_exports_change_only_what_they_name(cluster: &Cluster) {
@@ -126,7 +126,7 @@ async fn nightly_exports_change_only_what_they_name(cluster: &Cluster) {
     );
     assert_eq!(read("gin").await["available"], false);
     let products = write_products();
-    let lines = Vec::from_iter(products.lines());
+    let lines: Vec<_> = products.lines().collect();
     for cut in [lines[..10].join("\n"), lines[..lines.len() - 4].join("\n") + "\nte"] {
         let refusal = import(cluster, &cut, &["items", "--hide-missing"]).unwrap_err();
         assert!(refusal.contains("--hide-at-most"), "{refusal}");
@@ -158,7 +158,8 @@ async fn a_refund_undoes_what_is_linked(cluster: &Cluster) {
     assert_eq!((&summary["undone"], &summary["not_undone"]), (&json!(1), &json!(1)), "{summary}");
     let ida = TestUser::new(cluster, "ida", "US-CA");
     eventually("the undo", Duration::from_secs(10), || async {
-        let kinds = Vec::from_iter(ida.export().await?.events.into_iter().map(|event| event.kind));
+        let kinds: Vec<_> =
+            ida.export().await?.events.into_iter().map(|event| event.kind).collect();
         if kinds == ["undo"] { Ok(()) } else { Err(format!("{kinds:?}")) }
     })
     .await;

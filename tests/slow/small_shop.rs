@@ -42,7 +42,7 @@ fn list_products() -> String {
 
 /// Returns the orders of a year, and the products by their true number of buyers, the best first.
 fn simulate_orders(rng: &mut SplitMix64) -> (String, Vec<usize>) {
-    let appeal = Vec::from_iter((0..PRODUCTS).map(|_| (2.5 * rng.next_f64()).exp()));
+    let appeal: Vec<_> = (0..PRODUCTS).map(|_| (2.5 * rng.next_f64()).exp()).collect();
     let draw = |products: std::ops::Range<usize>, rng: &mut SplitMix64| {
         let mut left = rng.next_f64() * appeal[products.clone()].iter().sum::<f64>();
         let is_drawn = |product: &usize| {
@@ -69,7 +69,7 @@ fn simulate_orders(rng: &mut SplitMix64) -> (String, Vec<usize>) {
             writeln!(file, "#{},c{customer},{product},{at}", 1001 + order).unwrap();
         }
     }
-    let mut ranked = Vec::from_iter(0..PRODUCTS);
+    let mut ranked: Vec<_> = (0..PRODUCTS).collect();
     ranked.sort_by_key(|product| std::cmp::Reverse(buyers[*product].len()));
     (file, ranked)
 }
@@ -109,7 +109,7 @@ async fn best_sellers_and_complements_are_right_on_the_first_day() {
     for product in 0..PRODUCTS {
         let request =
             json!({"row": "together", "limit": 4, "context": {"item": product.to_string()}});
-        let kinds = Vec::from_iter(ask(&cluster, request).await.0.into_iter().map(kind_of));
+        let kinds: Vec<_> = ask(&cluster, request).await.0.into_iter().map(kind_of).collect();
         right_pages += usize::from(kinds[..2].contains(&((kind_of(product) + 1) % KINDS.len())));
         assert!(
             kinds.iter().all(|kind| kinds.iter().filter(|it| *it == kind).count() <= 2),

@@ -107,7 +107,7 @@ async fn a_request_stays_open_until_its_person_is_found_and_has_one_deadline() {
     let list_cases = async |state: &str| {
         let all = expect(&officer, "GET /v1/requests", Value::Null).await;
         let own = all[state].as_array().unwrap().iter().filter(|it| it["reference"] == "T-17");
-        Value::from_iter(own.map(|it| json!([it["id"], it["due_at"], it["note"]])))
+        own.map(|it| json!([it["id"], it["due_at"], it["note"]])).collect::<Value>()
     };
     let about = |id: &str| json!({"user": id, "home": "DE", "reference": "T-17"});
 

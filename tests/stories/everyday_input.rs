@@ -160,7 +160,7 @@ async fn a_long_export_has_all_events_in_order_and_the_decisions() {
     let mut retries = 0;
     for batch in 0..92_usize {
         let event = |n: usize| json!({"id": id(batch * 250 + n), "item": id(0), "kind": "impression", "log_id": id(0).repeat(2), "at": "2026-01-01"});
-        let events = [json!({"events": Vec::from_iter((0..250).map(event))})];
+        let events = [json!({"events": (0..250).map(event).collect::<Vec<_>>()})];
         while send(&bea, "POST /v1/events", events[0].to_string()).await.0 != 200 {
             retries += 1;
             assert!(retries < 50, "the events are not stored");

@@ -28,7 +28,7 @@ async fn import(home: &str, at: &str, rows: &[(&str, &str, &str)]) -> v1::Import
         let id = format!("{number}-{age}-{consent}");
         json!({"person": person, "age_band": age, "consent": consent, "id": id, "item": "a", "kind": "view"})
     };
-    let body = Value::from_iter(rows.iter().enumerate().map(to_row)).to_string();
+    let body = rows.iter().enumerate().map(to_row).collect::<Value>().to_string();
     let client = staff_client(home, "import", at).await;
     parse_response(&client.send(Method::POST, "/v1/import/events", body.into()).await.unwrap())
         .unwrap()
@@ -78,7 +78,7 @@ async fn a_profile_follows_a_login_and_a_move_and_what_is_undone_stays_so() {
     let [account, guest] = create_users("carried", "US-TX").await;
     let [mover, _] = create_users("carried", "IN").await;
     let list_items = async |user: &TestUser<'_>| {
-        Vec::from_iter(user.export().await.unwrap().profile.into_iter().map(|it| it.item))
+        user.export().await.unwrap().profile.into_iter().map(|it| it.item).collect::<Vec<_>>()
     };
     // This event is too old to come along, so only the profile can bring its item.
     let at = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(200 * 24)).to_string();
@@ -178,7 +178,10 @@ async fn a_time_that_can_t_be_true_counts_as_that_of_arrival() {
         )
         .await;
         let events = user.export().await.unwrap().events;
-        assert_eq!(Vec::from_iter(events.iter().map(|event| &*event.kind)), ["like", "dislike"]);
+        assert_eq!(
+            events.iter().map(|event| &*event.kind).collect::<Vec<_>>(),
+            ["like", "dislike"]
+        );
     }
 }
 

@@ -19,7 +19,7 @@ async fn a_reason_survives_a_login_and_loses_its_item_with_an_undo() {
             json!({"id": format!("{batch}-{number}"), "kind": "impression", "item": "noir-3",
                 "reason": "you_viewed", "reason_item": "noir-2"})
         };
-        let events = Value::from_iter((0..500).map(show_card));
+        let events: Value = (0..500).map(show_card).collect();
         expect(&guest.client_at("us"), "POST /v1/events", json!({"events": events})).await;
     }
     merge(&account, &guest).await;
@@ -34,9 +34,10 @@ async fn a_reason_survives_a_login_and_loses_its_item_with_an_undo() {
     let read_card = async || {
         let cases = expect(&officer, "GET /v1/requests", Value::Null).await;
         let case = cases["open"].as_array().unwrap().iter().find(|case| case["id"] == id).unwrap();
-        Value::from_iter(
-            ["item_title", "reason", "reason_title"].map(|field| case["complaint"][field].clone()),
-        )
+        ["item_title", "reason", "reason_title"]
+            .map(|field| case["complaint"][field].clone())
+            .into_iter()
+            .collect::<Value>()
     };
     assert_eq!(read_card().await, json!(["noir number 3", "you_viewed", "noir number 2"]));
     let undo = json!({"id": "undo", "kind": "undo", "of": "view", "item": "noir-2"});

@@ -164,7 +164,7 @@ mod tests {
             options: crate::IndexOptions::default(),
         });
         let list_recalls = |report: &BenchReport| {
-            Vec::from_iter(report.rows.iter().map(|row| (row.data.clone(), row.ef, row.recall)))
+            report.rows.iter().map(|row| (row.data.clone(), row.ef, row.recall)).collect::<Vec<_>>()
         };
         let together = run_recall_benches(&configs, &|_| ()).unwrap();
         assert_eq!(together.len(), configs.len());

@@ -197,7 +197,7 @@ impl FrozenIndex {
         let new = |old: &u32| number.get(*old as usize).copied().flatten();
         let own = |scratch: &mut PruneScratch, &old: &u32| {
             let mut list = self.graph.adjacency.neighbors(old).to_vec();
-            let gone = Vec::from_iter(list.extract_if(.., |link| new(link).is_none()));
+            let gone: Vec<_> = list.extract_if(.., |link| new(link).is_none()).collect();
             if !gone.is_empty() {
                 let beyond = gone.iter().flat_map(|&l| self.graph.adjacency.neighbors(l).to_vec());
                 list.extend(beyond.filter(|link| new(link).is_some()));

@@ -31,7 +31,7 @@ pub(crate) fn connect_unreachable(
         for node in unreachable {
             let query = graph.quantizer.encode_query(rows.row(node as usize));
             search_graph(&graph, &query, PARENT_CANDIDATES, &mut scratch);
-            let near = Vec::from_iter(scratch.candidates.iter_passing().map(|(_, node)| node));
+            let near: Vec<_> = scratch.candidates.iter_passing().map(|(_, node)| node).collect();
             link_from_nearest(lists, &mut incoming, links_max, node, &near);
         }
     }

@@ -11,7 +11,7 @@ const GUIDE: &str = include_str!("../../../docs/login.md");
 fn read_guide(provider: &str) -> String {
     let row = GUIDE.lines().find(|line| line.starts_with(&format!("| {provider} |"))).unwrap();
     let settings = row.split('|').nth(2).unwrap().split('`').skip(1).step_by(2);
-    Vec::from_iter(settings).join("\n")
+    settings.into_iter().collect::<Vec<_>>().join("\n")
 }
 
 /// Signs a token with ES384, as Logto does. Returns how it is read, and the advice on it.
@@ -25,7 +25,7 @@ fn read_token(settings: &str, mut claims: Value) -> (Result<String, TokenRefusal
     let raw: RawTokens = toml::from_str(&format!("jwks = {jwks:?}\n{settings}")).unwrap();
     let verifier = TokenVerifier::open((&raw).try_into().unwrap()).unwrap();
     let read = verifier.verify(&token, NOW).map(|token| {
-        let scopes = Vec::from_iter(token.scopes.iter().map(|scope| scope.as_str())).join(" ");
+        let scopes = token.scopes.iter().map(|scope| scope.as_str()).collect::<Vec<_>>().join(" ");
         format!("{} {} {scopes}", token.subject.as_str(), token.home.to_canonical())
     });
     (read, verifier.explain(&token).advice.join("\n"))
@@ -47,8 +47,8 @@ fn okta_token() -> Value {
 
 #[test]
 fn the_settings_of_the_guide_read_each_provider_s_token() {
-    let groups =
-        Vec::from_iter((0..200).map(|group| format!("{group:08}-0000-4000-8000-000000000000")));
+    let groups: Vec<_> =
+        (0..200).map(|group| format!("{group:08}-0000-4000-8000-000000000000")).collect();
     let tokens = [
         (
             "Auth0",

@@ -174,7 +174,7 @@ fn plan_node(
     place: NodePlace<'_>,
     scenario: Scenario,
 ) -> Result<NodePlan, SimError> {
-    let members = Vec::from_iter(number_places(list_nodes(scenario)));
+    let members: Vec<_> = number_places(list_nodes(scenario)).collect();
     let mut plan = files.plan_node(place, &members).map_err(SimError::from_error)?;
     let config = &mut plan.config;
     config.edge_url = Some(format!("http://{}.edge.sim", place.domain));

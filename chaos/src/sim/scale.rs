@@ -51,7 +51,7 @@ pub(super) async fn measure_cluster(
     observer: &GroupObserver,
 ) -> Result<Vec<String>, SimError> {
     cluster.links.set_link_faults(normal_link_faults());
-    for name in Vec::from_iter(cluster.nodes.keys().cloned()) {
+    for name in cluster.nodes.keys().cloned().collect::<Vec<_>>() {
         cluster.start_node(&name, observer).await?;
     }
     while let Some(fault) = find_unsettled(cluster) {
@@ -83,7 +83,7 @@ async fn measure_idle_traffic(cluster: &SimCluster) -> String {
     sleep(IDLE_TIME).await;
     let mut sent = cluster.leak_detector.take_sent_traffic();
     sent.retain(|name, _| cluster.nodes.contains_key(name));
-    let mut sent = Vec::from_iter(sent.into_values());
+    let mut sent: Vec<_> = sent.into_values().collect();
     sent.sort_by_key(|traffic| traffic.frames);
     let [median, busiest] = [sent.get(sent.len() / 2), sent.last()].map(|traffic| {
         let traffic = traffic.copied().unwrap_or_default();

@@ -73,6 +73,6 @@ fn the_workload_uses_every_route_that_writes() {
             |status: &u16| *status < 300 || (*route, *status) == (Operation::ReleaseModel, 404);
         statuses.get(route.name()).is_some_and(|found| found.iter().any(is_served))
     };
-    let unused = Vec::from_iter(writes.chain(storing_reads).filter(|route| !is_used(route)));
+    let unused: Vec<_> = writes.chain(storing_reads).filter(|route| !is_used(route)).collect();
     assert_eq!(unused, [], "add them to a task in chaos/src/sim/shop/: {statuses:?}");
 }

@@ -36,6 +36,6 @@ fn the_observers_of_a_german_call_every_route_and_learn_nothing() {
         };
         statuses.get(route.name()).is_some_and(|found| found.contains(&expected))
     };
-    let missed = Vec::from_iter(Operation::ALL.into_iter().filter(|route| !is_called(route)));
+    let missed: Vec<_> = Operation::ALL.into_iter().filter(|route| !is_called(route)).collect();
     assert_eq!(missed, [], "give them a request in chaos/src/sim/twins/questions.rs: {statuses:?}");
 }

@@ -61,7 +61,8 @@ impl AccessArgs {
             .into_iter()
             .flat_map(|own| own.domains.into_keys());
         let own = domains.filter(|domain| self.domain.is_none() && is_operated(&dir, domain));
-        let each = Vec::from_iter(own.map(|domain| Self { domain: Some(domain), ..self.clone() }));
+        let each: Vec<_> =
+            own.map(|domain| Self { domain: Some(domain), ..self.clone() }).collect();
         if each.is_empty() { vec![self.clone()] } else { each }
     }
 
@@ -91,15 +92,19 @@ impl OperatorFolder {
             )));
         }
         let bundle = TrustBundle::load(&dir.join(TRUST_DIR))?;
-        let own = Vec::from_iter(bundle.domains.keys().filter(|domain| match access.domain {
-            Some(_) => dir.join(domain.as_str()).is_dir(),
-            None => is_operated(&dir, domain),
-        }));
+        let own: Vec<_> = bundle
+            .domains
+            .keys()
+            .filter(|domain| match access.domain {
+                Some(_) => dir.join(domain.as_str()).is_dir(),
+                None => is_operated(&dir, domain),
+            })
+            .collect();
         let domain = match (&access.domain, own.as_slice()) {
             (Some(domain), _) if own.contains(&domain) => domain.clone(),
             (None, [only]) => (*only).clone(),
             _ => {
-                let names = Vec::from_iter(own.iter().map(|domain| domain.as_str())).join(", ");
+                let names = own.iter().map(|domain| domain.as_str()).collect::<Vec<_>>().join(", ");
                 return Err(OperationError::refused(format!(
                     "--domain must name one of the domains in {shown}: {names}"
                 )));

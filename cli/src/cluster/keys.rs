@@ -177,7 +177,13 @@ impl OperatorSession {
         for entry in self.folder.bundle.to_entries() {
             self.apply_everywhere(&survey, &Action::TrustDomain(entry)).await?;
         }
-        let names = Vec::from_iter(self.folder.bundle.domains.keys().map(|domain| domain.as_str()))
+        let names = self
+            .folder
+            .bundle
+            .domains
+            .keys()
+            .map(|domain| domain.as_str())
+            .collect::<Vec<_>>()
             .join(", ");
         print_line(format_args!("The nodes and routers of {} trust {names}.", self.domain()));
         let owners = read_or_empty(&self.folder.dir.join(TRUST_DIR).join(OWNERS_FILE))?;

@@ -129,7 +129,7 @@ impl LocalOperator {
         let of_staff = TokenScope::ALL.into_iter().filter(|scope| scope.is_for_staff());
         let scopes =
             of_staff.chain([TokenScope::ItemsWrite, TokenScope::Import, TokenScope::Recommend]);
-        let scope = Vec::from_iter(scopes.map(TokenScope::as_str)).join(" ");
+        let scope = scopes.map(TokenScope::as_str).collect::<Vec<_>>().join(" ");
         let name = OPERATOR_KEY_NAME.parse().map_err(OperationError::refused)?;
         OperatorSession::open(&self.to_access())?.replace_server_key(name, scope).await
     }

@@ -39,7 +39,7 @@ impl OperatorSession {
                 continue;
             }
             let voters = || group.members.iter().filter(|member| member.role == "voter");
-            let silent = Vec::from_iter(voters().filter(|member| member.last_index.is_none()));
+            let silent: Vec<_> = voters().filter(|member| member.last_index.is_none()).collect();
             let is_alive = leaving.last_index.is_some();
             let Some(other) = silent.iter().find(|member| ***member != *leaving) else {
                 continue;
@@ -213,7 +213,7 @@ impl OperatorSession {
         let holding = others.filter(|other| {
             other.nodes.iter().any(|node| node.holds_upgrade || node.key_epoch.is_none())
         });
-        let holding = Vec::from_iter(holding.map(|other| other.domain.as_str())).join(", ");
+        let holding = holding.map(|other| other.domain.as_str()).collect::<Vec<_>>().join(", ");
         self.wait_until(|survey| {
             let own = format!("users-{}-", self.domain());
             let mut due = survey

@@ -94,11 +94,11 @@ impl OperatorSession {
             ));
         }
         self.take_over_own(&survey, &global, &lost, true).await?;
-        let own = Vec::from_iter(
-            lost.iter()
-                .filter(|node| node.domain == self.folder.domain)
-                .map(|node| node.name.clone()),
-        );
+        let own: Vec<_> = lost
+            .iter()
+            .filter(|node| node.domain == self.folder.domain)
+            .map(|node| node.name.clone())
+            .collect();
         // Revoked nodes can't reach routers, even if they start again with a quorum of their own.
         for name in &own {
             self.end_name(name).await?;

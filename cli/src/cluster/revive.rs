@@ -79,7 +79,7 @@ fn is_admitted<'a>(
     name: &str,
     key: &[u8],
 ) -> bool {
-    let known = Vec::from_iter(reports.filter_map(|report| report.admitted_keys.get(name)));
+    let known: Vec<_> = reports.filter_map(|report| report.admitted_keys.get(name)).collect();
     2 * known.iter().filter(|it| it.as_slice() == key).count() > known.len()
 }
 

@@ -106,7 +106,7 @@ impl OperatorSession {
 
     async fn revoke_former_issuers(&self) -> Result<(), OperationError> {
         let report = self.fetch_report().await?.report;
-        let mut keys = BTreeSet::from_iter(report.former_issuer_keys);
+        let mut keys: BTreeSet<_> = report.former_issuer_keys.into_iter().collect();
         // Without a current one, the first node has yet to tell the ledger of its key.
         if let Some(current) = report.issuer {
             let is_live = |key: &Vec<u8>| !report.revocations.iter().any(|it| it.key == *key);

@@ -60,7 +60,7 @@ struct CreateArgs {
 }
 
 fn parse_scopes(text: &str) -> Result<Vec<String>, OperationError> {
-    let words = Vec::from_iter(text.replace(',', " ").split_whitespace().map(str::to_owned));
+    let words: Vec<_> = text.replace(',', " ").split_whitespace().map(str::to_owned).collect();
     let refuse = |problem: &str| Err(OperationError::refused(format!("--scope {problem}")));
     for word in &words {
         match word.parse::<TokenScope>() {
@@ -129,7 +129,7 @@ async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), Operatio
     domains.iter_mut().for_each(|(_, keys)| keys.retain(|key| key.name == name.as_str()));
     domains.retain(|(_, keys)| !keys.is_empty());
     let live = domains.iter().filter(|(_, keys)| keys.iter().any(|key| !key.is_revoked));
-    let live = Vec::from_iter(live.map(|(session, _)| session));
+    let live: Vec<_> = live.map(|(session, _)| session).collect();
     let session = match (live.as_slice(), domains.first()) {
         ([session], _) => *session,
         ([], Some((session, _))) => session,
@@ -138,7 +138,8 @@ async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), Operatio
             return Err(OperationError::refused(words));
         }
         (several, _) => {
-            let names = Vec::from_iter(several.iter().map(|session| session.domain())).join(", ");
+            let names =
+                several.iter().map(|session| session.domain()).collect::<Vec<_>>().join(", ");
             let words =
                 format!("the domains {names} each have a key {name}; name one with --domain");
             return Err(OperationError::refused(words));

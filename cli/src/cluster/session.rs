@@ -179,7 +179,7 @@ impl OperatorSession {
                 "no node is known: name one with --node HOST:7100",
             ));
         }
-        let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
+        let asked: FuturesUnordered<_> = contacts.into_iter().map(|node| self.ask(node)).collect();
         let survey = choose_survey(asked).await.map_err(|last| {
             let remedy = if matches!(last, Some(OperationError::ExpiredCertificate { .. })) {
                 EXPIRY_REMEDY
@@ -230,8 +230,11 @@ impl OperatorSession {
         name: &NodeName,
     ) -> Result<&'a KnownNode, OperationError> {
         self.own_nodes(survey).find(|node| node.name == name.as_str()).ok_or_else(|| {
-            let names =
-                Vec::from_iter(self.own_nodes(survey).map(|node| node.name.as_str())).join(", ");
+            let names = self
+                .own_nodes(survey)
+                .map(|node| node.name.as_str())
+                .collect::<Vec<_>>()
+                .join(", ");
             OperationError::refused(format!(
                 "domain {} has no node {name}, only {names}",
                 self.domain()
@@ -314,7 +317,8 @@ impl OperatorSession {
             let error = self.apply_at(node, action.clone()).await.err()?;
             Some(format!("{} at {error}", node.name))
         });
-        let failed = Vec::from_iter(futures::future::join_all(orders).await.into_iter().flatten());
+        let failed: Vec<_> =
+            futures::future::join_all(orders).await.into_iter().flatten().collect();
         if failed.is_empty() {
             Ok(())
         } else {

@@ -188,5 +188,5 @@ pub(super) fn format_row(row: &EventRow) -> String {
         row.at.as_deref(),
         row.title.as_deref(),
     ];
-    format!("line {}: {}", row.line, Vec::from_iter(parts.into_iter().flatten()).join(" | "))
+    format!("line {}: {}", row.line, parts.into_iter().flatten().collect::<Vec<_>>().join(" | "))
 }

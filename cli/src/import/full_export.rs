@@ -56,7 +56,7 @@ pub(super) async fn release_moved_skus(
     let release = |item: &v1::Item| {
         let stays =
             |sku: &&String| owners.find_item(sku, false).is_none_or(|owner| owner == item.item);
-        let skus = Vec::from_iter(item.skus.iter().filter(stays).cloned());
+        let skus: Vec<_> = item.skus.iter().filter(stays).cloned().collect();
         (skus.len() < item.skus.len())
             .then(|| v1::PatchItemRequest { skus: mark_present(skus), ..Default::default() })
     };

@@ -42,7 +42,7 @@ impl HomeDirectory {
         homes: BTreeSet<&String>,
     ) -> Result<(), ImportError> {
         self.domains.clear();
-        for part in Vec::from_iter(homes.into_iter().cloned()).chunks(HOMES_MAX) {
+        for part in homes.into_iter().cloned().collect::<Vec<_>>().chunks(HOMES_MAX) {
             self.domains.extend(ask_homes(&self.any_router, part.to_vec()).await?.homes);
         }
         Ok(())
@@ -78,7 +78,7 @@ pub(super) async fn count_foreign_rows(
     rows_by_home: &BTreeMap<String, u64>,
 ) -> Result<Vec<ForeignRows>, ImportError> {
     let mut counts = BTreeMap::<String, u64>::new();
-    for part in Vec::from_iter(rows_by_home.keys().cloned()).chunks(HOMES_MAX) {
+    for part in rows_by_home.keys().cloned().collect::<Vec<_>>().chunks(HOMES_MAX) {
         let answer = ask_homes(client, part.to_vec()).await?;
         for (home, domain) in answer.homes {
             if let Some(rows) = rows_by_home.get(&home).filter(|_| domain != answer.domain) {

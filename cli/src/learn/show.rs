@@ -91,8 +91,10 @@ fn format_occasion(weights: &v1::OccasionWeights) -> String {
     parts.sort_by(|a, b| b.1.total_cmp(a.1));
     let parts: Vec<_> = parts.iter().map(|(part, weight)| format!("{part} {weight:.2}")).collect();
     let powers = weights.powers.iter().filter(|(_, power)| **power >= 0.005);
-    let powers =
-        Vec::from_iter(powers.map(|(scale, power)| format!("; times {scale}^{power:.2}"))).concat();
+    let powers = powers
+        .map(|(scale, power)| format!("; times {scale}^{power:.2}"))
+        .collect::<Vec<_>>()
+        .concat();
     format!(
         "  {}: {}{powers}; stale items count {:.2}\n",
         weights.occasion,

@@ -173,7 +173,7 @@ impl DoctorReport {
 }
 
 fn describe_token(token: &VerifiedToken) -> String {
-    let scopes = Vec::from_iter(token.scopes.iter().map(|scope| scope.as_str())).join(" ");
+    let scopes = token.scopes.iter().map(|scope| scope.as_str()).collect::<Vec<_>>().join(" ");
     format!(
         "it names the user {:?} of {}: home {}, age {}, scopes [{scopes}]",
         token.user_subject().as_str(),

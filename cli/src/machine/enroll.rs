@@ -82,7 +82,8 @@ pub(super) async fn ask_issuer(
     let deadline = Instant::now() + WAIT_MAX;
     let mut told = Vec::new();
     loop {
-        let mut queue = VecDeque::from_iter(contacts.iter().map(|contact| (contact.clone(), true)));
+        let mut queue: VecDeque<_> =
+            contacts.iter().map(|contact| (contact.clone(), true)).collect();
         while let Some((contact, may_refer)) = queue.pop_front() {
             let address: HostAddress = contact.parse().map_err(OperationError::refused)?;
             let mut request = tonic::Request::new(join.clone());

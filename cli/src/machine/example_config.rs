@@ -37,11 +37,13 @@ impl<'a> SettingEntry<'a> {
                 .is_some_and(|all| all.iter().any(|it| it == name))
         };
         let properties = table.get("properties").and_then(Value::as_object).into_iter().flatten();
-        let mut all = Vec::from_iter(properties.map(|(name, schema)| Self {
-            name,
-            schema,
-            is_required: is_required(name) || schema.get("usual").is_some(),
-        }));
+        let mut all: Vec<_> = properties
+            .map(|(name, schema)| Self {
+                name,
+                schema,
+                is_required: is_required(name) || schema.get("usual").is_some(),
+            })
+            .collect();
         all.sort_by_key(|setting| (setting.as_table().is_some(), !setting.is_required));
         all
     }
@@ -126,7 +128,7 @@ mod tests {
         let lines = text
             .lines()
             .map(|line| line.strip_prefix("# ").filter(|line| is_wanted(line)).unwrap_or(line));
-        Vec::from_iter(lines).join("\n")
+        lines.into_iter().collect::<Vec<_>>().join("\n")
     }
 
     #[test]

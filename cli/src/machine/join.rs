@@ -296,10 +296,11 @@ impl Joiner {
     async fn write_config(&self, answer: &JoinAnswer) -> Result<(), OperationError> {
         let own = &self.identity;
         let invitation = &self.invitation;
-        let mut nodes =
-            Vec::from_iter(answer.nodes.iter().filter(|node| {
-                node.name != own.name.as_str() || node.domain != own.domain.as_str()
-            }));
+        let mut nodes: Vec<_> = answer
+            .nodes
+            .iter()
+            .filter(|node| node.name != own.name.as_str() || node.domain != own.domain.as_str())
+            .collect();
         nodes.sort_by_key(|node| node.domain != own.domain.as_str());
         let config = match own.role {
             ProcessRole::Node => self.layout.build_node_config(invitation, &nodes)?,

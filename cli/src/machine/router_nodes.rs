@@ -24,7 +24,7 @@ pub(super) fn replace_router_nodes(
     let mode = config.metadata().map_err(FileError::io("read", config))?.permissions();
     secret::replace(config, text.as_bytes())?;
     std::fs::set_permissions(config, mode).map_err(FileError::io("write", config))?;
-    let nodes = Vec::from_iter(nodes.iter().copied().filter_map(parse_node_address));
+    let nodes: Vec<_> = nodes.iter().copied().filter_map(parse_node_address).collect();
     Ok(NodesFile::from_identity_dir(&config.with_file_name(IDENTITY_DIR)).write_nodes(&nodes)?)
 }
 

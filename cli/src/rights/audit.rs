@@ -62,7 +62,7 @@ impl PeriodArgs {
         let encode = |(name, value): (&str, &Option<String>)| {
             Some(format!("{name}={}", utf8_percent_encode(value.as_ref()?, NON_ALPHANUMERIC)))
         };
-        format!("/v1/audit/{check}?{}", Vec::from_iter(pairs.filter_map(encode)).join("&"))
+        format!("/v1/audit/{check}?{}", pairs.filter_map(encode).collect::<Vec<_>>().join("&"))
     }
 
     async fn connect_auditors(&self) -> Result<Vec<ApiClient>, ClientError> {
@@ -132,7 +132,7 @@ impl PeriodArgs {
                 .retain(|(report, _)| !report.residents.is_empty() || !report.variants.is_empty());
         }
         if self.staff.json {
-            let reports = Vec::from_iter(domains.iter().map(|(report, _)| report));
+            let reports: Vec<_> = domains.iter().map(|(report, _)| report).collect();
             return Ok(write_json(out, json!({"domains": reports}))?);
         }
         let mut file = String::new();

@@ -161,9 +161,11 @@ impl ResidencyAudit {
                     && hit.what == "rows"
                     && person.is_some_and(|it| it.slices.contains(&found.domain))
             };
-            let new = Vec::from_iter(
-                found.hits.iter().filter(|hit| !is_lawful(hit) && !self.verdict.hits.contains(hit)),
-            );
+            let new: Vec<_> = found
+                .hits
+                .iter()
+                .filter(|hit| !is_lawful(hit) && !self.verdict.hits.contains(hit))
+                .collect();
             self.verdict.hits.extend(new.into_iter().cloned());
             self.verdict
                 .problems

@@ -77,7 +77,7 @@ mod tests {
     fn a_place_is_hosted_under_its_pack_s_name_if_its_law_allows_that() {
         let eu = find_domain(&"de".parse().unwrap()).unwrap();
         let find = |places: &str| {
-            let places = Vec::from_iter(places.split(',').map(|place| place.parse().unwrap()));
+            let places: Vec<_> = places.split(',').map(|place| place.parse().unwrap()).collect();
             find_hosted_packs(&eu, &places).map_err(|error| error.to_string())
         };
         assert!(find("UK,XX").unwrap_err().contains("no pack knows the place XX"));

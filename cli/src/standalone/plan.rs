@@ -68,7 +68,7 @@ fn choose_host(bind: IpAddr) -> String {
     }
     let name = read_host_name();
     let found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten();
-    let found = BTreeSet::from_iter(found.filter(SocketAddr::is_ipv4));
+    let found: BTreeSet<_> = found.filter(SocketAddr::is_ipv4).collect();
     let is_own = found.len() == 1 && found.iter().all(|address| UdpSocket::bind(address).is_ok());
     if is_own { name } else { Ipv4Addr::LOCALHOST.to_string() }
 }

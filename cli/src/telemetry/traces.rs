@@ -124,7 +124,7 @@ mod tests {
                     .in_scope(|| tracing::error!("alice"));
             },
         );
-        let spans = Vec::from_iter(exported.try_iter());
+        let spans: Vec<_> = exported.try_iter().collect();
         let text = format!("{spans:?}");
         assert!(
             spans.len() == 1 && text.contains("recommend") && !text.contains("alice"),

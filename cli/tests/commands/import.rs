@@ -61,9 +61,10 @@ async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<Strin
             };
             calls.push(call);
             calls.sort();
-            let left_out = Vec::from_iter(
-                (rows.len() == 2).then(|| json!({"reason": "too old", "count": 1, "lines": [2]})),
-            );
+            let left_out: Vec<_> = (rows.len() == 2)
+                .then(|| json!({"reason": "too old", "count": 1, "lines": [2]}))
+                .into_iter()
+                .collect();
             (status, Json(json!({"linked": 1, "left_out": left_out})))
         };
         app = app.route(&format!("/{domain}/v1/import/events"), post(events));
@@ -91,7 +92,7 @@ async fn a_call_that_times_out_is_repeated_smaller_and_parts_no_person() {
     let rows = ["ann,a,DE\n".repeat(70), "zoe,a,DE\n".repeat(60)].concat();
     let flags = format!("--router {address}/us --token eu");
     import_table(&format!("user,item,country\n{rows}"), &flags).await.unwrap();
-    let mut sizes = Vec::from_iter(calls.lock().iter().map(|call| call.matches(' ').count()));
+    let mut sizes: Vec<_> = calls.lock().iter().map(|call| call.matches(' ').count()).collect();
     sizes.sort_unstable();
     assert_eq!(sizes, [60, 60, 70, 70, 130], "each call times out once");
 }

@@ -273,7 +273,7 @@ pub(super) fn capitalize_name(name: &str) -> String {
         ("and" | "of", _) | (_, None) => word.to_owned(),
         (_, Some((first, rest))) => first.to_uppercase() + rest,
     };
-    Vec::from_iter(name.split(' ').map(capitalize)).join(" ")
+    name.split(' ').map(capitalize).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the country that a domain is named after, as a sentence has it: `Canada`, `the United States`. Any other
@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn each_country_has_one_usual_name() {
         for (_, code) in COUNTRY_CODES {
-            let names = Vec::from_iter(COUNTRY_CODES.iter().filter(|(_, own)| *own == code));
+            let names: Vec<_> = COUNTRY_CODES.iter().filter(|(_, own)| *own == code).collect();
             let is_usual = |name| USUAL_NAMES.split(',').any(|usual| usual == name);
             assert!(names.len() == 1 || names.iter().any(|(name, _)| is_usual(*name)), "{names:?}");
         }

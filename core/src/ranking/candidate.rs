@@ -60,7 +60,7 @@ impl CandidateTable {
     /// Creates the table of the rows that sources have found. Cheap sources score the rows that only others brought.
     /// Expensive ones give them their bound, until [`Self::replace_bounds`].
     pub(super) fn new(found: &[(RowId, SourceScore)], sources: &[&dyn CandidateSource]) -> Self {
-        let mut rows = Vec::from_iter(found.iter().map(|(row, _)| *row));
+        let mut rows: Vec<_> = found.iter().map(|(row, _)| *row).collect();
         rows.sort_unstable();
         rows.dedup();
         let column_count = sources.len() + 1;
@@ -116,7 +116,7 @@ impl CandidateTable {
     /// Returns a table of some of the rows.
     pub(super) fn select_rows(&self, mut rows: Vec<RowId>) -> Self {
         rows.sort_unstable();
-        let places = Vec::from_iter(rows.iter().map(|row| self.rows.binary_search(row).ok()));
+        let places: Vec<_> = rows.iter().map(|row| self.rows.binary_search(row).ok()).collect();
         let mut cells = Vec::with_capacity(self.source_names.len() * rows.len());
         for (_, column) in self.list_columns() {
             let selected = places.iter().map(|place| column.get((*place)?).copied());

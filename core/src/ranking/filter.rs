@@ -122,7 +122,7 @@ impl RowSet {
 
 impl FromIterator<RowId> for RowSet {
     fn from_iter<I: IntoIterator<Item = RowId>>(rows: I) -> Self {
-        let mut rows = Vec::from_iter(rows);
+        let mut rows: Vec<_> = rows.into_iter().collect();
         rows.sort_unstable();
         rows.dedup();
         Self(rows.into())

@@ -37,7 +37,7 @@ pub(super) fn list_later_pins(
 
 /// Ends a list that is too short to reach its later pins with them. Returns those that found room.
 pub(super) fn append_later_pins(pins: &[RowId], limit: usize, rows: &mut Vec<RowId>) -> Vec<RowId> {
-    let appended = Vec::from_iter(pins.iter().copied().take(limit.saturating_sub(rows.len())));
+    let appended: Vec<_> = pins.iter().copied().take(limit.saturating_sub(rows.len())).collect();
     rows.extend(&appended);
     appended
 }
@@ -85,12 +85,17 @@ fn admit_row(
             UnmetConstraint::Diversity { wanted, reached } => (None, wanted - reached),
             UnmetConstraint::Origin { place, wanted, reached } => (Some(place), wanted - reached),
         };
-        BTreeMap::from_iter(request.constraints.find_unmet(catalog, rows).into_iter().map(gap))
+        request
+            .constraints
+            .find_unmet(catalog, rows)
+            .into_iter()
+            .map(gap)
+            .collect::<BTreeMap<_, _>>()
     };
     let spare = rows.iter().rev().filter(|other| !is_placed(other)).map(Some);
     let spare = (rows.len() < request.limit).then_some(None).into_iter().chain(spare);
     let replace = |spare: Option<&RowId>| {
-        Vec::from_iter(rows.iter().filter(|other| Some(*other) != spare).copied().chain([row]))
+        rows.iter().filter(|other| Some(*other) != spare).copied().chain([row]).collect::<Vec<_>>()
     };
     let before = list_gaps(rows);
     let is_no_worse = |tried: &Vec<RowId>| {

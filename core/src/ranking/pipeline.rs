@@ -229,7 +229,7 @@ fn backfill_origin(
         let wanted = share.ceil_count(request.limit);
         let local = |row: RowId| is_row_from(catalog, row, place);
         let rows = candidates.iter().map(|(row, _)| *row);
-        let there = BTreeSet::from_iter(rows.filter(|row| local(*row))).len();
+        let there = rows.filter(|row| local(*row)).collect::<BTreeSet<_>>().len();
         // To find rare items, sources search much of the catalog. So don't ask if it has no more of them.
         if there < wanted.min(catalog.origin_rows_max(place)) {
             let _ = collect_candidates(
@@ -329,7 +329,7 @@ impl RankingContext<'_> {
         if ordering.is_empty() {
             return Vec::new();
         }
-        let chosen = BTreeSet::from_iter(rows.iter().copied());
+        let chosen: BTreeSet<_> = rows.iter().copied().collect();
         let before = self.rank_rows(scores);
         let is_chosen = |row| chosen.contains(&row);
         let mut found = FoundRows::new();

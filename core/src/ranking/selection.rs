@@ -33,7 +33,7 @@ pub(super) fn select_slate(
     let RankingRequest { limit, constraints, objectives, .. } = request;
     if scorer.can_score_batches() && !objectives.has_weights() && !objectives.has_creator_limit() {
         let best = select_by_score(*limit, &table, sources, scorer);
-        let rows = Vec::from_iter(best.slate.items.iter().map(|(row, _)| *row));
+        let rows: Vec<_> = best.slate.items.iter().map(|(row, _)| *row).collect();
         if constraints.find_unmet(catalog, &rows).is_empty() {
             return best;
         }

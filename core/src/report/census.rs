@@ -143,7 +143,10 @@ mod tests {
             let cells = (0..)
                 .zip([0..25, 30..40, 40..50, 50..51])
                 .map(|(day, people)| (day, (), CensusCell { k_min: Some(20), ..cell_of(people) }));
-            Vec::from_iter(release_cells(cells, &(0..=30), k_min).values().map(|cell| cell.count))
+            release_cells(cells, &(0..=30), k_min)
+                .values()
+                .map(|cell| cell.count)
+                .collect::<Vec<_>>()
         };
         assert_eq!([5, 20, 22, 30].map(release), [vec![25, 21], vec![25, 21], vec![25], vec![]]);
     }

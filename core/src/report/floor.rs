@@ -19,7 +19,9 @@ pub fn fold_small_cells<const NAMES: usize, const ARMS: usize>(
 ) -> (NamedCells<NAMES, ARMS>, Option<[Tally; ARMS]>) {
     let is_small = |arms: &[Tally; ARMS]| arms.iter().any(|arm| arm.people.count_people() < k_min);
     for kept in (0..NAMES).rev() {
-        for (mut names, arms) in Vec::from_iter(cells.extract_if(.., |_, arms| is_small(arms))) {
+        for (mut names, arms) in
+            cells.extract_if(.., |_, arms| is_small(arms)).into_iter().collect::<Vec<_>>()
+        {
             names.iter_mut().skip(kept).for_each(|name| OTHER.clone_into(name));
             let sums = cells.entry(names).or_insert_with(|| [(); ARMS].map(|()| Tally::default()));
             sums.iter_mut().zip(&arms).for_each(|(sum, arm)| sum.add_tally(arm));
@@ -49,7 +51,7 @@ mod tests {
         let lines = shown.iter().map(|([row, place], [tally])| {
             format!("{row} {place} {}", tally.sum_kind(TallyKind::List))
         });
-        (Vec::from_iter(lines).join(", "), rest.is_some())
+        (lines.into_iter().collect::<Vec<_>>().join(", "), rest.is_some())
     }
 
     #[test]

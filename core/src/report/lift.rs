@@ -110,7 +110,7 @@ mod tests {
             let clicks = 0.6 * rng.next_f64().powi(3);
             (rng.next_index(2), rng.next_index(BUCKETS), visits, clicks)
         };
-        let shoppers = Vec::from_iter((0..shoppers).map(|_| draw_shopper()));
+        let shoppers: Vec<_> = (0..shoppers).map(|_| draw_shopper()).collect();
         let pass_day = |_| {
             for &(arm, bucket, visits, clicks) in &shoppers {
                 let chance = if arm == 0 { clicks * (1.0 + lift) } else { clicks };

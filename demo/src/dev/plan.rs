@@ -179,7 +179,7 @@ pub(super) fn check_netns(netns_list: &[Netns]) -> Result<(), DevError> {
     if netns_list.is_empty() || (named == all && netns_list.len() == all.len()) {
         return Ok(());
     }
-    let all = Vec::from_iter(all).join(", ");
+    let all = all.into_iter().collect::<Vec<_>>().join(", ");
     Err(DevError::Config(format!("--place: give each of {all} one place, or none of them")))
 }
 

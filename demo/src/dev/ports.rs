@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn a_second_cluster_gets_no_port_of_a_node_that_is_down() {
         let [mut first, mut second] = [(); 2].map(|()| PortBlock::claim().unwrap());
-        let taken = Vec::from_iter((0..40).map(|_| first.take_address().unwrap()));
+        let taken: Vec<_> = (0..40).map(|_| first.take_address().unwrap()).collect();
         assert!(taken.iter().all(|address| LOOPBACK_PORTS.contains(&address.port())));
         assert!((0..40).all(|_| !taken.contains(&second.take_address().unwrap())));
     }

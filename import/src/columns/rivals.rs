@@ -142,7 +142,7 @@ impl ColumnMap {
             let is_free = !self.is_used(column) && !has_part(WEAK_PEOPLE, name);
             (is_free && table.sample_values(column).next().is_some()).then_some((rank, column))
         };
-        let mut rivals = Vec::from_iter(table.names.iter().enumerate().filter_map(rank));
+        let mut rivals: Vec<_> = table.names.iter().enumerate().filter_map(rank).collect();
         rivals.sort_unstable();
         rivals.into_iter().map(|(_, column)| column).collect()
     }

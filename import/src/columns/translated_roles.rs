@@ -18,7 +18,7 @@ impl ColumnMap {
             let english = translate_name(name, FileContent::Events).unwrap_or_default();
             ColumnName::new(&english, FileContent::Events)
         };
-        let names = Vec::from_iter(table.names.iter().map(read_name));
+        let names: Vec<_> = table.names.iter().map(read_name).collect();
         let had_quantity = self.has_role(Quantity);
         for (role, patterns) in EVENT_NAMES {
             let has_gap = !self.has_role(*role) || matches!(role, Status | Cancelled);

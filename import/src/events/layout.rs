@@ -202,9 +202,8 @@ fn settle_shop(
     if read.is_chosen(Shop) {
         return;
     }
-    let shops = BTreeSet::from_iter(
-        table.sample.iter().filter_map(|cells| columns.read_value(cells, Shop)),
-    );
+    let shops: BTreeSet<_> =
+        table.sample.iter().filter_map(|cells| columns.read_value(cells, Shop)).collect();
     let has_unnamed_shops = shops.len() > usize::from(options.shop.is_some());
     if has_unnamed_shops && columns.has_role(Order) {
         let name = columns.name_of(table, Shop);

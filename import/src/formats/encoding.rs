@@ -27,9 +27,9 @@ pub(super) fn check_encoding(
         return Ok(());
     }
     let restore_bytes = |line: &TextLine| {
-        Vec::from_iter(WINDOWS_1252.encode(&line.text).0.iter().copied().take(LINE_BYTES_MAX))
+        WINDOWS_1252.encode(&line.text).0.iter().copied().take(LINE_BYTES_MAX).collect::<Vec<_>>()
     };
-    let lines = Vec::from_iter(head.iter().map(restore_bytes));
+    let lines: Vec<_> = head.iter().map(restore_bytes).collect();
     let count_known = |encoding: &'static Encoding| {
         let counts = lines.iter().take(HEADER_LINES).map(|line| {
             let text = encoding.decode_without_bom_handling(line).0;

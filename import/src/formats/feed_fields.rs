@@ -112,7 +112,7 @@ impl FeedCategories {
     pub(super) fn complete_offer(&self, offer: &mut NestedValue) {
         let Some(id) = read_field(offer, "categoryid") else { return };
         let levels = std::iter::successors(self.0.get(id), |own| self.0.get(&own.parent));
-        let mut path = Vec::from_iter(levels.take(DEPTH_MAX).map(|own| own.name.as_str()));
+        let mut path: Vec<_> = levels.take(DEPTH_MAX).map(|own| own.name.as_str()).collect();
         path.reverse();
         let mut added = vec![("category", path.join(" > "))];
         added.extend(read_field(offer, "count").map(|count| ("stock", count.to_owned())));
@@ -120,7 +120,7 @@ impl FeedCategories {
             let parts = ["typeprefix", "vendor", "model"]
                 .into_iter()
                 .filter_map(|part| read_field(offer, part));
-            added.push(("name", Vec::from_iter(parts).join(" ")));
+            added.push(("name", parts.into_iter().collect::<Vec<_>>().join(" ")));
         }
         if let NestedValue::Object(fields) = offer {
             added.retain(|(_, text)| !text.is_empty());

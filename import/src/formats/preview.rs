@@ -70,7 +70,7 @@ impl FilePreview {
 
 fn format_row(line: &str, reason: &str, cells: Option<&StringRecord>) -> String {
     let cells = [line, reason].into_iter().chain(cells.into_iter().flatten());
-    Vec::from_iter(cells.map(quote_cell)).join(",") + "\n"
+    cells.map(quote_cell).collect::<Vec<_>>().join(",") + "\n"
 }
 
 /// Quotes a cell, and puts `'` before each formula. A spreadsheet in another language also begins a cell after `;`.

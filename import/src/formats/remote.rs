@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn the_limit_of_an_upload_holds_for_its_unpacked_bytes() {
-        let text = String::from_iter((0..500).map(|number| format!("p{number},i{number}\n")));
+        let text: String = (0..500).map(|number| format!("p{number},i{number}\n")).collect();
         let workbook = include_bytes!("../../tests/files/orders.xlsx").to_vec();
         for bytes in [zstd::encode_all(text.as_bytes(), 1).unwrap(), workbook] {
             let open_file = |unpacked_bytes_max| {

@@ -95,8 +95,8 @@ impl ItemLayout {
             let id = id.to_owned();
             return Ok(RowFacts { number, id, parent, is_variant: true, ..RowFacts::default() });
         }
-        let mut skus =
-            Vec::from_iter(self.read_values(cells, Sku).filter_map(unwrap_id).map(str::to_owned));
+        let mut skus: Vec<_> =
+            self.read_values(cells, Sku).filter_map(unwrap_id).map(str::to_owned).collect();
         // Below a row type, variants are numbered apart from products.
         match (group, &parent) {
             (Some(_), _) => skus.insert(0, id.to_owned()),
@@ -207,7 +207,7 @@ impl ItemLayout {
             .read_values(cells, Tags)
             .flat_map(|cell| cell.split([',', ';', '|']))
             .map(to_plain_text);
-        let tags = Vec::from_iter(tags.filter(|tag| !tag.is_empty()));
+        let tags: Vec<_> = tags.filter(|tag| !tag.is_empty()).collect();
         let has_brands =
             has_word(BRAND_NAMES, &translate_item_name(self.columns.name_of(&self.table, Creator)));
         let known = [
@@ -217,8 +217,8 @@ impl ItemLayout {
             (ProductType, text(ProductType).map(ItemValue::Text)),
         ];
         let known = known.into_iter().filter(|(role, _)| self.columns.has_role(*role));
-        let mut attributes =
-            BTreeMap::from_iter(known.map(|(role, value)| (role.as_str().to_owned(), value)));
+        let mut attributes: BTreeMap<_, _> =
+            known.map(|(role, value)| (role.as_str().to_owned(), value)).collect();
         attributes
             .extend(has_brands.then(|| ("brand".to_owned(), text(Creator).map(ItemValue::Text))));
         for (column, (name, cell)) in

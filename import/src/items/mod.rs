@@ -185,7 +185,7 @@ impl ItemFile {
     pub fn interpretation(&self) -> Interpretation {
         let ItemLayout { table, columns, options, .. } = &self.layout;
         let options = options.iter().flat_map(OptionColumns::list_columns);
-        let options = Vec::from_iter(options.map(|column| table.column_name(column)));
+        let options: Vec<_> = options.map(|column| table.column_name(column)).collect();
         columns.to_interpretation(table, self.notes.clone(), |name| {
             name.starts_with(fields::ATTRIBUTE_PREFIX) || options.contains(&name)
         })

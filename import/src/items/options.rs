@@ -22,7 +22,7 @@ pub(super) enum OptionColumns {
 }
 
 pub(super) fn find_option_columns(table: &Table) -> Vec<OptionColumns> {
-    let names = Vec::from_iter(table.names.iter().map(translate_item_name));
+    let names: Vec<_> = table.names.iter().map(translate_item_name).collect();
     let locate = |wanted: &str| names.iter().position(|name| name == wanted);
     let find = |(value, own): (usize, &String)| match own.as_str() {
         "options" => Some(OptionColumns::Labeled(value)),

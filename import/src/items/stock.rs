@@ -153,7 +153,7 @@ impl ItemLayout {
         if is_unlimited || (is_untracked && (is_offer || by_count.is_some())) {
             by_count = Some(true);
         }
-        let mut verdicts = Vec::from_iter(by_count);
+        let mut verdicts: Vec<_> = by_count.into_iter().collect();
         for (text, name) in self.read_named_values(cells, Available) {
             if self.stock.is_verdict(name) {
                 verdicts.push(parse_availability(text).ok_or_else(|| describe_problem(name))?);

@@ -190,7 +190,7 @@ impl ProductGroups {
             (&mut group.limits.barred_in, row.limits.barred_in),
             (&mut group.limits.sensitive, row.limits.sensitive),
         ] {
-            let new = Vec::from_iter(own.into_iter().filter(|text| !all.contains(text)));
+            let new: Vec<_> = own.into_iter().filter(|text| !all.contains(text)).collect();
             all.extend(new);
         }
         if row.offer != Offer::default() && !is_repeated {
@@ -217,7 +217,7 @@ impl ProductGroups {
                 None => {}
             }
             let parent = Some(parent.to_owned());
-            let skus = Vec::from_iter(offer.sku.clone());
+            let skus: Vec<_> = offer.sku.clone().into_iter().collect();
             rows.push(RowFacts { parent, skus, offer, ..RowFacts::default() });
         }
         for row in rows {

@@ -63,7 +63,7 @@ fn a_feed_that_never_ends_is_given_up() {
 
 #[test]
 fn a_cut_line_gives_no_price() {
-    let rows = String::from_iter((10..22).map(|id| format!("p{id},Lamp,120.50\n")));
+    let rows: String = (10..22).map(|id| format!("p{id},Lamp,120.50\n")).collect();
     let whole = format!("id,title,price\n{rows}");
     for is_feed in [true, false] {
         let options = ReadOptions { is_feed, ..ReadOptions::default() };

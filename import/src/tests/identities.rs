@@ -8,7 +8,7 @@ fn read_rows(file: &str, flags: &str) -> Vec<EventRow> {
 
 fn show_orders(file: &str, flags: &str) -> String {
     let orders = read_rows(file, flags).into_iter().map(|row| row.order.unwrap_or_default());
-    Vec::from_iter(orders).join(" ")
+    orders.into_iter().collect::<Vec<_>>().join(" ")
 }
 
 fn show_notes(file: &str, options: EventOptions) -> String {
@@ -100,7 +100,7 @@ fn addresses_in_other_capitals_are_joined_on_request() {
     let joined = EventOptions { lowers_addresses: true, ..EventOptions::default() };
     assert!(!show_notes(file, joined).contains("--lowercase-emails"));
     let list_people =
-        |flags| Vec::from_iter(read_rows(file, flags).into_iter().map(|row| row.person));
+        |flags| read_rows(file, flags).into_iter().map(|row| row.person).collect::<Vec<_>>();
     assert_eq!(list_people(""), ["Buyer@Shop.example", "buyer@shop.example", "Ab"]);
     assert_eq!(list_people("lowercase:yes"), ["buyer@shop.example", "buyer@shop.example", "Ab"]);
 }
@@ -147,7 +147,7 @@ fn private_and_skipped_plays_are_left_out() {
         ("order,user,item,private\n1,a,p,yes", "", "a p purchase"),
     ]);
     let titles = read_rows(&file, "").into_iter().filter_map(|row| row.title);
-    assert_eq!(Vec::from_iter(titles), ["Song", "Talk"]);
+    assert_eq!(titles.into_iter().collect::<Vec<_>>(), ["Song", "Talk"]);
 }
 
 #[test]

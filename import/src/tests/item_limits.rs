@@ -3,8 +3,10 @@
 use super::*;
 
 fn list_notes(file: &str, choice: &str) -> String {
-    let options =
-        ReadOptions { columns: Vec::from_iter(choice.parse().ok()), ..ReadOptions::default() };
+    let options = ReadOptions {
+        columns: choice.parse().ok().into_iter().collect(),
+        ..ReadOptions::default()
+    };
     with_file(file, |path| ItemFile::open(path, &options)).unwrap().interpretation().notes.concat()
 }
 
@@ -52,7 +54,7 @@ fn the_import_asks_about_a_limit_that_it_does_not_understand() {
 
 #[test]
 fn a_limit_hides_neither_behind_many_columns_nor_below_many_rows() {
-    let names = String::from_iter((0..40).map(|number| format!("extra{number},")));
+    let names: String = (0..40).map(|number| format!("extra{number},")).collect();
     let wide = format!("id,title,stock,{names}outlet_stock\na,Mug,1,{}0", ",".repeat(40));
     assert!(list_notes(&wide, "").contains("not read as one: outlet_stock"));
     let long = format!("id,title,legal_age\n{}b,Gin,18", "a,Mug,\n".repeat(1001));

@@ -17,10 +17,10 @@ fn woocommerces_export_reads_alike_in_each_language() {
     let mut headers = include_str!("../../tests/files/wc-headers.txt").lines();
     let english = read_export(headers.next().unwrap());
     assert_eq!(
-        Vec::from_iter(english.iter().map(show_item)),
+        english.iter().map(show_item).collect::<Vec<_>>(),
         ["1 Tee [Tops|Sale]", "4 Cap [] off", "5 Bag [] off"]
     );
-    let different = Vec::from_iter(headers.filter(|header| read_export(*header) != english));
+    let different: Vec<_> = headers.filter(|header| read_export(*header) != english).collect();
     assert!(different.is_empty(), "{different:#?}");
 }
 

@@ -36,7 +36,7 @@ fn a_yml_feed_keeps_its_age_limits_categories_and_currency() {
         "night Film [Films]; baby Ducks [Films|Cartoons] off; teen Race []"
     );
     let (items, _) = with_file(feed, read_items).unwrap();
-    assert_eq!(Vec::from_iter(items.iter().map(|item| item.min_age)), [18, 1, 16]);
+    assert_eq!(items.iter().map(|item| item.min_age).collect::<Vec<_>>(), [18, 1, 16]);
     assert_eq!(show_offer(&items[0]), "night [] {currency:EUR,price:9.0}");
     assert_eq!(show_offer(&items[2]), "teen [] {color:[Red]}");
 }
@@ -86,7 +86,7 @@ fn a_shopify_product_without_a_time_of_publication_is_hidden() {
         )
     };
     let list_available = |file: String| {
-        Vec::from_iter(with_file(file, read_items).unwrap().0.iter().map(|item| item.available))
+        with_file(file, read_items).unwrap().0.iter().map(|item| item.available).collect::<Vec<_>>()
     };
     let shown = product(1, r#""2020-01-01T00:00:00Z""#);
     let hidden = product(2, "null");

@@ -20,21 +20,26 @@ pub(super) fn show_offer(row: &ItemRow) -> String {
     {
         list.sort_by_key(ToString::to_string);
     }
-    format!("{}{} [{}] {attributes}", mark(row.available), row.item, Vec::from_iter(skus).join(" "))
-        .replace('"', "")
+    format!(
+        "{}{} [{}] {attributes}",
+        mark(row.available),
+        row.item,
+        skus.into_iter().collect::<Vec<_>>().join(" ")
+    )
+    .replace('"', "")
 }
 
 /// Checks the items of a table, with its rows in each rotation, forwards and backwards.
 #[track_caller]
 fn check_catalog(file: &str, expected: &[&str]) {
     let (header, rows) = file.split_once('\n').unwrap();
-    let mut rows = Vec::from_iter(rows.lines().map(str::trim_start));
+    let mut rows: Vec<_> = rows.lines().map(str::trim_start).collect();
     let mut expected = expected.to_vec();
     expected.sort_unstable();
     for _ in 0..2 {
         for _ in 0..rows.len() {
             let (items, summary) = read_catalog(&format!("{header}\n{}", rows.join("\n"))).unwrap();
-            let mut shown = Vec::from_iter(items.iter().map(show_offer));
+            let mut shown: Vec<_> = items.iter().map(show_offer).collect();
             shown.sort_unstable();
             assert_eq!(shown, expected, "{rows:#?}");
             assert_eq!(summary.reported.list_lines(), [], "{rows:#?}");

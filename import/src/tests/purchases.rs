@@ -8,11 +8,15 @@ fn show_amounts(file: &str, flags: &str) -> (String, Vec<String>) {
     let show = |row: &EventRow| {
         let all = serde_json::json!(row);
         let parts = ["item", "quantity", "price", "currency"].map(|name| all.get(name));
-        Vec::from_iter(parts.into_iter().flatten().map(ToString::to_string))
+        parts
+            .into_iter()
+            .flatten()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
             .join(" ")
             .replace('"', "")
     };
-    (Vec::from_iter(rows.iter().map(show)).join("; "), summary.notes)
+    (rows.iter().map(show).collect::<Vec<_>>().join("; "), summary.notes)
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub(crate) fn parse_age_limit(text: &str) -> Option<u32> {
         return (number >= 0.0 && number.fract() == 0.0).then_some(number as u32);
     }
     find_label(text).or_else(|| {
-        let text = String::from_iter(text.chars().map(narrow_char)).to_lowercase();
+        let text = text.chars().map(narrow_char).collect::<String>().to_lowercase();
         let digits = text.split(|c: char| !c.is_ascii_digit()).find(|part| !part.is_empty())?;
         let number: u32 = digits.parse().ok()?;
         let (_, unit) = text.split_once(digits)?;

@@ -33,7 +33,7 @@ pub(crate) const WHOLE_CURRENCIES: &str = "CLP COP HUF IDR ISK JPY KRW PYG UGX V
 
 /// Returns the code of `eur`, `EUR` or `€`.
 pub fn parse_currency(text: &str) -> Option<&'static str> {
-    let text = String::from_iter(text.trim().chars().map(narrow_char)).to_uppercase();
+    let text = text.trim().chars().map(narrow_char).collect::<String>().to_uppercase();
     let by_sign = SIGNS.iter().find(|(sign, _)| *sign == text).map(|(_, code)| *code);
     by_sign.or_else(|| CODES.split(' ').find(|code| *code == text))
 }

@@ -29,7 +29,7 @@ impl FeeDetector {
     /// Returns whether the title names only a fee. For a code such as `POST` among numbers, one word is enough, or no title.
     pub fn is_fee(self, id: &str, title: Option<&str>) -> bool {
         let words = title.unwrap_or(id).split(|letter: char| !letter.is_alphanumeric());
-        let words = Vec::from_iter(words.filter(|word| !word.is_empty()).map(fold_text));
+        let words: Vec<_> = words.filter(|word| !word.is_empty()).map(fold_text).collect();
         let has_any = |list: &str| words.iter().any(|word| has_word(list, word));
         let is_code = !id.starts_with(char::is_numeric) && id.matches(char::is_numeric).count() < 2;
         if self.has_numbered_products && is_code {

@@ -41,8 +41,8 @@ impl ListsArgs {
         let users = self.make_users();
         let items = self.items as usize;
         let floor = SupportFloor::default();
-        let histories =
-            Vec::from_iter(users.iter().map(|(items, times)| TimedHistory { items, times }));
+        let histories: Vec<_> =
+            users.iter().map(|(items, times)| TimedHistory { items, times }).collect();
         let began = Instant::now();
         let now = UnixMillis(SPAN_MS);
         let mut lists = DomainLists::build(items, &histories, floor)?;
@@ -70,10 +70,10 @@ impl ListsArgs {
             |own: &TimedHistory<'_>| own.events().map(|(item, at)| Purchase { at, item }).collect();
         let uncounted = OrderCounts { pairs: Vec::new(), item_users: vec![0; self.items as usize] };
         lists.with_orders(&DomainOrders {
-            items: &Vec::from_iter((0..self.items).map(to_item)),
+            items: &(0..self.items).map(to_item).collect::<Vec<_>>(),
             by_item: &uncounted,
             by_kind: &uncounted,
-            customers: &Vec::from_iter(histories.iter().map(to_order)),
+            customers: &histories.iter().map(to_order).collect::<Vec<_>>(),
         })
     }
 

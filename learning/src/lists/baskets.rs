@@ -51,7 +51,7 @@ impl PairMatrix {
             let heaviest = row.iter().map(|partner| partner.weight).reduce(f32::max);
             heaviest.map_or(0.0, |heaviest| heaviest.max(*own))
         };
-        let diagonal = Vec::from_iter(rows.iter().zip(&supported.item_weights).map(weigh_item));
+        let diagonal: Vec<_> = rows.iter().zip(&supported.item_weights).map(weigh_item).collect();
         let paired_count = rows.iter().filter(|row| !row.is_empty()).count().max(1);
         let mean_weight = diagonal.iter().sum::<f32>() / paired_count as f32;
         Self { rows, diagonal, mean_weight }

@@ -95,8 +95,8 @@ impl DomainLists {
         let to_kind = |line: &Purchase| {
             Some(Purchase { item: items.get(line.item as usize)?.kind?, ..*line })
         };
-        let kinds =
-            Vec::from_iter(customers.iter().map(|own| own.iter().filter_map(to_kind).collect()));
+        let kinds: Vec<_> =
+            customers.iter().map(|own| own.iter().filter_map(to_kind).collect()).collect();
         let rough = RoughCounts::build(items, &by_kind.find_supported(&kinds, floor), floor);
         let sales = DomainSales::build(by_item, customers, &rough, floor);
         let pairs = PairMatrix::from_pairs(items.len(), &by_item.find_supported(customers, floor));
@@ -131,7 +131,7 @@ impl DomainLists {
                     other.users >= pair_min
                         || !(items.contains(&item) || items.contains(&other.item))
                 });
-                kept.push_list(&Vec::from_iter(entries));
+                kept.push_list(&entries.into_iter().collect::<Vec<_>>());
             }
             *lists = kept;
         }

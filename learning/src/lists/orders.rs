@@ -137,7 +137,7 @@ fn list_linked_orders(
             let by_age = LASTING_SHARE + (1.0 - LASTING_SHARE) * faded;
             let weight = by_age * weigh_order_size(order.len());
             for part in order.chunks(PART_LINES_MAX) {
-                let mut items = Vec::from_iter(part.iter().map(|line| line.item));
+                let mut items: Vec<_> = part.iter().map(|line| line.item).collect();
                 items.sort_unstable();
                 orders.push(LinkedOrder { customer, items, weight });
             }

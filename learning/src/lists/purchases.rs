@@ -41,7 +41,7 @@ pub fn fade_purchase(at: UnixMillis, now: UnixMillis, half_life_days: f32) -> f3
 pub(super) fn count_buyers(count: usize, customers: &[Vec<Purchase>]) -> Vec<u32> {
     let mut buyers = vec![0; count];
     for purchases in customers {
-        let mut items = Vec::from_iter(purchases.iter().map(|line| line.item as usize));
+        let mut items: Vec<_> = purchases.iter().map(|line| line.item as usize).collect();
         items.sort_unstable();
         items.dedup();
         for item in items {

@@ -82,7 +82,7 @@ impl RoughCounts {
         kind_pairs: ItemNeighbors,
     ) -> Self {
         let mut counts = Self { item_users, kinds, kind_pairs, ..Self::default() };
-        let mut ranked = Vec::from_iter(0..counts.item_users.len() as u32);
+        let mut ranked: Vec<_> = (0..counts.item_users.len() as u32).collect();
         ranked.sort_by_key(|item| Reverse(counts.count_users(*item)));
         let mut members = vec![Vec::new(); counts.kind_pairs.item_count()];
         for &item in &ranked {

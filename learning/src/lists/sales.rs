@@ -77,8 +77,8 @@ impl DomainSales {
         floor: SupportFloor,
     ) -> Self {
         let buyers = count_buyers(counted.item_users.len(), customers).into_iter();
-        let mut items =
-            Vec::from_iter(buyers.map(|buyers| ItemSales { buyers, ..ItemSales::default() }));
+        let mut items: Vec<_> =
+            buyers.map(|buyers| ItemSales { buyers, ..ItemSales::default() }).collect();
         for pair in &counted.pairs {
             let [item, other] = pair.items;
             if let Some(own) = items.get_mut(item as usize)
@@ -119,8 +119,8 @@ impl DomainSales {
     /// Indexes what [`DomainSales::items`] has returned.
     pub fn from_items(items: Vec<ItemSales>) -> Self {
         let recent_of = |item: &u32| items.get(*item as usize).map_or(0.0, |own| own.recent);
-        let mut best_sellers =
-            Vec::from_iter((0..items.len() as u32).filter(|item| recent_of(item) > 0.0));
+        let mut best_sellers: Vec<_> =
+            (0..items.len() as u32).filter(|item| recent_of(item) > 0.0).collect();
         best_sellers.sort_unstable_by(|a, b| recent_of(b).total_cmp(&recent_of(a)).then(a.cmp(b)));
         let Some(recent_max) = best_sellers.first().map(recent_of) else { return Self::default() };
         let shop_momentum = items.iter().map(|own| own.recent).sum::<f32>()

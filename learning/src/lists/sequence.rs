@@ -73,7 +73,7 @@ pub(super) fn build_lists(
         .map(|steps| options.each_ref().map(|by| by.weigh_distance(steps)))
         .collect();
     let by_item = options.each_ref().map(|by| {
-        Vec::from_iter(user_counts.iter().map(|count| (*count as f32).powf(-by.item_exponent)))
+        user_counts.iter().map(|count| (*count as f32).powf(-by.item_exponent)).collect::<Vec<_>>()
     });
     let mut sums = PairSums::new(user_counts.len());
     let mut all = <[ItemNeighbors; 2]>::default();

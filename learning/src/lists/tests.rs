@@ -94,12 +94,11 @@ fn this_hour_s_item_rises_above_yesterday_s_and_last_week_s_not_at_all() {
         .map(|(count, item, hours)| users(count, &[item], now.0 - hours * HOUR_MS));
     let timeline = EventTimeline::new(ITEMS, &histories(&taken), Vec::new(), 5);
     let rising = |moment, daily: &[DailyCount]| {
-        Vec::from_iter(
-            timeline
-                .trends_at(moment, moment, daily)
-                .list_rising(|trend| trend.users >= 20)
-                .map(|(item, _)| item),
-        )
+        timeline
+            .trends_at(moment, moment, daily)
+            .list_rising(|trend| trend.users >= 20)
+            .map(|(item, _)| item)
+            .collect::<Vec<_>>()
     };
     assert_eq!(rising(now, &[]), [2, 1]);
     assert_eq!(rising(now.plus_ms(-6 * DAY_MS), &[]), [0]);
@@ -114,7 +113,7 @@ fn above_the_floor_each_linked_user_counts_for_a_trend() {
     let now = UnixMillis(0);
     let trends =
         EventTimeline::new(ITEMS, &histories(&taken), Vec::new(), 5).trends_at(now, now, &[]);
-    assert_eq!(Vec::from_iter(trends.list_rising(|_| true).map(|(item, _)| item)), [1, 0]);
+    assert_eq!(trends.list_rising(|_| true).map(|(item, _)| item).collect::<Vec<_>>(), [1, 0]);
 }
 
 #[test]
@@ -123,7 +122,7 @@ fn an_item_is_new_by_its_date_unless_enough_users_took_it_before() {
     let taken = [users(5, &[1], 0), users(4, &[2], 0)];
     let dates = vec![(now.plus_ms(-DAY_MS), 0), (now, 1), (now, 2), (now.plus_ms(DAY_MS), 3)];
     let trends = EventTimeline::new(ITEMS, &histories(&taken), dates, 5).trends_at(now, now, &[]);
-    assert_eq!(Vec::from_iter(trends.list_new()), [(2, 1.0), (0, 0.5)]);
+    assert_eq!(trends.list_new().collect::<Vec<_>>(), [(2, 1.0), (0, 0.5)]);
 }
 
 #[test]
@@ -144,7 +143,7 @@ proptest! {
         let to_user = |items: Vec<u32>| users(1, &items, 0).remove(0);
         let without: Vec<_> = common.iter().map(|items| to_user(items.iter().copied().collect())).collect();
         let mixed = common.iter().enumerate().map(|(user, items)| {
-            let mut items = Vec::from_iter(items.iter().copied());
+            let mut items: Vec<_> = items.iter().copied().collect();
             items.splice(1..1, rare.get(user).into_iter().flatten().copied());
             to_user(items)
         });

@@ -59,7 +59,7 @@ pub fn build_neighbors<const N: usize>(
         weights.push(options.map(|by| users.user_weight(user) * weigh(by)));
     }
     let norms = options.map(|by| {
-        Vec::from_iter(counts.iter().map(|count| (*count as f32).powf(by.item_exponent)))
+        counts.iter().map(|count| (*count as f32).powf(by.item_exponent)).collect::<Vec<_>>()
     });
     let mut sums = PairSums::new(users.item_count());
     let mut all = options.map(|_| ItemNeighbors::default());

@@ -100,7 +100,7 @@ impl NeighborScores {
         taken: impl IntoIterator<Item = (u32, f32)>,
         users_min: u32,
     ) -> Self {
-        Self::sum_weighted_lists(neighbors, &Vec::from_iter(taken), users_min)
+        Self::sum_weighted_lists(neighbors, &taken.into_iter().collect::<Vec<_>>(), users_min)
     }
 
     fn sum_weighted_lists(neighbors: &ItemNeighbors, taken: &[(u32, f32)], users_min: u32) -> Self {
@@ -209,7 +209,7 @@ mod tests {
             scores
         });
         let read = |scores: &NeighborScores| {
-            Vec::from_iter((0..4100).map(|it| (scores.score(it), scores.explanation_item(it))))
+            (0..4100).map(|it| (scores.score(it), scores.explanation_item(it))).collect::<Vec<_>>()
         };
         assert!(read(&small) == read(&growing) && read(&small) == read(&large));
         assert!(large.count_bytes() < 200_000 && !growing.is_hashed());

@@ -44,7 +44,7 @@ impl TextIndex {
         let mut seeds = seeds.into_iter().peekable();
         let seed = seeds.peek().map(|(seed, _)| *seed);
         let features = self.score_history(seeds, wanted, &shown);
-        let mut found = Vec::from_iter(features.top_items().iter().map(|(item, _)| *item));
+        let mut found: Vec<_> = features.top_items().iter().map(|(item, _)| *item).collect();
         if let Some(seed) = seed {
             found.extend(self.search_titles(seed, wanted.max(CANDIDATES_MIN), &shown));
         }
@@ -80,7 +80,7 @@ impl TextIndex {
     fn search_titles(&self, seed: u32, wanted: usize, shown: impl Fn(u32) -> bool) -> Vec<u32> {
         let titles = &self.titles;
         let parts = list_parts(titles.title_of(seed));
-        let mut lists = Vec::from_iter(parts.into_iter().map(|part| titles.items_of(part)));
+        let mut lists: Vec<_> = parts.into_iter().map(|part| titles.items_of(part)).collect();
         lists.sort_by_key(|items| items.len());
         let mut sums = NeighborScores::new(self.items.len());
         let mut read_count = 0;
@@ -141,7 +141,8 @@ impl<'a> TitleScores<'a> {
     fn new(titles: &'a TitleIndex, seed: u32, candidates: &[u32]) -> Option<Self> {
         let own = PartWeights::new(titles, [(seed, 1.0)]);
         let others = candidates.iter().filter(|item| **item != seed);
-        let related = Vec::from_iter(others.filter_map(|item| Some((*item, own.measure(*item)?))));
+        let related: Vec<_> =
+            others.filter_map(|item| Some((*item, own.measure(*item)?))).collect();
         let nearest = select_best(related.clone(), FEEDBACK_TITLES);
         let &(_, own_unit) = nearest.first()?;
         let total: f32 = nearest.iter().map(|(_, similarity)| similarity).sum();
@@ -149,7 +150,7 @@ impl<'a> TitleScores<'a> {
         let widened = PartWeights::new(titles, lenders.chain([(seed, 1.0)]));
         let widen =
             |(item, own)| Some((item, TitleSimilarity { own, widened: widened.measure(item)? }));
-        let related = Vec::from_iter(related.into_iter().filter_map(widen));
+        let related: Vec<_> = related.into_iter().filter_map(widen).collect();
         let widened_unit =
             related.iter().map(|(_, similarity)| similarity.widened).reduce(f32::max)?;
         let score_max = (own_unit / own.measure(seed)? / SIMILARITY_SHARE_MIN).min(1.0);
@@ -197,7 +198,7 @@ impl<'a> PartWeights<'a> {
             let sum: f32 = run.iter().map(|(_, share)| share).sum();
             (item_count > 1).then(|| (part, sum * titles.rarity(item_count)))
         };
-        let weights = Vec::from_iter(shares.chunk_by(|a, b| a.0 == b.0).filter_map(weigh));
+        let weights: Vec<_> = shares.chunk_by(|a, b| a.0 == b.0).filter_map(weigh).collect();
         let mut place = 0;
         let starts = std::array::from_fn(|bucket| {
             while weights.get(place).is_some_and(|(part, _)| usize::from(part.to_bucket()) < bucket)

@@ -103,7 +103,7 @@ impl ItemFeatures {
         {
             list_terms(&fold_text(&label)).for_each(|word| add(Kind::LabelWord, word));
         }
-        let tags = Vec::from_iter(list_texts(TAGS)).join(" ");
+        let tags = list_texts(TAGS).collect::<Vec<_>>().join(" ");
         let mut seen = HashSet::new();
         let folded = fold_text(&tags) + &fold_text(&item.description);
         let words = list_terms(&folded);

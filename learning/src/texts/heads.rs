@@ -26,14 +26,11 @@ impl HeadCounts {
 /// Returns the words whose counts a change of an item can move, as head words.
 pub(super) fn list_changed_words(old: &ItemFeatures, new: &ItemFeatures) -> Vec<TextFeature> {
     use FeatureKind::{HeadWord, ShortTitleWord, TitleWord};
-    let mut words = Vec::from_iter(
-        (old.features.iter().chain(&new.features))
-            .filter(|word| {
-                word.is_of(HeadWord) || word.is_of(TitleWord) || word.is_of(ShortTitleWord)
-            })
-            .filter(|word| old.has(**word) != new.has(**word))
-            .map(|word| word.with_kind(HeadWord)),
-    );
+    let mut words: Vec<_> = (old.features.iter().chain(&new.features))
+        .filter(|word| word.is_of(HeadWord) || word.is_of(TitleWord) || word.is_of(ShortTitleWord))
+        .filter(|word| old.has(**word) != new.has(**word))
+        .map(|word| word.with_kind(HeadWord))
+        .collect();
     words.sort_unstable();
     words.dedup();
     words

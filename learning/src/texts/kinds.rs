@@ -74,7 +74,7 @@ impl TextIndex {
             let shared = own.iter().filter(|own| own.is_of(kind) && self.items_of(**own).len() > 1);
             let shared =
                 shared.filter(|own| kind != FeatureKind::HeadWord || self.is_kind_name(**own));
-            let rarities = Vec::from_iter(shared.map(|own| (*own, self.rarity(*own))));
+            let rarities: Vec<_> = shared.map(|own| (*own, self.rarity(*own))).collect();
             shares.extend(scale_to_sum(rarities, weight));
         }
         scale_to_sum(shares, 1.0)

@@ -231,7 +231,7 @@ mod tests {
         let index = outdoor_shop(|_| "camping".to_owned());
         let find = |query| {
             let found = index.score_query(query, |_| true, |_| true).top_items(5, |_| true);
-            Vec::from_iter(found.into_iter().map(|(item, _)| item))
+            found.into_iter().map(|(item, _)| item).collect::<Vec<_>>()
         };
         assert_eq!((find("light TENTS")[0], find("gas"), find("kayak")), (4, vec![3], vec![]));
     }
@@ -258,9 +258,9 @@ mod tests {
         let without_masks = TextIndex { masks: FeatureMasks::default(), ..index.clone() };
         let [masked, plain] = [index, without_masks].map(|index| {
             let scores = index.score_history([(1, 1.0), (3, 0.5)], 10, |_| true);
-            Vec::from_iter(
-                (0..1801).map(|item| (scores.score(item), scores.explanation_item(item))),
-            )
+            (0..1801)
+                .map(|item| (scores.score(item), scores.explanation_item(item)))
+                .collect::<Vec<_>>()
         });
         assert!(masked == plain && masked[1].0 > 0.0);
     }

@@ -31,7 +31,7 @@ impl TextIndex {
 
     /// Returns the first step of [`Self::score_history`], which no filter changes.
     pub fn sum_history(&self, taken: impl IntoIterator<Item = (u32, f32)>) -> TextSums {
-        self.sum_items(&Vec::from_iter(taken.into_iter().take(HISTORY_ITEMS_MAX)))
+        self.sum_items(&taken.into_iter().take(HISTORY_ITEMS_MAX).collect::<Vec<_>>())
     }
 
     fn sum_items(&self, taken: &[(u32, f32)]) -> TextSums {
@@ -55,7 +55,8 @@ impl TextIndex {
         }
         // The history's own items are among the best, and filters drop them.
         let best_rare = BestItems::new(self.scale_sums(&rare), SORTED_ITEMS_MAX + taken.len());
-        let masks = Vec::from_iter(common.iter().map(|it| self.masks.feature_to_mask(it.feature)));
+        let masks: Vec<_> =
+            common.iter().map(|it| self.masks.feature_to_mask(it.feature)).collect();
         let lookup = if masks.contains(&0) {
             CommonLookup::Places(Box::new(CommonPlaces::new(&common)))
         } else {

@@ -9,7 +9,7 @@ fn product(number: usize, title: &str) -> ItemMetadata {
 }
 
 fn shop(titles: &[&str]) -> TextIndex {
-    let items = Vec::from_iter(titles.iter().enumerate().map(|(at, title)| product(at, title)));
+    let items: Vec<_> = titles.iter().enumerate().map(|(at, title)| product(at, title)).collect();
     TextIndex::default().with_items(items.iter().map(Some))
 }
 
@@ -109,7 +109,7 @@ fn the_order_of_uploads_and_earlier_titles_change_no_score() {
     let score = |index: &TextIndex, seed: u32| {
         let kinds = index.find_kinds([(seed, 1.0)]);
         let scores = index.score_alternatives([(seed, 1.0)], 10, |item| item != seed);
-        Vec::from_iter((0..=last as u32).map(|item| (scores.score(item), kinds.kinship(item))))
+        (0..=last as u32).map(|item| (scores.score(item), kinds.kinship(item))).collect::<Vec<_>>()
     };
     assert!(score(&shop(&titles), 0).iter().eq(score(&reversed, last as u32).iter().rev()));
 }

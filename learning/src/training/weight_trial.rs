@@ -114,7 +114,7 @@ impl<'a> WeightTrial<'a> {
         let kin = texts.top_items().iter().take(CANDIDATES_PER_PART).copied();
         let listed = listed.into_iter().flatten().chain(kin);
         let candidates: BTreeSet<u32> = near.chain(listed).map(|(item, _)| item).collect();
-        let candidates = Vec::from_iter(candidates);
+        let candidates: Vec<_> = candidates.into_iter().collect();
         let hits: Vec<usize> =
             user.hidden.iter().filter_map(|item| candidates.binary_search(item).ok()).collect();
         if hits.is_empty() {

@@ -189,7 +189,7 @@ impl Ledger {
     pub fn concerns_others(&self, draft: &str) -> bool {
         let list_shares = |file: &PackFile| {
             let shares = file.rules().iter().map(|rule| rule.terms.local_share.clone());
-            Vec::from_iter(shares.filter(|shares| !shares.0.is_empty()))
+            shares.filter(|shares| !shares.0.is_empty()).collect::<Vec<_>>()
         };
         match self.drafts.get(draft).map(|draft| &draft.change) {
             Some(LawChange::Claim(_) | LawChange::Host(_)) => true,

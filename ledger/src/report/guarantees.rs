@@ -52,7 +52,7 @@ impl Ledger {
                     && guarantee.is_owed_by(domain, packs, days)
             }));
         }
-        let laws = Vec::from_iter(laws.iter().map(|law| (&law.packs, &law.days)));
+        let laws: Vec<_> = laws.iter().map(|law| (&law.packs, &law.days)).collect();
         let check = |guarantee: &PolicyGuarantee| {
             guarantee_to_proto(guarantee, guarantee.find_counterexample(&laws))
         };

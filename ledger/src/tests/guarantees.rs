@@ -38,5 +38,8 @@ fn a_domain_owes_its_guarantees_once_it_has_its_first_files() {
     let check_until =
         |end| cluster.ledger.check_guarantees(&"ca".parse().unwrap(), None, UnixMillis(0)..=end);
     assert!(check_until(before).is_empty());
-    assert_eq!(Vec::from_iter(check_until(cluster.now).iter().map(|check| check.holds)), [true; 5]);
+    assert_eq!(
+        check_until(cluster.now).iter().map(|check| check.holds).collect::<Vec<_>>(),
+        [true; 5]
+    );
 }

@@ -36,7 +36,7 @@ fn a_removed_node_returns_only_with_an_empty_disk() {
     }
     story.state("eu", node("a", 4)).unwrap();
     let a = "eu/a".parse().unwrap();
-    assert_eq!(Vec::from_iter(story.ledger.retired_ids(&a)), [1, 2]);
+    assert_eq!(story.ledger.retired_ids(&a).collect::<Vec<_>>(), [1, 2]);
     assert!(!story.ledger.is_draining(&a));
 }
 
@@ -81,7 +81,10 @@ fn a_replaced_key_states_nothing_more_and_mints_no_token() {
     assert_refused(judge(replace(1, "older")), "has key 2");
 
     let minters = story.ledger.list_minters().filter(|key| key.domain == "eu");
-    assert_eq!(Vec::from_iter(minters.map(|key| key.signer)), [key_of("second").public_key().0; 2]);
+    assert_eq!(
+        minters.map(|key| key.signer).collect::<Vec<_>>(),
+        [key_of("second").public_key().0; 2]
+    );
     assert_eq!(story.ledger.audience(&eu()), audience, "staff sign as before");
     assert!(story.ledger.has_signed(&eu(), &[b"a head"], &head_signature));
 }
@@ -103,7 +106,7 @@ fn a_closed_domain_leaves_its_places_and_keys_and_states_nothing_more() {
 
     story.state("us", machine(Change::Close(true))).unwrap();
     assert_eq!(story.ledger.find_owner(&california), None);
-    assert_eq!(Vec::from_iter(story.ledger.domains().keys()), [&eu()]);
+    assert_eq!(story.ledger.domains().keys().collect::<Vec<_>>(), [&eu()]);
     assert!(story.ledger.list_minters().all(|key| key.domain != "us" || key.is_revoked));
     let later = v1::ServerKey { hash: vec![2; 32], ..shop };
     assert_refused(story.state("us", machine(Change::AddServerKey(later))), "is closed");

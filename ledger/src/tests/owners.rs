@@ -112,7 +112,10 @@ fn two_domains_may_share_a_name_but_no_raft_id() {
     let forged =
         DomainSigner::new(eu(), key_of("us")).sign_statement(node_one("eu", 4), cluster.now);
     assert_eq!(cluster.ledger.judge(&forged), Err(LedgerRefusal::WrongSignature));
-    assert_eq!(Vec::from_iter(cluster.ledger.nodes().values().map(|node| node.raft_id)), [3, 2]);
+    assert_eq!(
+        cluster.ledger.nodes().values().map(|node| node.raft_id).collect::<Vec<_>>(),
+        [3, 2]
+    );
     for earlier in
         cluster.ledger.entries.iter().filter_map(|chained| chained.entry.statement.as_ref())
     {
@@ -151,7 +154,7 @@ fn only_a_division_changes_the_number_of_users_groups() {
     cluster.state("eu", settings(12, false)).unwrap();
     assert_refused(cluster.state("eu", settings(2, true)), "set it to 12");
     let former = cluster.ledger.list_former_groups(&eu()).iter().map(|former| former.count);
-    assert_eq!(Vec::from_iter(former), [2]);
+    assert_eq!(former.into_iter().collect::<Vec<_>>(), [2]);
 }
 
 #[test]

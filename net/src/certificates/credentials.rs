@@ -95,7 +95,7 @@ impl TlsCredentials {
     /// # Errors
     /// The reason why they can't be used.
     pub fn from_der(credentials: Credentials) -> Result<Self, String> {
-        let chain = Vec::from_iter(credentials.chain.into_iter().map(CertificateDer::from));
+        let chain: Vec<_> = credentials.chain.into_iter().map(CertificateDer::from).collect();
         let own = chain.first().ok_or("no certificate in it")?;
         let identity = ProcessIdentity::from_certificate(own).map_err(|error| error.to_string())?;
         let derived = hmac::sign(

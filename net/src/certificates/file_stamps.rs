@@ -22,7 +22,7 @@ impl FileStamps {
             let file = std::fs::metadata(&path).ok()?;
             Some((path, file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
         };
-        let mut stamps = Vec::from_iter(paths.iter().flat_map(list).filter_map(stamp));
+        let mut stamps: Vec<_> = paths.iter().flat_map(list).filter_map(stamp).collect();
         stamps.sort();
         Self(stamps)
     }

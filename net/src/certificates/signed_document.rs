@@ -68,7 +68,7 @@ impl TlsCredentials {
         let schemes = default_provider().signature_verification_algorithms.supported_schemes();
         let signer = pair.key.choose_scheme(&schemes);
         let signer = signer.ok_or_else(|| rustls::Error::General("unknown kind of key".into()))?;
-        let chain = Vec::from_iter(pair.cert.iter().map(|der| BASE64.encode(der))).join("\n");
+        let chain = pair.cert.iter().map(|der| BASE64.encode(der)).collect::<Vec<_>>().join("\n");
         let covered = format!("{html}{COMMENT_START}{}\n{chain}", now.0);
         let signature = signer.sign([MESSAGE_PREFIX, &covered].concat().as_bytes())?;
         Ok(format!("{covered}\n{}{COMMENT_END}", BASE64.encode(signature)))

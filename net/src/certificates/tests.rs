@@ -125,7 +125,7 @@ fn a_process_takes_a_new_certificate_but_keeps_its_own_over_a_wrong_one() {
     write(&certify(&eu.issuer, "node/a"));
     process.reload().unwrap();
     assert_eq!(
-        Vec::from_iter(process.expiries().iter().map(|end| end.certificate)),
+        process.expiries().iter().map(|end| end.certificate).collect::<Vec<_>>(),
         ["own", "issuer", "root"]
     );
     assert_eq!((process.find_refusal(), process.list_warnings()), (None, vec![]));
@@ -170,7 +170,7 @@ fn a_grace_covers_the_ended_certificates_of_admitted_keys_for_an_hour() {
     let accepts = |process: &str, key: &NewKey, minutes: u64| {
         let holder = identity(process);
         let ended = eu.root.certify_key(&holder, &key.public_key(), UnixMillis(0), Duration::ZERO);
-        let chain = Vec::from_iter(ended.unwrap().chain.into_iter().map(Into::into));
+        let chain: Vec<_> = ended.unwrap().chain.into_iter().map(Into::into).collect();
         let later = Duration::from_secs(UnixTime::now().as_secs() + minutes * 60);
         eu.verifier.verify_chain(&chain, UnixTime::since_unix_epoch(later)).is_ok()
     };

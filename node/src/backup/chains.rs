@@ -237,7 +237,7 @@ impl BackupWriter {
         }
         let ancestors = lineage.former_groups.iter().map(|count| number % *count as u16);
         let mut snapshots = Vec::new();
-        for number in BTreeSet::from_iter(ancestors.filter(|ancestor| ancestor != number)) {
+        for number in ancestors.filter(|ancestor| ancestor != number).collect::<BTreeSet<_>>() {
             let ancestor = GroupId::Users { domain: domain.clone(), number };
             snapshots.extend(self.list_snapshots(&ancestor, &BackupManifest::default()).await?);
         }
@@ -264,8 +264,8 @@ impl BackupWriter {
         else {
             return Ok(());
         };
-        let expired =
-            Vec::from_iter(manifest.chains.drain(..first_kept).map(|chain| chain.began_ms));
+        let expired: Vec<_> =
+            manifest.chains.drain(..first_kept).map(|chain| chain.began_ms).collect();
         if !expired.is_empty() {
             self.write_manifest(group, manifest, UnixMillis(manifest.at_ms)).await?;
         }

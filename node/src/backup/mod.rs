@@ -121,7 +121,7 @@ impl BackupError {
                 words = format!("{words}: {cause}");
             }
         }
-        Self::Refused(Vec::from_iter(words.split_whitespace()).join(" "))
+        Self::Refused(words.split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
     fn other(error: impl std::fmt::Display) -> Self {

@@ -78,7 +78,7 @@ impl BackupReader {
     /// Lists the groups that have a folder. Fails if the place has no backup of this domain.
     pub(super) async fn list_stored_groups(&self) -> Result<Vec<GroupId>, BackupError> {
         let folders = self.store.list("").await?;
-        let groups = Vec::from_iter(folders.iter().filter_map(|name| name.parse().ok()));
+        let groups: Vec<_> = folders.iter().filter_map(|name| name.parse().ok()).collect();
         if groups.is_empty() {
             return Err(BackupError::other(
                 "the place has no backup of this domain: check `storage.backup`, or run `bailiwick backup now`",
@@ -214,9 +214,13 @@ impl BackupReader {
         chain: &BackupChain,
     ) -> Result<(Vec<String>, Result<(), BackupError>), BackupError> {
         let folder = format!("{}/log", chain_folder(group, chain));
-        let mut ranges = Vec::from_iter(
-            self.store.list(&folder).await?.iter().filter_map(|name| parse_pair::<u64>(name)),
-        );
+        let mut ranges: Vec<_> = self
+            .store
+            .list(&folder)
+            .await?
+            .iter()
+            .filter_map(|name| parse_pair::<u64>(name))
+            .collect();
         ranges.sort_unstable();
         // After a change of the leader, objects may overlap.
         let mut reached = chain.snapshot_index;
@@ -236,7 +240,7 @@ impl BackupReader {
         &self,
         names: &[String],
     ) -> Vec<Result<Vec<Entry>, BackupError>> {
-        join_all(Vec::from_iter(names.iter().map(|name| self.read_entries(name)))).await
+        join_all(names.iter().map(|name| self.read_entries(name)).collect::<Vec<_>>()).await
     }
 
     async fn read_entries(&self, name: &str) -> Result<Vec<Entry>, BackupError> {

@@ -80,13 +80,14 @@ impl RecoveryPoint {
     }
 
     pub(super) fn describe(&self, domain: &DomainId, ledger: &Ledger) -> Vec<String> {
-        let mut lines = Vec::from_iter(self.describe_users(domain));
+        let mut lines: Vec<_> = self.describe_users(domain).into_iter().collect();
         if let Some(at) = self.groups.get(&GroupId::Control).map(|reach| reach.whole_until) {
             let keys = ledger.domains().keys().flat_map(|domain| ledger.list_server_keys(domain));
             let keys = keys
                 .filter(|key| !key.is_revoked)
                 .map(|key| format!("{} of {}", key.name, key.domain));
-            let keys = Some(Vec::from_iter(keys).join(", ")).filter(|keys| !keys.is_empty());
+            let keys = Some(keys.into_iter().collect::<Vec<_>>().join(", "))
+                .filter(|keys| !keys.is_empty());
             lines.push(format!(
                 "Revocations, suspensions and the law are back up to {}. Repeat the later ones. Server keys in force: {}.",
                 format_time(at),

@@ -164,8 +164,8 @@ impl BackupStore {
         mut take: impl FnMut(&[u8]) -> Result<(), BackupError> + Send,
     ) -> Result<(), BackupError> {
         for parts in list_parts(name, length).chunks(FETCHED_OBJECTS_MAX) {
-            let calls =
-                Vec::from_iter(parts.iter().map(|(part, _, bytes)| self.get_part(part, *bytes)));
+            let calls: Vec<_> =
+                parts.iter().map(|(part, _, bytes)| self.get_part(part, *bytes)).collect();
             join_all(calls).await.into_iter().try_for_each(|part| take(&part?))?;
         }
         Ok(())
@@ -280,7 +280,7 @@ impl BackupStore {
 
     /// Deletes what earlier rounds could not, up to the first failure.
     pub(super) async fn retry_deletions(&self) {
-        let names = Vec::from_iter(self.state.undeleted.lock().keys().cloned());
+        let names: Vec<_> = self.state.undeleted.lock().keys().cloned().collect();
         for name in names {
             if !self.discard_folder(&name).await {
                 return;

@@ -153,7 +153,7 @@ impl BackupWriter {
 
     /// Copies all that this node is responsible for.
     pub(crate) async fn copy_all(&self, round: BackupRound) -> Result<(), BackupError> {
-        let groups = Vec::from_iter(self.parts.groups.iter_served());
+        let groups: Vec<_> = self.parts.groups.iter_served().collect();
         let groups = groups.iter().map(|group| self.run_round(BackupPart::Group(group), round));
         let copied = join_all(groups).await;
         copied.into_iter().chain([self.run_round(BackupPart::Files, round).await]).collect()
@@ -295,7 +295,7 @@ impl BackupWriter {
             &manifest,
             cluster_id,
             &group.reader().applied_state(),
-            &Vec::from_iter(living),
+            &living.into_iter().collect::<Vec<_>>(),
         ) {
             return Err(BackupError::other(
                 "its place holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another place",

@@ -61,7 +61,7 @@ impl DomainOrder {
         };
         if self.leases.has_own_order() {
             let due = view.domains.keys().filter(is_due);
-            join_all(Vec::from_iter(due.map(|domain| self.fetch_law(domain, None)))).await;
+            join_all(due.map(|domain| self.fetch_law(domain, None)).collect::<Vec<_>>()).await;
         }
     }
 
@@ -83,7 +83,7 @@ impl DomainOrder {
     /// Chooses a node of a domain, if possible one with a link. The choice changes each second, so a silent node blocks nothing.
     fn choose_node(&self, domain: &DomainId) -> Option<NodeId> {
         let view = self.control.view();
-        let mut nodes = Vec::from_iter(view.nodes.keys().filter(|node| node.domain == *domain));
+        let mut nodes: Vec<_> = view.nodes.keys().filter(|node| node.domain == *domain).collect();
         // Later, the hellos dial a missing domain.
         let may_dial = self.listed_at.get().is_some() && self.has_started_within(LINK_WAIT_MAX);
         if !may_dial || nodes.iter().any(|node| self.mesh.has_link(node)) {

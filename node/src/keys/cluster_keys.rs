@@ -135,7 +135,7 @@ impl ClusterKeyRing {
         let view = self.control.view();
         let later = self.later.read();
         // Statements that wait for `control` have another order on each node.
-        let mut changes = Vec::from_iter(view.ledger.key_changes());
+        let mut changes: Vec<_> = view.ledger.key_changes().iter().collect();
         changes.sort_by_key(|change| (change.at, &change.domain));
         let held = changes.into_iter().rev().filter_map(|change| {
             Some((change.at, Arc::clone(later.get(&change.domain)?.get(&change.number)?)))

@@ -166,7 +166,7 @@ impl LocalMachine {
 
     /// Replaces the warnings of one background check.
     pub(crate) fn report(&self, topic: &'static str, warnings: impl IntoIterator<Item = String>) {
-        self.findings.lock().insert(topic, Vec::from_iter(warnings));
+        self.findings.lock().insert(topic, warnings.into_iter().collect::<Vec<_>>());
     }
 
     pub(crate) fn measure_disk(&self) -> Option<DiskSpace> {
@@ -174,7 +174,8 @@ impl LocalMachine {
     }
 
     pub(crate) fn find_problems(&self) -> Vec<NodeProblem> {
-        let mut found = Vec::from_iter(self.measure_disk().and_then(DiskSpace::find_problem));
+        let mut found: Vec<_> =
+            self.measure_disk().and_then(DiskSpace::find_problem).into_iter().collect();
         if let Some(certificates) = &self.certificates {
             found.extend(
                 certificates
@@ -230,7 +231,8 @@ impl LocalMachine {
             let mut names: Vec<&HostAddress> = own.chain(seeds).chain(peers).collect();
             names.sort();
             names.dedup();
-            let found = join_all(Vec::from_iter(names.into_iter().map(find_name_problem))).await;
+            let found =
+                join_all(names.into_iter().map(find_name_problem).collect::<Vec<_>>()).await;
             self.report("names", found.into_iter().flatten());
             tokio::time::sleep(NAME_CHECK_INTERVAL).await;
         }

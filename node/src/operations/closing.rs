@@ -62,8 +62,9 @@ impl OperatorService {
                 "All users of {domain} are lost, and the erasures that it had yet to send. A restore would keep them."
             )
         };
-        let homes = BTreeSet::from_iter(context.policy.list_homes(&domain, (context.clock)()));
-        let homes = Vec::from_iter(homes.iter().map(ToString::to_string)).join(", ");
+        let homes: BTreeSet<_> =
+            context.policy.list_homes(&domain, (context.clock)()).into_iter().collect();
+        let homes = homes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         if !order.statements.is_empty() {
             let number = view.shared_ledger.key_number(&domain);
             let words = format!("the folder lacks receipt key {number} of {domain}");

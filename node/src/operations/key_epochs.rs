@@ -43,9 +43,9 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
         let hellos = if is_planted(Mutant::EpochEarly) {
             Vec::new()
         } else {
-            Vec::from_iter(
-                peers.map(|peer| cluster.peer_statuses.read_hello(peer, |hello, _| hello.clone())),
-            )
+            peers
+                .map(|peer| cluster.peer_statuses.read_hello(peer, |hello, _| hello.clone()))
+                .collect::<Vec<_>>()
         };
         if let Some(epoch) = choose_epoch(&ring.check_values(), &hellos)
             .filter(|epoch| *epoch > ring.current_epoch())

@@ -15,7 +15,10 @@ impl OperatorService {
             .expire(if accepts_clock { ScanOrder::NowByThisClock } else { ScanOrder::Now })
             .await?;
         self.cluster.machine.report("expiry", None);
-        Ok(Vec::from_iter((expired > 0).then(|| format!("{expired} events have expired."))))
+        Ok((expired > 0)
+            .then(|| format!("{expired} events have expired."))
+            .into_iter()
+            .collect::<Vec<_>>())
     }
 
     pub(super) async fn adopt_decisions(&self, name: &str) -> Result<(), Failure> {
@@ -29,15 +32,22 @@ impl OperatorService {
     pub(super) async fn handle_backup(&self, order: i32) -> Result<Vec<String>, Failure> {
         let backup = self.upkeep.backup.as_ref().ok_or_else(BackupError::not_configured)?;
         let list_warnings = |()| {
-            Vec::from_iter(backup.describe_undeleted().map(|words| format!("warning: {words}")))
+            backup
+                .describe_undeleted()
+                .map(|words| format!("warning: {words}"))
+                .into_iter()
+                .collect::<Vec<_>>()
         };
         Ok(match BackupOrder::try_from(order).map_err(to_failure)? {
             BackupOrder::List => backup.reader().describe().await?,
             BackupOrder::Verify => vec![backup.reader().verify().await?],
             BackupOrder::Now => backup.copy_all(BackupRound::Now).await.map(list_warnings)?,
-            BackupOrder::Ledger => Vec::from_iter(
-                backup.copy_ledger().await?.then(|| "The backup has the ledger.".to_owned()),
-            ),
+            BackupOrder::Ledger => backup
+                .copy_ledger()
+                .await?
+                .then(|| "The backup has the ledger.".to_owned())
+                .into_iter()
+                .collect::<Vec<_>>(),
             BackupOrder::Full => backup.copy_all(BackupRound::Full).await.map(list_warnings)?,
         })
     }

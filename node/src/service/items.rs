@@ -187,7 +187,7 @@ impl CatalogService {
     /// Refuses a SKU with the name of a domain. Before log version 13, it would overwrite that domain's key.
     fn check_sku_names(&self, change: &Change) -> Result<(), Failure> {
         let items = match change {
-            Change::PutItems(put) => Vec::from_iter(&put.items),
+            Change::PutItems(put) => put.items.iter().collect::<Vec<_>>(),
             Change::PatchItems(change) => change.patches.iter().flat_map(|it| &it.values).collect(),
             _ => Vec::new(),
         };

@@ -75,7 +75,7 @@ grpc_service!(
             }
             self.apply_action(Action::RevokeServerKey(name.clone())).boxed().await?;
             tracing::info!(key = name, issuer = %admin.signer, "staff revoked a server key");
-            let notices = Vec::from_iter(self.back_up_revocation().await);
+            let notices: Vec<_> = self.back_up_revocation().await.into_iter().collect();
             Ok(Response::new(v1::ServerKeyList { notices, ..self.list_server_keys() }))
         }
     }

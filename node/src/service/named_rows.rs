@@ -41,8 +41,8 @@ grpc_service!(
             let definition = Some(v1::Row { name, ..row });
             let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
             let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
-            let named =
-                BTreeSet::from_iter(pins().flat_map(|pin| pin.with.iter().chain([&pin.item])));
+            let named: BTreeSet<_> =
+                pins().flat_map(|pin| pin.with.iter().chain([&pin.item])).collect();
             let list_unknown = |reader: &_| {
                 let mut notices = Vec::new();
                 for item in &named {

@@ -111,7 +111,7 @@ fn validate_replacements(
         let field = format!("texts.{name:.40}");
         let tag = Language::from_tag(&name).map(Language::tag);
         let Some(tag) = tag.filter(|tag| !checked.contains_key(*tag)) else {
-            let tags = Vec::from_iter(Language::list_all().map(Language::tag)).join(", ");
+            let tags = Language::list_all().map(Language::tag).collect::<Vec<_>>().join(", ");
             let words = format!("texts takes each of these languages once: {tags}");
             return Err(Failure::invalid_field(field, words));
         };

@@ -123,7 +123,7 @@ mod tests {
             tokio::task::yield_now().await;
         });
         futures::join!(stage, async { compute_for(100 * step) });
-        let times = Vec::from_iter(meter.estimate_times().filter(|(_, time)| !time.is_zero()));
+        let times: Vec<_> = meter.estimate_times().filter(|(_, time)| !time.is_zero()).collect();
         let [("user", time)] = times[..] else { panic!("{times:?}") };
         assert!((step..100 * step).contains(&(time / SAMPLE_INTERVAL)), "{time:?}");
     }

@@ -78,7 +78,7 @@ impl HolderClient {
             GroupHolder { node: peer, is_healthy }
         };
         let domestic = peers.into_iter().filter(|(_, peer)| peer.domain == own.domain);
-        let mut holders = Vec::from_iter(domestic.map(judge));
+        let mut holders: Vec<_> = domestic.map(judge).collect();
         holders.sort_by_key(|GroupHolder { node: peer, is_healthy }| {
             let is_far = view.nodes.get(peer).is_none_or(|it| it.site.region != own.region);
             (!is_healthy, !self.mesh.has_link(peer), is_far, peer.name < own.name)
@@ -91,15 +91,15 @@ impl HolderClient {
         let Some(group) = self.groups.get_served(&self.group) else {
             let holders = self.list_holders(&self.group.to_string()).into_iter();
             let names = holders.filter(|it| it.is_healthy).map(|it| it.node.name);
-            return HolderHint::from_names(&Vec::from_iter(names));
+            return HolderHint::from_names(&names.into_iter().collect::<Vec<_>>());
         };
         let metrics = group.raft().metrics();
         let now = metrics.borrow_watched();
         let members = now.membership_config.membership();
         let followers = members.voter_ids().filter(|id| Some(*id) != now.current_leader);
         let voters = now.current_leader.into_iter().chain(followers);
-        let names =
-            Vec::from_iter(voters.filter_map(|id| Some(members.get_node(&id)?.name.clone())));
+        let names: Vec<_> =
+            voters.filter_map(|id| Some(members.get_node(&id)?.name.clone())).collect();
         HolderHint::from_names(&names)
     }
 

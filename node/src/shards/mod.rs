@@ -129,7 +129,8 @@ impl UserShards {
     /// Returns all shards, with everything that was committed when the call began.
     pub(crate) async fn list_confirmed(&self, within: Duration) -> Result<Vec<UserShard>, Failure> {
         let shards = self.list();
-        try_join_all(Vec::from_iter(shards.iter().map(|it| it.group.read_barrier(within)))).await?;
+        try_join_all(shards.iter().map(|it| it.group.read_barrier(within)).collect::<Vec<_>>())
+            .await?;
         Ok(shards)
     }
 

@@ -125,7 +125,7 @@ mod tests {
             let allowed = all.filter(|(domain, role)| {
                 may_call(&identity(*domain, *role), &identity("eu", "node"), path)
             });
-            Vec::from_iter(allowed.map(|(domain, role)| format!("{domain} {role}"))).join(", ")
+            allowed.map(|(domain, role)| format!("{domain} {role}")).collect::<Vec<_>>().join(", ")
         };
         assert_eq!(callers("/bailiwick.edge.v1.Operations/Apply"), "eu operator");
         assert_eq!(

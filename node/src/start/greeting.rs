@@ -31,9 +31,11 @@ pub(super) async fn greet_peers(
     let mut peers = mesh.peer_directory().node_ids();
     peers.retain(|peer| is_concerned(peer) && mesh.is_connected(peer));
     let greet = |peer| exchange_hello(mesh, peer, hello_builder, peer_statuses, &context.clock);
-    let _ =
-        tokio::time::timeout(GREETING_TIMEOUT, join_all(Vec::from_iter(peers.iter().map(greet))))
-            .await;
+    let _ = tokio::time::timeout(
+        GREETING_TIMEOUT,
+        join_all(peers.iter().map(greet).collect::<Vec<_>>()),
+    )
+    .await;
 }
 
 impl StartContext<'_> {

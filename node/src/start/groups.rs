@@ -59,8 +59,8 @@ pub(super) struct RunningGroups {
 impl RunningGroups {
     /// Stops the Raft of every group, and waits for at most `grace`.
     pub(super) async fn stop(&self, grace: Duration) {
-        let stopping =
-            Vec::from_iter(self.groups.iter().map(|group| async move { group.stop().await }));
+        let stopping: Vec<_> =
+            self.groups.iter().map(|group| async move { group.stop().await }).collect();
         let stopped = join_all(stopping);
         if tokio::time::timeout(grace, stopped).await.is_err() {
             tracing::warn!("a group did not stop in time");

@@ -97,9 +97,9 @@ impl Upkeep {
         })
         .await?;
         let shards = self.parts.users.shards().list();
-        let barriers = join_all(Vec::from_iter(
-            shards.iter().map(|it| it.group.read_barrier(BARRIER_TIMEOUT)),
-        ))
+        let barriers = join_all(
+            shards.iter().map(|it| it.group.read_barrier(BARRIER_TIMEOUT)).collect::<Vec<_>>(),
+        )
         .await;
         let mut watermark = CleanMark { began_ms: began.0, ..CleanMark::default() };
         let groups = {
@@ -119,7 +119,7 @@ impl Upkeep {
                 );
                 watermark.stays.insert(name, incarnation.number);
             }
-            Vec::from_iter(self.parts.groups.iter())
+            self.parts.groups.iter().collect::<Vec<_>>()
         };
         // The groups share the log. So that little is left to copy, those without users get a snapshot too.
         for group in &groups {
@@ -127,7 +127,7 @@ impl Upkeep {
                 .indexes
                 .extend(take_snapshot(group).await?.map(|index| (group.id().to_string(), index)));
         }
-        let groups = Vec::from_iter(groups.into_iter().map(|group| Arc::downgrade(&group)));
+        let groups: Vec<_> = groups.into_iter().map(|group| Arc::downgrade(&group)).collect();
         if pace == RewritePace::Daily {
             sleep(self.status().purge_pause()).await;
         }

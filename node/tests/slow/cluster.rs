@@ -44,7 +44,7 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
             && matches!(&configs[..], [ids] if ids.len() == 3 && ids.contains(&metrics.id))
     };
     until("three nodes vote", || world.alive().filter(is_voter).count() == 3).await;
-    let mut voters = Vec::from_iter(world.alive().filter(is_voter).map(replica_at));
+    let mut voters: Vec<_> = world.alive().filter(is_voter).map(replica_at).collect();
     voters.iter().for_each(|group| group.raft().runtime_config().elect(false));
     voters.sort_by_key(|group| !group.is_leader());
     let leader = &*voters[0];
@@ -80,9 +80,8 @@ async fn each_domain_may_have_a_node_1() {
     for name in world.alive() {
         until("the node is ready", || world.services(name).cluster.unready_reasons().is_empty())
             .await;
-        let nodes = Vec::from_iter(
-            world.components(name).control.view().nodes.keys().map(ToString::to_string),
-        );
+        let nodes: Vec<_> =
+            world.components(name).control.view().nodes.keys().map(ToString::to_string).collect();
         assert_eq!(nodes, ["eu/node-1", "in/node-1", "us/node-1", "eu/node-2"]);
     }
     world.stop().await;
@@ -95,7 +94,11 @@ async fn a_file_on_a_node_of_us_changes_the_law_of_us_and_no_other() {
     let own =
         include_str!("../../../deploy/policies/US.toml").replace("version = 2", "version = 99");
     let lines = own.lines().filter(|line| !line.starts_with("codes"));
-    let takeover = Vec::from_iter(lines).join("\n").replace("pack = \"US\"", "pack = \"EU-DE\"");
+    let takeover = lines
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join("\n")
+        .replace("pack = \"US\"", "pack = \"EU-DE\"");
     std::fs::write(dir.path().join("US.toml"), &own).unwrap();
     std::fs::write(dir.path().join("EU-DE.toml"), takeover).unwrap();
     world.kill("us-east-1").await;

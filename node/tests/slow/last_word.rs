@@ -282,19 +282,21 @@ async fn pass_and_expire(world: &TestCluster) {
 async fn nothing_is_linked_trained_on_or_advertised_against_the_last_word() {
     let world = TestCluster::with_law(RetrainingSchedule::NEVER, str::to_owned, SHORT_TIMES).await;
     let keys = create_keys(&world).await;
-    let mut lives = Vec::from_iter((0..LIVES).map(|seed| Life {
-        world: &world,
-        keys: &keys,
-        seed,
-        name: format!("life-{seed}"),
-        home: HOMES[seed as usize % 3],
-        age: AgeBand::Adult,
-        model: PersonModel::default(),
-        old_token: None,
-        story: Vec::new(),
-        linked_count: 0,
-        broken: BTreeMap::new(),
-    }));
+    let mut lives: Vec<_> = (0..LIVES)
+        .map(|seed| Life {
+            world: &world,
+            keys: &keys,
+            seed,
+            name: format!("life-{seed}"),
+            home: HOMES[seed as usize % 3],
+            age: AgeBand::Adult,
+            model: PersonModel::default(),
+            old_token: None,
+            story: Vec::new(),
+            linked_count: 0,
+            broken: BTreeMap::new(),
+        })
+        .collect();
     let [before, after] = STEPS;
     for life in &mut lives {
         life.live(before.clone()).await;

@@ -61,11 +61,10 @@ fn list_counts(world: &TestCluster) -> Vec<GroupCounts> {
 async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
     let world = TestCluster::with_one_node().await;
     put_items(&world, 0..2).await;
-    let mut file = Vec::from_iter(
-        (0..6)
-            .flat_map(|customer| [1, 300].map(|days| build_order(&world, customer, days)))
-            .flatten(),
-    );
+    let mut file: Vec<_> = (0..6)
+        .flat_map(|customer| [1, 300].map(|days| build_order(&world, customer, days)))
+        .flatten()
+        .collect();
     assert_eq!(import(&world, &file).await, [6, 18, 0], "old orders are only counted");
 
     // The shop's page knows this customer under another id than its export does.
@@ -217,12 +216,12 @@ async fn confirm_page_order(world: &TestCluster) {
 async fn orders_without_a_customer_count_once_and_as_no_person() {
     let world = TestCluster::with_one_node().await;
     put_items(&world, 0..2).await;
-    let mut file = Vec::from_iter((0..6).flat_map(|customer| build_order(&world, customer, 1)));
+    let mut file: Vec<_> = (0..6).flat_map(|customer| build_order(&world, customer, 1)).collect();
     file.iter_mut().for_each(|row| row.person.clear());
     assert_eq!(import(&world, &file).await, [0, 12, 0], "no consent links them");
     pass_days(&world, 1).await;
     assert_eq!(import(&world, &file).await, [0, 0, 12]);
-    let items = Vec::from_iter(list_counts(&world).into_iter().flat_map(|group| group.items));
+    let items: Vec<_> = list_counts(&world).into_iter().flat_map(|group| group.items).collect();
     assert!(items.iter().all(|(_, count)| count.users + count.joint_users == 0));
     assert_eq!(items.iter().map(|(_, count)| count.weight).sum::<f32>(), 12.0);
     world.stop().await;
@@ -234,7 +233,16 @@ async fn revenue_shows_at_once_and_a_refund_takes_its_part_back() {
     put_items(&world, 0..2).await;
     let read_revenue = || async {
         let call = request(world.caller("audrey", "US-CA", "reports:read"), Default::default());
-        Vec::from_iter(world.services(NODE).events.get(call).await.unwrap().into_inner().revenue)
+        world
+            .services(NODE)
+            .events
+            .get(call)
+            .await
+            .unwrap()
+            .into_inner()
+            .revenue
+            .into_iter()
+            .collect::<Vec<_>>()
     };
     let mut reloads = Vec::new();
     for customer in 0..30 {

@@ -152,7 +152,7 @@ async fn has_warning(world: &TestCluster) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
     let mut world = TestCluster::start().await;
-    let mut erased = Vec::from_iter((0..TRAVELERS).map(|number| format!("traveler-{number}")));
+    let mut erased: Vec<_> = (0..TRAVELERS).map(|number| format!("traveler-{number}")).collect();
     log_in(&world, "guest", "merged").await;
     for name in
         erased.iter().map(String::as_str).chain(["merged", "nameless", "returning", "regretful"])
@@ -326,7 +326,7 @@ async fn link(world: &TestCluster, name: &str, row: MergedRow) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refusal_whose_request_broke_off_and_an_erasure_reach_1000_guests() {
     let world = TestCluster::with_one_node().await;
-    let mut guests = Vec::from_iter((0..GUESTS_MAX).map(|number| format!("guest-{number}")));
+    let mut guests: Vec<_> = (0..GUESTS_MAX).map(|number| format!("guest-{number}")).collect();
     let (account, shard) = locate(&world, US, "anna");
     let to_account = MergedRow { account: Some(account.as_bytes().into()), ..Default::default() };
     for names in guests.chunks(50) {

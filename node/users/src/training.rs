@@ -287,7 +287,7 @@ fn liked_items(
             *at = touch.at.max(*at);
         }
     }
-    let mut taken = Vec::from_iter(newest);
+    let mut taken: Vec<_> = newest.into_iter().collect();
     let draw = |item: &ItemId| CounterRng::new(tag).draw_u64(item.stable_hash());
     taken.sort_by_cached_key(|(_, (at, item))| (*at, draw(item)));
     taken.into_iter().map(|(number, (at, _))| (at, number)).collect()

@@ -61,10 +61,10 @@ pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
     let located = || {
         status.domains.iter().flat_map(|domain| domain.nodes.iter().map(move |node| (domain, node)))
     };
-    let nodes = Vec::from_iter(
-        located().map(|(domain, node)| (domain.domain.as_str(), node.node.as_str())),
-    );
-    let columns = Vec::from_iter(["Group"].into_iter().chain(nodes.iter().map(|(_, node)| *node)));
+    let nodes: Vec<_> =
+        located().map(|(domain, node)| (domain.domain.as_str(), node.node.as_str())).collect();
+    let columns: Vec<_> =
+        ["Group"].into_iter().chain(nodes.iter().map(|(_, node)| *node)).collect();
     let rows = html! { @for group in &status.groups { (render_group(group, &nodes)) } };
     view.render_page("Cluster", "Cluster", &html! {
         (render_intro(

@@ -18,8 +18,8 @@ impl StaffView {
             "csrfToken": login.csrf_token,
             "isDev": login.dev_site.is_some(),
         });
-        let waiting =
-            Vec::from_iter(status.drafts.iter().filter(|draft| draft.state == "submitted"));
+        let waiting: Vec<_> =
+            status.drafts.iter().filter(|draft| draft.state == "submitted").collect();
         let waiting_path = match waiting.as_slice() {
             [only] => format!("/console/drafts/{}", only.id),
             _ => "/console/drafts".to_owned(),

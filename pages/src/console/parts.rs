@@ -84,7 +84,7 @@ pub(super) fn render_home_options(law: &LawView, places: &[&PackFile], chosen: &
     let list_others = |whole: &PackFile| {
         let parts = list_parts(whole.pack().as_str()).into_iter();
         let others = parts.filter(|code| law.find_current(code).is_none());
-        BTreeMap::from_iter(others.map(|code| (name_code(&code), code)))
+        others.map(|code| (name_code(&code), code)).collect::<BTreeMap<_, _>>()
     };
     html! {
         (render_place_options(places, chosen))

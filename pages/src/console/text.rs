@@ -92,9 +92,10 @@ pub(super) fn spell_out_signals(text: &str) -> String {
     let words: Vec<_> =
         text.split(' ').map(|word| (word, word.parse().ok().map(name_signal))).collect();
     let runs = words.chunk_by(|one, next| one.1.and(next.1).is_some());
-    let runs = runs
-        .map(|run| Vec::from_iter(run.iter().map(|(word, name)| name.unwrap_or(word))).join(", "));
-    Vec::from_iter(runs).join(" ")
+    let runs = runs.map(|run| {
+        run.iter().map(|(word, name)| name.unwrap_or(word)).collect::<Vec<_>>().join(", ")
+    });
+    runs.into_iter().collect::<Vec<_>>().join(" ")
 }
 
 fn spell_out_code(word: &str) -> Option<String> {
@@ -118,7 +119,11 @@ pub(super) fn spell_out_codes(text: &str) -> String {
         let code = word.trim_end_matches([':', ',', ';']);
         spell_out_code(code).map_or_else(|| word.to_owned(), |name| word.replacen(code, &name, 1))
     };
-    Vec::from_iter(spell_out_signals(&text.replace('`', "")).split(' ').map(spell_out)).join(" ")
+    spell_out_signals(&text.replace('`', ""))
+        .split(' ')
+        .map(spell_out)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Returns the shade of a variant on the map: 0 uses the most data, 3 sends nothing.

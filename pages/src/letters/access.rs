@@ -44,7 +44,7 @@ impl AccessLetter {
     /// The parser's error, for example if the export broke off.
     pub fn from_json(json: &[u8]) -> Result<Self, serde_json::Error> {
         let mut export: v1::ExportResponse = serde_json::from_slice(json)?;
-        let mut declared = Vec::from_iter(export.interests.take());
+        let mut declared: Vec<_> = export.interests.take().into_iter().collect();
         for guest in &mut export.guests {
             export.events.append(&mut guest.events);
             export.profile.append(&mut guest.profile);
@@ -162,7 +162,7 @@ impl AccessLetter {
 
     fn render_kinds(&self, head: &LetterHead) -> Markup {
         let texts = &head.texts;
-        let interests = Vec::from_iter(self.interests.iter().map(String::as_str));
+        let interests: Vec<_> = self.interests.iter().map(String::as_str).collect();
         html! {
             h2 { (texts.find_text("letter.kinds_title")) }
             p { (texts.find_text("letter.sources")) }
@@ -184,7 +184,8 @@ impl AccessLetter {
         let texts = &head.texts;
         // After its colon, a citation has the pack's own remarks in English.
         let laws = facts.transfer_citations.iter().filter_map(|cite| cite.split(':').next());
-        let laws = Vec::from_iter(BTreeSet::from_iter(laws)).join("; ");
+        let laws =
+            laws.into_iter().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join("; ");
         html! {
             h2 { (texts.find_text("letter.recipients_title")) }
             p { (texts.find_text("letter.recipients")) }

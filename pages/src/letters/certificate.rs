@@ -48,7 +48,7 @@ fn render_line(head: &LetterHead, erasure: &v1::Erasure, key: &str) -> Markup {
 /// Returns the domains that the erasure does not cover, or may not.
 fn list_uncovered_domains(summary: &v1::UserSummary) -> Vec<String> {
     let others = summary.former_homes.iter().filter(|home| !home.is_erasable);
-    let mut domains = Vec::from_iter(others.map(|home| home.domain.clone()));
+    let mut domains: Vec<_> = others.map(|home| home.domain.clone()).collect();
     domains.extend_from_slice(&summary.not_asked);
     domains.extend_from_slice(&summary.unreachable);
     domains

@@ -34,7 +34,7 @@ pub fn choose_language(tag: &str, home: &str) -> Result<Language, Failure> {
         return Ok(Language::from_preferences(tag, None));
     }
     Language::from_tag(tag).ok_or_else(|| {
-        let known = Vec::from_iter(Language::list_all().map(Language::tag)).join(", ");
+        let known = Language::list_all().map(Language::tag).collect::<Vec<_>>().join(", ");
         Failure::invalid_field("language", format!("language must be one of {known}"))
     })
 }

@@ -54,7 +54,8 @@ impl LetterHead {
             let name = self.texts.find_in_section("place", domain);
             names.insert(name.map_or_else(|| domain.to_uppercase(), str::to_owned));
         }
-        let places = Vec::from_iter(names).join(self.texts.find_text("letter.comma"));
+        let places =
+            names.into_iter().collect::<Vec<_>>().join(self.texts.find_text("letter.comma"));
         (!domains.is_empty()).then(|| self.texts.format_text(key, &[("places", &places)]))
     }
 

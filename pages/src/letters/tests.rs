@@ -39,7 +39,7 @@ fn build_summary(text: &str) -> v1::UserSummary {
 /// Renders both files with all their optional parts.
 fn render_both(language: Language, text: &str) -> String {
     let kinds = "impression view cart like dislike rate purchase play follow block unblock undo";
-    let events = Vec::from_iter(kinds.split(' ').map(|kind| json!({"item": "1", "kind": kind})));
+    let events: Vec<_> = kinds.split(' ').map(|kind| json!({"item": "1", "kind": kind})).collect();
     let decisions = ["advertising", "notification"].map(
         |purpose| json!({"operation": "recommend", "variant": "contextual", "purpose": purpose}),
     );

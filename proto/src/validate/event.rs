@@ -356,7 +356,7 @@ mod tests {
         let sale =
             StoredSale { price: 12.5, quantity: 2, currency: "EUR".into(), booked_day: None };
         assert_eq!(batch.events[0].sale, Some(sale));
-        let fields = Vec::from_iter(batch.errors.iter().map(|error| &error.field[10..]));
+        let fields: Vec<_> = batch.errors.iter().map(|error| &error.field[10..]).collect();
         assert_eq!(fields, ["price", "price", "currency", "currency", "currency", "quantity"]);
     }
 }

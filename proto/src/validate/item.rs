@@ -96,11 +96,9 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
         attributes: texts.filter_map(|(name, value)| Some((name, value.text?))).collect(),
         typed_attributes,
         editorial_rank: found.editorial_rank.map(validate_editorial_rank).transpose()?,
-        sensitive: Vec::from_iter(validate_labels(
-            "sensitive",
-            &found.sensitive,
-            limits::CATEGORIES_MAX,
-        )?),
+        sensitive: validate_labels("sensitive", &found.sensitive, limits::CATEGORIES_MAX)?
+            .into_iter()
+            .collect(),
     })
 }
 

@@ -236,7 +236,7 @@ fn validate_experiment(
             "kind needs context.item, and the row does not",
         ));
     }
-    let words = Vec::from_iter(row.encode_to_vec().into_iter().map(u64::from));
+    let words: Vec<_> = row.encode_to_vec().into_iter().map(u64::from).collect();
     let id = (SplitMix64::from_words(0, &words).next_u64() as u32).max(1);
     Ok(RowExperiment { id, share, control })
 }
@@ -250,8 +250,8 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
             let is_named = |item: &ItemId| pin.with.iter().any(|own| own == item.as_str());
             pin.with.is_empty() || earlier.with.is_empty() || earlier.with.iter().any(is_named)
         };
-        let taken =
-            Vec::from_iter(pins.iter().filter(shares_page).map(|earlier| earlier.place + 1));
+        let taken: Vec<_> =
+            pins.iter().filter(shares_page).map(|earlier| earlier.place + 1).collect();
         let free = (1..).find(|position| !taken.contains(&(*position as usize)));
         pins.push(validate_pin(
             &format!("pins[{at}]"),
@@ -359,7 +359,7 @@ mod tests {
             let found = v1::Schedule { from_hour, until_hour, ..Default::default() };
             let schedule = validate_schedule("when", found).unwrap();
             let holding = LocalHour::all().filter(|hour| schedule.holds_at(UnixMillis(0), *hour));
-            Vec::from_iter(holding.map(|hour| hour.get().unwrap_or(99)))
+            holding.map(|hour| hour.get().unwrap_or(99)).collect::<Vec<_>>()
         };
         assert_eq!(hours(Some(8), Some(11)), [8, 9, 10]);
         assert_eq!(hours(Some(22), Some(2)), [0, 1, 22, 23]);

@@ -89,7 +89,11 @@ fn validate_private_attributes(sent: &[String]) -> ValidationResult<Vec<String>>
         );
         return Err(Failure::invalid_field(field, words));
     }
-    Ok(if sent.is_empty() { Vec::new() } else { mark_present(Vec::from_iter(names)) })
+    Ok(if sent.is_empty() {
+        Vec::new()
+    } else {
+        mark_present(names.into_iter().collect::<Vec<_>>())
+    })
 }
 
 fn validate_address(field: &str, text: &str) -> ValidationResult<Option<String>> {
@@ -199,7 +203,7 @@ mod tests {
 
     #[test]
     fn the_texts_of_a_language_must_be_strings_that_fit_its_row() {
-        let long = Value::from_iter((0..20).map(|key| (key.to_string(), "x".repeat(4000))));
+        let long: Value = (0..20).map(|key| (key.to_string(), "x".repeat(4000))).collect();
         for (texts, field) in
             [(json!({"de": long}), "texts.de"), (json!({"de": {"a": 1}}), "texts.de.a")]
         {

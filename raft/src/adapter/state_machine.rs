@@ -90,7 +90,7 @@ impl GroupStateMachine {
             snapshot.as_ref().and_then(|it| it.last_applied),
             log.last_log_id(),
         )?;
-        let found = Vec::from_iter([state.applied_state()].into_iter().chain(snapshot));
+        let found: Vec<_> = [state.applied_state()].into_iter().chain(snapshot).collect();
         for state in &found {
             (parts.membership_check)(state.membership.membership())
                 .map_err(|why| GroupOpenError::Membership { group: group.clone(), why })?;

@@ -72,7 +72,8 @@ impl GroupStoreInner {
 
     /// Deletes the directories of layers that are not in the stack.
     fn remove_other_layers(&self) -> Result<(), StoreError> {
-        let found = Vec::from_iter(fs::read_dir(&self.layers_dir).into_iter().flatten().flatten());
+        let found: Vec<_> =
+            fs::read_dir(&self.layers_dir).into_iter().flatten().flatten().collect();
         // Under this lock, a new layer is either not yet on disk or already in the stack.
         let stack = (self.state.lock(), self.stack()).1;
         let is_unused = |path: &PathBuf| stack.layers().all(|layer| layer.path != *path);

@@ -85,7 +85,7 @@ impl StateStore {
     /// # Errors
     /// [`StoreError`] when sled fails.
     pub fn flush(&self) -> Result<(), StoreError> {
-        let groups = Vec::from_iter(self.inner.groups.lock().values().cloned());
+        let groups: Vec<_> = self.inner.groups.lock().values().cloned().collect();
         groups.iter().try_for_each(GroupStore::flush)
     }
 }

@@ -86,7 +86,7 @@ mod tests {
             can_correct_facts: false,
         });
         let reserve = |key| quotas.reserve_turn(key, 1, Instant::now() + Duration::from_secs(1));
-        let waits = Vec::from_iter((0..500).map_while(|_| reserve(&greedy).ok()));
+        let waits: Vec<_> = (0..500).map_while(|_| reserve(&greedy).ok()).collect();
         assert_eq!(
             (waits.len(), waits[100], waits[150]),
             (201, Duration::ZERO, Duration::from_millis(500))

@@ -84,8 +84,8 @@ impl Console {
     }
 
     pub(super) fn offer_login(&self, message: &str, target: &str) -> Response {
-        let next =
-            String::from_iter(form_urlencoded::byte_serialize(limit_target(target).as_bytes()));
+        let next: String =
+            form_urlencoded::byte_serialize(limit_target(target).as_bytes()).collect();
         let provider =
             self.config.login.iter().map(|_| (format!("/console/login?next={next}"), "Log in"));
         let dev =
@@ -94,7 +94,10 @@ impl Console {
             if self.config.has_links { " `bailiwick console` prints a new link." } else { "" };
         (
             StatusCode::UNAUTHORIZED,
-            Html(render_login(&format!("{message}{hint}"), &Vec::from_iter(provider.chain(dev)))),
+            Html(render_login(
+                &format!("{message}{hint}"),
+                &provider.chain(dev).collect::<Vec<_>>(),
+            )),
         )
             .into_response()
     }

@@ -97,7 +97,7 @@ async fn the_address_counts_and_only_a_proxy_may_name_another() {
         let rig = rig_with("eu", "EU-DE", |config| {
             config.address_places = Some(Arc::new(open(folder.path(), &build_world()).unwrap()));
             config.trusted_proxies =
-                Vec::from_iter(proxies.map(|network| network.parse().unwrap()));
+                proxies.map(|network| network.parse().unwrap()).into_iter().collect();
         })
         .await;
         rig.until_up("us", true).await;

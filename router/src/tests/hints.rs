@@ -11,7 +11,7 @@ use crate::tests::fake_node::{Rig, now, rig};
 use crate::upstream::calls::pick_nodes;
 
 fn build_hint(names: &[&str]) -> HolderHint {
-    HolderHint::from_names(&Vec::from_iter(names.iter().map(|name| name.parse().unwrap())))
+    HolderHint::from_names(&names.iter().map(|name| name.parse().unwrap()).collect::<Vec<_>>())
 }
 
 fn move_group(rig: &Rig, holder: &str) {

@@ -26,7 +26,7 @@ async fn a_request_gets_the_next_free_place_unless_its_client_dominates() {
     for (standing, is_refused) in [(ClientStanding::Equal, false), (ClientStanding::Dominant, true)]
     {
         let acquire = || state.list_limiter.try_acquire(ClientStanding::Equal);
-        let mut permits = Vec::from_iter(std::iter::from_fn(acquire));
+        let mut permits: Vec<_> = std::iter::from_fn(acquire).collect();
         let end_one = async { drop(permits.pop()) };
         let (refusal, ()) = tokio::join!(biased; early.refuse_excess(&parts, standing), end_one);
         assert_eq!(refusal.is_some(), is_refused, "{standing:?}");
@@ -40,7 +40,7 @@ async fn a_node_that_is_awake_is_called_before_a_faster_one() {
     let rig = rig("eu", "EU-DE").await;
     let view = rig.router.state.cluster_view.current();
     let target = RouteTarget { domain: "eu".parse().unwrap(), home_status: HomeStatus::Reachable };
-    let nodes = Vec::from_iter(view.nodes.iter().filter(|node| *node.domain() == target.domain));
+    let nodes: Vec<_> = view.nodes.iter().filter(|node| *node.domain() == target.domain).collect();
     tokio::time::pause();
     for (node, latency_ms) in nodes.iter().zip([2, 1, 1]) {
         (0..100).for_each(|_| _ = node.health.record_answer(Duration::from_millis(latency_ms)));

@@ -184,7 +184,7 @@ async fn a_router_starts_by_one_remembered_node_and_remembers_its_whole_domain()
         routing.nodes_file = Some(file.clone());
     })
     .await;
-    let own = Vec::from_iter(rig.domain("eu").map(|node| node.at.clone()));
+    let own: Vec<_> = rig.domain("eu").map(|node| node.at.clone()).collect();
     rig.until(|_| file.read_nodes() == own).await;
     rig.end().await;
 }

@@ -30,7 +30,7 @@ impl NodesFile {
     /// # Errors
     /// [`FileError`] if the file can't be written.
     pub fn write_nodes(&self, nodes: &[NodeAddress]) -> Result<(), FileError> {
-        let text = String::from_iter(nodes.iter().map(node_to_line));
+        let text: String = nodes.iter().map(node_to_line).collect();
         secret::replace_public_file(&self.0, text.as_bytes())
     }
 }

@@ -130,11 +130,12 @@ mod tests {
             let mut lines = LineSplitter::default();
             lines.push(&Bytes::copy_from_slice(&body.as_bytes()[..cut]));
             lines.push(&Bytes::copy_from_slice(&body.as_bytes()[cut..]));
-            let found =
-                Vec::from_iter(std::iter::from_fn(|| lines.next()).map(|line| match line {
+            let found: Vec<_> = std::iter::from_fn(|| lines.next())
+                .map(|line| match line {
                     UploadLine::Whole(line) => String::from_utf8(line).unwrap().trim().to_owned(),
                     UploadLine::TooLong(_) => String::new(),
-                }));
+                })
+                .collect();
             assert_eq!(found, elements.map(str::trim));
         }
     }

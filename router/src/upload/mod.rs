@@ -115,8 +115,8 @@ impl<'a> BatchedUpload<'a> {
     /// Sends the first `count` rows, with a timeout of their own. After a failure, the client may resume or send
     /// everything again.
     async fn flush(&mut self, count: usize) -> Result<(), Failure> {
-        let lines = Vec::from_iter(self.line_numbers.drain(..count));
-        let batch = Vec::from_iter(self.batch.drain(..count));
+        let lines: Vec<_> = self.line_numbers.drain(..count).collect();
+        let batch: Vec<_> = self.batch.drain(..count).collect();
         let Some(&first) = lines.first() else { return Ok(()) };
         self.batch_bytes = self.batch.iter().map(Bytes::len).sum();
         self.group_start = 0;

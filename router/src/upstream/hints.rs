@@ -93,7 +93,7 @@ pub(super) fn choose_holder(
         })?;
         Some((at, node.health.estimate_cost()))
     };
-    let holders = Vec::from_iter(hint.list_names().filter_map(find_holder));
+    let holders: Vec<_> = hint.list_names().filter_map(find_holder).collect();
     let cost_max = match effect {
         CallEffect::Write => f64::INFINITY,
         CallEffect::Read => {

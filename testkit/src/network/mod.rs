@@ -373,10 +373,10 @@ impl Transport for SimTransport {
     fn add_revocations(&self, revocations: &[Revocation]) {
         let mut peers = self.endpoint.peers.lock();
         let new = revocations.iter().filter(|told| !peers.revocations.contains(told));
-        let new = Vec::from_iter(new.cloned());
+        let new: Vec<_> = new.cloned().collect();
         peers.revocations.extend(new);
         let cut = peers.ends.iter().filter(|(_, peer)| peers.is_revoked(peer));
-        let cut = Vec::from_iter(cut.filter_map(|(guard, _)| guard.upgrade()));
+        let cut: Vec<_> = cut.filter_map(|(guard, _)| guard.upgrade()).collect();
         drop(peers);
         for guard in cut {
             guard.disconnect(revoked_certificate());

@@ -71,7 +71,7 @@ impl FaultInjector {
             order_all(cluster, domain, Action::AddServerKey(key)).await?;
         }
         cluster.links.heal();
-        let mut found = Vec::from_iter(recovers::check(cluster).await.err());
+        let mut found: Vec<_> = recovers::check(cluster).await.err().into_iter().collect();
         found.extend(find_lost_days(cluster, domain, home).await?);
         found.into_iter().for_each(|words| self.observer.record_violation(STANDS_ALONE, words));
         Ok(())

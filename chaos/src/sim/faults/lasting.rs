@@ -96,7 +96,8 @@ impl FaultInjector {
     ) -> Infallible {
         let links = &cluster.links;
         let name = victim.name();
-        let mut others = Vec::from_iter(cluster.list_processes().into_iter().map(|(name, _)| name));
+        let mut others: Vec<_> =
+            cluster.list_processes().into_iter().map(|(name, _)| name).collect();
         // A router that still reaches the node quickly can't tell that anything is wrong.
         let hits_routers = fault == LastingFault::Starved || self.dice.random();
         others.retain(|other| other != name && (hits_routers || cluster.are_nodes(name, other)));
@@ -110,8 +111,8 @@ impl FaultInjector {
             links.cut(name, other);
             links.cut(other, name);
         };
-        let domestic =
-            Vec::from_iter(cluster.nodes_in(victim.domain()).map(|node| node.name().clone()));
+        let domestic: Vec<_> =
+            cluster.nodes_in(victim.domain()).map(|node| node.name().clone()).collect();
         match fault {
             LastingFault::SlowLinks => delay_links(name, &others, self.draw_ms(110..400)),
             LastingFault::VerySlowLinks => delay_links(name, &others, self.draw_ms(500..1800)),

@@ -57,7 +57,7 @@ impl FaultInjector {
         cluster: &mut SimCluster,
         domain: &str,
     ) -> Result<(), SimError> {
-        let names = Vec::from_iter(cluster.nodes_in(domain).map(|node| node.name().clone()));
+        let names: Vec<_> = cluster.nodes_in(domain).map(|node| node.name().clone()).collect();
         for name in &names {
             let rows = self.pick_data_loss();
             self.cut_power(cluster, name, rows).await?;
@@ -74,8 +74,8 @@ impl FaultInjector {
         alone: &str,
     ) -> Result<(), SimError> {
         let cores = cluster.nodes.values().filter_map(|node| node.core());
-        let mut found =
-            Vec::from_iter(cores.flat_map(|core| core.services().cluster.unready_reasons()));
+        let mut found: Vec<_> =
+            cores.flat_map(|core| core.services().cluster.unready_reasons()).collect();
         let voters = choose_members(&GroupId::Catalog(0), &list_sites(cluster)).voters;
         let own_votes = voters.iter().filter(|node| node.domain.as_str() == alone).count();
         // An erased user's event would count as one from before the erasure.

@@ -47,7 +47,7 @@ impl FaultInjector {
         for user in residents {
             self.check_answer(&put_consent(user, "granted").await, 200, "granted");
         }
-        let mut lost = Vec::from_iter(cluster.nodes_in("eu").map(|node| node.name().clone()));
+        let mut lost: Vec<_> = cluster.nodes_in("eu").map(|node| node.name().clone()).collect();
         lost.shuffle(&mut self.dice);
         let Some(survivor) = lost.pop() else { return Ok(()) };
         for name in &lost {

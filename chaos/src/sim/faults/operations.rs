@@ -51,7 +51,7 @@ fn count_places(node: &NodeCore, name: &NodeName) -> (usize, usize) {
         let (id, _) = members.membership().nodes().find(|(_, member)| member.name == *name)?;
         Some(members.membership().get_joint_config().iter().all(|voters| voters.contains(id)))
     });
-    let votes = Vec::from_iter(votes);
+    let votes: Vec<_> = votes.into_iter().collect();
     (votes.len(), votes.iter().filter(|has_vote| **has_vote).count())
 }
 
@@ -64,7 +64,9 @@ impl FaultInjector {
         let running = cluster
             .nodes_in("eu")
             .filter_map(|node| Some((node.name().clone(), Arc::clone(node.core()?))));
-        let mut nodes: [_; 3] = Vec::from_iter(running)
+        let mut nodes: [_; 3] = running
+            .into_iter()
+            .collect::<Vec<_>>()
             .try_into()
             .map_err(|_| SimError::Component("a node of eu is down".into()))?;
         nodes.rotate_left(self.dice.random_range(0..3));
@@ -92,7 +94,8 @@ impl FaultInjector {
 
     /// Drains nodes until their groups have gone or are on their way, and lets them work again.
     pub(super) async fn move_groups(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
-        let mut names = Vec::from_iter(cluster.nodes_in("eu").map(|node| node.name().to_string()));
+        let mut names: Vec<_> =
+            cluster.nodes_in("eu").map(|node| node.name().to_string()).collect();
         names.shuffle(&mut self.dice);
         names.truncate(self.dice.random_range(1..3));
         for action in [Action::Drain, Action::Resume] {

@@ -58,7 +58,7 @@ impl FaultInjector {
             let drawn = ROUTERS
                 .iter()
                 .filter_map(|(_, domain, _)| cluster.nodes_in(domain).choose(&mut self.dice));
-            let drawn = Vec::from_iter(drawn.map(|node| node.setup().identity.node_id()));
+            let drawn: Vec<_> = drawn.map(|node| node.setup().identity.node_id()).collect();
             if drawn.iter().filter(|node| voters.contains(node)).count() * 2 < voters.len() {
                 return drawn.into_iter().map(|node| node.name).collect();
             }
@@ -117,7 +117,8 @@ async fn wait_until_settled(
 /// Returns all that would make the loss of one more disk unsafe, or would let a node do without a snapshot.
 fn find_unsettled(cluster: &SimCluster, purged_min: &BTreeMap<String, u64>) -> Vec<String> {
     let running = list_cores(cluster).flat_map(|(_, core)| core.groups().iter());
-    let living = BTreeSet::from_iter(running.map(|group| raft_id_to_node(*group.raft().node_id())));
+    let living: BTreeSet<_> =
+        running.map(|group| raft_id_to_node(*group.raft().node_id())).collect();
     let sites = list_sites(cluster);
     let mut found = Vec::new();
     for (name, core) in list_cores(cluster) {
@@ -127,9 +128,10 @@ fn find_unsettled(cluster: &SimCluster, purged_min: &BTreeMap<String, u64>) -> V
             let metrics = group.raft().metrics().borrow_watched().clone();
             let members = metrics.committed_membership_config.membership();
             let has_dead = members.nodes().any(|(id, _)| !living.contains(&raft_id_to_node(*id)));
-            let voters = BTreeSet::from_iter(
-                members.voter_ids().filter_map(|id| Some(members.get_node(&id)?.node_id())),
-            );
+            let voters: BTreeSet<_> = members
+                .voter_ids()
+                .filter_map(|id| Some(members.get_node(&id)?.node_id()))
+                .collect();
             let wanted = choose_members(id, &sites).voters;
             // In a large domain, a users group has other holders than the first ones.
             let has_voters =

@@ -250,9 +250,10 @@ impl RogueAttack<'_> {
             .applied_state()
             .last_applied
             .map(|id| LogId { index: id.index + 100, ..id });
-        let entries = Vec::from_iter(
-            prev_log_id.map(|id| Entry { log_id: LogId { index: id.index + step, ..id }, payload }),
-        );
+        let entries: Vec<_> = prev_log_id
+            .map(|id| Entry { log_id: LogId { index: id.index + step, ..id }, payload })
+            .into_iter()
+            .collect();
         let request = AppendEntriesRequest {
             vote: present_vote(&leading),
             prev_log_id,

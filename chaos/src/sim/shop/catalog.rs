@@ -11,7 +11,7 @@ use super::{Shop, ShopHost, pick_home, pick_name};
 const DIMENSIONS: usize = 4;
 
 fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
-    let mut skus = Vec::from_iter((0..dice.random_range(0..3)).map(|_| pick_name(dice)));
+    let mut skus: Vec<_> = (0..dice.random_range(0..3)).map(|_| pick_name(dice)).collect();
     skus.dedup();
     let vector: [f32; DIMENSIONS] = dice.random();
     json!({
@@ -37,9 +37,9 @@ impl<H: ShopHost> Shop<H> {
     pub(super) async fn change_catalog(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
         self.stock_lasting_item(round, dice).await?;
         let staff = self.staff(pick_home(dice));
-        let items = Value::from_iter((0..3).map(|_| draw_item(H::TAKES_VECTORS, dice)));
+        let items: Value = (0..3).map(|_| draw_item(H::TAKES_VECTORS, dice)).collect();
         self.demand(&staff, Route::PutItems, "", items).await?;
-        let patches = Value::from_iter((0..3).map(|_| draw_patch(dice)));
+        let patches: Value = (0..3).map(|_| draw_patch(dice)).collect();
         self.demand(&self.staff(pick_home(dice)), Route::PatchItems, "", patches).await?;
         let row = json!({"kind": "for_you", "pins": [{"item": pick_name(dice)}], "experiment": {"kind": "new", "fill": false}});
         self.demand(&staff, Route::PutRow, pick_name(dice), row).await?;

@@ -72,7 +72,7 @@ impl<H: ShopHost> Shop<H> {
             }
             Route::PutInterests => json!({"categories": [pick_name(dice)]}),
             Route::RecordEvents => {
-                json!({"events": Value::from_iter((0..4).map(|_| draw_event(dice)))})
+                json!({"events": (0..4).map(|_| draw_event(dice)).collect::<Value>()})
             }
             Route::Merge => json!({"token": self.user(pick_from(&USER_NAMES, dice), home).bearer}),
             Route::MoveHome => json!({"erase_rest": dice.random::<bool>()}),

@@ -102,7 +102,7 @@ impl<H: ShopHost> Shop<H> {
         }
         // Some orders have no customer.
         let person = if round.is_multiple_of(2) { "" } else { pick_name(dice) };
-        let order = Value::from_iter((0..3).map(|_| row(person, pick_name(dice), "none")));
+        let order: Value = (0..3).map(|_| row(person, pick_name(dice), "none")).collect();
         self.demand(&self.staff(home), Route::ImportEvents, "", order).await.map(drop)
     }
 

@@ -49,7 +49,7 @@ pub(super) fn event_to_line(event: &Value, person: &str, home: UserHome, consent
 pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<(), SimError> {
     let items = list_items(script.steps.len()).map(|item| {
         let word = item.trim_start_matches(ITEM_PREFIX);
-        let sensitive = Vec::from_iter((item == SENSITIVE_ITEM).then_some("health"));
+        let sensitive: Vec<_> = (item == SENSITIVE_ITEM).then_some("health").into_iter().collect();
         json!({"item": item, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive})
     });
     world.demand(&world.staff(GERMANY)?, Route::PutItems, items.collect()).await?;
@@ -73,9 +73,9 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
     }
     // These lists fill one cell of the regulator's report.
     let home = script.first_home;
-    let requests = Value::from_iter((0..CROWD_COUNT).map(|number| {
+    let requests: Value = (0..CROWD_COUNT).map(|number| {
         json!({"user": format!("customer-{number}"), "home": home.place, "age_band": "18+", "request": {"limit": 1}})
-    }));
+    }).collect();
     let backend = world.backend(None, home);
     world.demand(&backend, Route::RecommendBatch, json!({"requests": requests})).await.map(drop)
 }

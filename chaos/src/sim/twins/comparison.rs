@@ -92,12 +92,18 @@ fn is_excepted(source: &str, field: &str) -> bool {
 /// Blanks the values of excepted fields, and keeps their presence. Sorts arrays, since times and random ids order them.
 fn blank_exceptions(source: &str, value: &Value) -> Value {
     match value {
-        Value::Object(fields) => Value::from_iter(fields.iter().map(|(field, value)| {
-            let is_blank = is_excepted(source, field);
-            (field.as_str(), if is_blank { "*".into() } else { blank_exceptions(source, value) })
-        })),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(field, value)| {
+                let is_blank = is_excepted(source, field);
+                (
+                    field.as_str(),
+                    if is_blank { "*".into() } else { blank_exceptions(source, value) },
+                )
+            })
+            .collect::<Value>(),
         Value::Array(values) => {
-            let mut values = Vec::from_iter(values.iter().map(|it| blank_exceptions(source, it)));
+            let mut values: Vec<_> = values.iter().map(|it| blank_exceptions(source, it)).collect();
             values.retain(|it| !it.as_str().is_some_and(|text| text.contains(LEASE_WARNING)));
             values.sort_by_cached_key(Value::to_string);
             values.into()
@@ -111,7 +117,7 @@ impl DifferenceSearch {
         match (without, with) {
             _ if without == with => {}
             (Value::Object(one), Value::Object(other)) => {
-                for field in BTreeSet::from_iter(one.keys().chain(other.keys())) {
+                for field in one.keys().chain(other.keys()).collect::<BTreeSet<_>>() {
                     if field == "notices" && has_common_item(without) != has_common_item(with) {
                         continue;
                     }

@@ -95,10 +95,9 @@ impl ObserverTeam {
         }
         world.wait_for_lists().await;
         for home in HOMES {
-            let events = Value::from_iter(
-                list_items(self.step_count)
-                    .map(|item| json!({"id": item, "item": item, "kind": "purchase"})),
-            );
+            let events: Value = list_items(self.step_count)
+                .map(|item| json!({"id": item, "item": item, "kind": "purchase"}))
+                .collect();
             for name in REFUSING_VISITORS {
                 let visitor = world.log_in(name, home)?;
                 world.demand(&visitor, Route::PutConsent, json!({"consent": "refused"})).await?;

@@ -52,10 +52,10 @@ fn build_events(world: &TwinWorld, choice: &ItemChoice, visit: usize) -> Vec<Val
     let souvenir = name_souvenir(world.step);
     let order = (choice.kind == "purchase").then(|| name_order(world.step + 100 * visit));
     let items = choice.items.iter().copied().chain([souvenir.as_str()]).enumerate();
-    Vec::from_iter(items.map(|(line, item)| {
+    items.map(|(line, item)| {
         let id = format!("{CANARY_PREFIX}{}-{visit}-{line}", world.step);
         json!({"id": id, "item": item, "kind": choice.kind, "order": order, "at": world.now().0.to_string()})
-    }))
+    }).collect()
 }
 
 impl SecretPerson {

@@ -154,7 +154,7 @@ impl ScriptWriter {
     }
 
     fn draw_choice(&mut self) -> ItemChoice {
-        let mut items = Vec::from_iter([COMMON_ITEM].into_iter().chain(SECRET_ITEMS));
+        let mut items: Vec<_> = [COMMON_ITEM].into_iter().chain(SECRET_ITEMS).collect();
         items.retain(|_| self.dice.random_ratio(2, 3));
         ItemChoice { kind: self.pick(["purchase", "purchase", "purchase", "view", "like"]), items }
     }

@@ -46,7 +46,7 @@ fn search_file(bytes: &[u8]) -> Vec<&'static str> {
 fn has_pair(bytes: &[u8]) -> bool {
     let begins_with =
         |at: &usize, text: &str| bytes.get(*at..).is_some_and(|it| it.starts_with(text.as_bytes()));
-    let starts = Vec::from_iter(memmem::find_iter(bytes, ITEM_PREFIX));
+    let starts: Vec<_> = memmem::find_iter(bytes, ITEM_PREFIX).collect();
     starts.windows(2).any(|pair| {
         matches!(pair, [first, second] if second - first <= COMMON_ITEM.len() + PAIR_GAP_MAX)
             && pair.iter().any(|at| begins_with(at, SOUVENIR_PREFIX))

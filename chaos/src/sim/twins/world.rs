@@ -59,7 +59,7 @@ impl TwinWorld {
         advance(MORNING).await;
         let morning = read_clock(cluster.began);
         let groups = GroupObserver::new(cluster.trace.clone());
-        for name in Vec::from_iter(cluster.nodes.keys().cloned()) {
+        for name in cluster.nodes.keys().cloned().collect::<Vec<_>>() {
             cluster.start_node(&name, &groups).await?;
         }
         let mut world =
@@ -127,9 +127,9 @@ impl TwinWorld {
     }
 
     fn has_all_links(&self) -> bool {
-        let cores = Vec::from_iter(self.cluster.nodes.values().filter_map(|node| node.core()));
-        let ids =
-            Vec::from_iter(cores.iter().map(|core| core.components().context.identity.node_id()));
+        let cores: Vec<_> = self.cluster.nodes.values().filter_map(|node| node.core()).collect();
+        let ids: Vec<_> =
+            cores.iter().map(|core| core.components().context.identity.node_id()).collect();
         cores.iter().zip(&ids).all(|(core, own)| {
             ids.iter().all(|id| id == own || core.components().mesh.has_link(id))
         })

@@ -87,7 +87,8 @@ impl CpuBench {
             }
             Ok::<_, BenchError>(sent)
         });
-        let sent = try_join_all(Vec::from_iter(connections)).await?.into_iter().sum();
+        let sent =
+            try_join_all(connections.into_iter().collect::<Vec<_>>()).await?.into_iter().sum();
         let usage = self.meter.read_usage().await?.subtract_usage(&before);
         Ok(RequestCost::new(mix.describe_request(), &usage, sent, self.round_time))
     }
@@ -103,7 +104,7 @@ impl CpuBench {
     }
 
     async fn measure_in_turns(&self, mixes: &[RequestMix]) -> Result<Vec<RequestCost>, BenchError> {
-        let mut costs = Vec::from_iter(mixes.iter().map(|_| Vec::new()));
+        let mut costs: Vec<_> = mixes.iter().map(|_| Vec::new()).collect();
         for _ in 0..=ROUNDS {
             for (mix, rounds) in mixes.iter().zip(&mut costs) {
                 rounds.push(self.measure_round(*mix).await?);

@@ -60,7 +60,7 @@ pub(super) fn measure_search(url: &str, layout: &StateLayout) -> Result<SearchCo
     let model =
         read_model(layout).ok_or_else(|| BenchError::Cpu("no node has a model's file".into()))?;
     let items = (0..).zip(model.target_vectors().rows()).map(|(item, _)| item);
-    let items = Vec::from_iter(items.filter(|item| model.has_embedding(*item)));
+    let items: Vec<_> = items.filter(|item| model.has_embedding(*item)).collect();
     let run_script = || {
         let mut script = tempfile::tempfile()?;
         script.write_all(write_script(&model, &items).as_bytes())?;
@@ -74,7 +74,7 @@ pub(super) fn measure_search(url: &str, layout: &StateLayout) -> Result<SearchCo
         run_script().map_err(|error| BenchError::Cpu(format!("psql does not start: {error}")))?;
     let printed = String::from_utf8_lossy(&output.stdout);
     let times = printed.lines().filter_map(|line| line.strip_prefix("ns ")?.parse::<f64>().ok());
-    let [before, after] = Vec::from_iter(times)[..] else {
+    let [before, after] = times.into_iter().collect::<Vec<_>>()[..] else {
         return Err(BenchError::Cpu(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
     };
     let cpu_ms = (after - before) / 1e6 / f64::from(SEARCHES);

@@ -104,11 +104,13 @@ impl RequestSource {
         let users: Vec<_> = users.collect::<Result<_, _>>()?;
         for (user, client) in (0..).zip(&users) {
             let count = if user == 0 { LONG_HISTORY_EVENTS } else { USUAL_HISTORY_EVENTS };
-            let events = Vec::from_iter((0..count).map(|number| {
-                let item = pick_from(&items, CounterRng::new(user), number);
-                let kind = if number % 2 == 0 { "like" } else { "view" };
-                json!({"id": format!("history-{number}"), "item": item, "kind": kind})
-            }));
+            let events: Vec<_> = (0..count)
+                .map(|number| {
+                    let item = pick_from(&items, CounterRng::new(user), number);
+                    let kind = if number % 2 == 0 { "like" } else { "view" };
+                    json!({"id": format!("history-{number}"), "item": item, "kind": kind})
+                })
+                .collect();
             for events in events.chunks(limits::EVENTS_MAX) {
                 let _: v1::RecordEventsResponse =
                     client.post("/v1/events", &json!({"events": events})).await?;
@@ -146,9 +148,9 @@ impl RequestSource {
     fn draw_call(&self, mix: RequestMix, seed: u64) -> (&ApiClient, &'static str, String) {
         let draws = CounterRng::new(seed);
         let draw_items = |stream, count| {
-            Vec::from_iter(
-                (0..count).filter_map(|at| pick_from(&self.items, draws.derive_stream(stream), at)),
-            )
+            (0..count)
+                .filter_map(|at| pick_from(&self.items, draws.derive_stream(stream), at))
+                .collect::<Vec<_>>()
         };
         let exclude = draw_items(0, EXCLUDED_ITEMS);
         let other_number =

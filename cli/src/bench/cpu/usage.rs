@@ -68,7 +68,7 @@ impl ClusterMeter {
         let id_files = members.map(|dir| dir.join("pid")).chain([layout.root().join("lock.pid")]);
         let ids = id_files.filter_map(|file| fs::read_to_string(file).ok());
         let stat_files = ids.map(|id| PathBuf::from(format!("/proc/{}/stat", id.trim())));
-        let stat_files = Vec::from_iter(stat_files.filter(|file| file.exists()));
+        let stat_files: Vec<_> = stat_files.filter(|file| file.exists()).collect();
         if stat_files.is_empty() {
             return Err(BenchError::Cpu(
                 "it takes a running `bailiwick dev` on this Linux machine".into(),

@@ -42,7 +42,7 @@ pub(super) fn name_groups(groups: &[&v1::GroupStatus]) -> String {
         Some(home) if names.len() > 2 => format!("{} users groups of {home}", names.len()),
         _ => names.join(", "),
     });
-    Vec::from_iter(parts).join(", ")
+    parts.into_iter().collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the faults, each with its remedy. `own` is the operator's domain.
@@ -117,14 +117,16 @@ fn describe_recovery(
     groups: &[&v1::GroupStatus],
 ) -> String {
     let silent = groups.iter().flat_map(|group| &group.members).filter(|it| is_silent(status, it));
-    let names = BTreeSet::from_iter(silent.map(|member| {
-        if member.domain() == domain {
-            member.node.clone()
-        } else {
-            format!("{}/{}", member.domain(), member.node)
-        }
-    }));
-    let names = Vec::from_iter(names);
+    let names: BTreeSet<_> = silent
+        .map(|member| {
+            if member.domain() == domain {
+                member.node.clone()
+            } else {
+                format!("{}/{}", member.domain(), member.node)
+            }
+        })
+        .collect();
+    let names: Vec<_> = names.into_iter().collect();
     format!(
         "there is no quorum without {}: {FIRST_AID}; if they are lost for good, `bailiwick cluster recover --lost {}{}`",
         names.join(", "),

@@ -38,7 +38,7 @@ fn describe_node(node: &v1::NodeStatus) -> String {
         days("issuing key", node.issuer_seconds_left),
         node.key_epoch.map(|epoch| format!("key epoch {epoch}")),
     ];
-    let facts = Vec::from_iter(facts.into_iter().flatten()).join(", ");
+    let facts = facts.into_iter().flatten().collect::<Vec<_>>().join(", ");
     format!("  {:<18} {:<12} {state:<10} {facts}", node.node, node.region).trim_end().to_owned()
 }
 
@@ -99,7 +99,7 @@ fn describe_holders(group: &v1::GroupStatus) -> String {
         (_, None) => format!("{} (waits for the snapshot)", member.node),
         (_, Some(applied)) => format!("{} (learner, at entry {applied} of {newest})", member.node),
     };
-    let holders = Vec::from_iter(group.members.iter().map(describe)).join(", ");
+    let holders = group.members.iter().map(describe).collect::<Vec<_>>().join(", ");
     if group.group.starts_with("users-") && !holders.is_empty() {
         format!("; on {holders}")
     } else {
@@ -197,7 +197,7 @@ fn describe_cluster(survey: &ClusterSurvey, faults: &[String]) -> Vec<String> {
 impl OperatorSession {
     /// A node that can't start is silent to its peers, but may answer its operator.
     async fn add_start_failures(&self, survey: &mut ClusterSurvey) -> StartFailures {
-        let known = Vec::from_iter(self.own_nodes(survey).cloned());
+        let known: Vec<_> = self.own_nodes(survey).cloned().collect();
         let own = survey.status.domains.iter_mut().filter(|own| own.domain == self.domain());
         let silent = own
             .flat_map(|own| &mut own.nodes)

@@ -10,8 +10,8 @@ fn describe_nodes(nodes: [Value; 3]) -> String {
     let members = ["a", "b", "c"]
         .map(|it| json!({"node": it, "domain": "eu", "role": "voter", "leads": it == "c"}));
     let names = (0..12).map(|number| format!("users-eu-{number}")).chain(["control".to_owned()]);
-    let groups =
-        Vec::from_iter(names.map(|it| json!({"group": it, "leader": "c", "members": members})));
+    let groups: Vec<_> =
+        names.map(|it| json!({"group": it, "leader": "c", "members": members})).collect();
     let status = json!({"domains": [{"domain": "eu", "nodes": nodes}], "groups": groups});
     let issuer = Issuer { address: "c:7100".into(), key: Vec::new() };
     let holder = KnownNode {
@@ -57,7 +57,7 @@ fn a_lost_quorum_is_told_once_with_the_way_back_and_hides_only_its_symptoms() {
 fn with_a_quorum_the_silent_node_comes_first_and_equal_problems_share_a_line() {
     let text =
         describe_nodes([new_troubled_node("a"), new_troubled_node("b"), json!({"node": "c"})]);
-    let lines = Vec::from_iter(text.lines());
+    let lines: Vec<_> = text.lines().collect();
     assert!(lines[3].contains("cluster replace c`; it has the issuing key"), "{text}");
     assert_eq!(lines[4..6], ["  a, b: a low disk", "  a, b: no lease"]);
     assert!(text.contains("has yet to finish a backup") && !text.contains("led by"), "{text}");

@@ -140,7 +140,7 @@ fn a_part_of_many_blocks_returns_from_the_browser_unchanged() {
         skus_bytes: 0,
         progress: ProgressBar::hidden(),
     };
-    let bytes = Vec::from_iter(0..251_u8).repeat(15_000);
+    let bytes = (0..251_u8).collect::<Vec<_>>().repeat(15_000);
     let mut part = browser.create_part(1, 20);
     bytes.chunks(1000).for_each(|chunk| part.write_all(chunk).unwrap());
     let mut returned = Vec::new();

@@ -49,7 +49,7 @@ fn create_key(file: &Path, domain: &str, holder: &KeyHolder) -> Result<CommandRe
     let KeyGrant { person, key, roles } = &grant;
     let fields = toml::to_string(&grant).map_err(ChangeError::file_error(file))?;
     let snippet = format!("[[domains.{domain}.keys]]\n{fields}");
-    let roles = Vec::from_iter(roles.iter().map(|role| role.as_str())).join(",");
+    let roles = roles.iter().map(|role| role.as_str()).collect::<Vec<_>>().join(",");
     let text = format!(
         "The private key is in {}. Give it to nobody.\nThe public key is {key}\n\n\
          Next, if your domain has no keys yet, its operator puts this into pki/trust/owners.toml, and runs `bailiwick cluster trust`:\n\n{snippet}\n\

@@ -121,7 +121,7 @@ async fn compare_with_base(
     let base = fetch_source(find_base_version(&client.status.packs, &file)).await?;
     let (old, new) = if draft.source.is_some() { (base, own) } else { (own, base) };
     let [old, new] =
-        [&old, &new].map(|text| Vec::from_iter(text.trim_start_matches('\u{feff}').lines()));
+        [&old, &new].map(|text| text.trim_start_matches('\u{feff}').lines().collect::<Vec<_>>());
     let diff = TextDiff::from_slices(&old, &new);
     let marked = diff.iter_all_changes().map(|line| format!("{} {}", line.tag(), line.value()));
     Ok([String::new()].into_iter().chain(marked).chain([String::new()]).collect())

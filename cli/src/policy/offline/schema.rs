@@ -36,7 +36,7 @@ fn describe_table(prefix: &str, required: &[&str]) -> Value {
 }
 
 fn describe_words<T: ClosedEnum>() -> Value {
-    json!({"enum": Vec::from_iter(T::ALL.iter().map(|word| word.as_str()))})
+    json!({"enum": T::ALL.iter().map(|word| word.as_str()).collect::<Vec<_>>()})
 }
 
 fn describe_value(key: &str) -> Value {

@@ -114,7 +114,7 @@ pub fn list_guarantees(packs: &PackSet) -> Vec<PolicyGuarantee> {
     };
     LEGAL_GUARANTEES.iter().for_each(&mut add_place);
     let roots = packs.packs().filter(|file| file.parent().is_none());
-    for root in BTreeSet::from_iter(roots.map(PackFile::pack)) {
+    for root in roots.map(PackFile::pack).collect::<BTreeSet<_>>() {
         add_place(&PlaceGuarantees::new(
             root.as_str(),
             &[(Refusal, OWN_PROMISE), (SwitchOff, OWN_PROMISE)],

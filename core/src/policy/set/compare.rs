@@ -124,7 +124,7 @@ pub fn diff_packs(
             .map(|file| file.codes().iter().map(Jurisdiction::as_str).collect::<BTreeSet<_>>());
         list.compare_by(
             "codes",
-            codes.map(|codes| format!("[{}]", Vec::from_iter(codes).join(" "))),
+            codes.map(|codes| format!("[{}]", codes.into_iter().collect::<Vec<_>>().join(" "))),
             PartialEq::eq,
         );
     }

@@ -162,7 +162,7 @@ impl PackSet {
             for (code, files) in &timeline.claims {
                 let has_second_claimant = |file: &Arc<PackFile>| {
                     let claimants = timeline.list_claimants(code, file.effective_from());
-                    BTreeSet::from_iter(claimants.map(|claimant| claimant.pack())).len() > 1
+                    claimants.map(|claimant| claimant.pack()).collect::<BTreeSet<_>>().len() > 1
                 };
                 if files.iter().any(has_second_claimant) {
                     shared.insert(code.as_str());

@@ -13,7 +13,7 @@ const PLACES_NAMED_MAX: usize = 8;
 
 /// Returns a warning for each gap that a change leaves from `today` on.
 pub fn describe_gaps(old: &PackSet, new: &PackSet, today: Date) -> Vec<String> {
-    let known = BTreeSet::from_iter(old.packs().map(PackFile::hash));
+    let known: BTreeSet<_> = old.packs().map(PackFile::hash).collect();
     let mut warnings = Vec::new();
     let mut intended = BTreeMap::new();
     for file in new.packs().filter(|file| !known.contains(&file.hash())) {
@@ -60,7 +60,7 @@ fn describe_missed_codes(packs: &PackSet, file: &PackFile, day: Date) -> Option<
         packs.resolve_place(code, day).resolution.files().iter().any(|found| found.pack() == pack)
     };
     let missed = pack.list_other_codes().into_iter().filter(|code| !is_covered(code));
-    let missed = Vec::from_iter(missed.map(|code| format!("\"{code}\""))).join(", ");
+    let missed = missed.map(|code| format!("\"{code}\"")).collect::<Vec<_>>().join(", ");
     (!missed.is_empty() && is_covered(pack)).then(|| {
         format!("{pack} would not hold for apps that write {missed}. Add that to its `codes`.")
     })
@@ -71,7 +71,7 @@ fn name_places(codes: &[Jurisdiction]) -> String {
         name_place_code(code.as_str())
             .map_or_else(|| code.to_string(), |name| format!("{name} ({code})"))
     });
-    let names = Vec::from_iter(names).join(", ");
+    let names = names.into_iter().collect::<Vec<_>>().join(", ");
     match codes.len().saturating_sub(PLACES_NAMED_MAX) {
         0 => names,
         rest => format!("{names} and {rest} more"),

@@ -22,7 +22,7 @@ fn a_first_rule_of_a_part_is_a_tightening_under_all_its_codes() {
         ("US-PR", "US", "PR"),
     ] {
         let codes = Jurisdiction::new(id).unwrap().list_other_codes();
-        let codes = Vec::from_iter(codes.iter().map(Jurisdiction::as_str));
+        let codes: Vec<_> = codes.iter().map(Jurisdiction::as_str).collect();
         let new = add_pack(&old, write_child(id, parent, &format!("codes = {codes:?}\n{RULE}")));
         assert_eq!(compare_sets(&old, &new, TODAY), StrictnessChange::Tightening, "{id}");
         assert_eq!(describe_gaps(&old, &new, TODAY), [""; 0]);
@@ -36,7 +36,7 @@ fn a_first_rule_of_a_part_is_a_tightening_under_all_its_codes() {
 #[test]
 fn the_last_descendant_has_a_code_and_siblings_can_t_share_one() {
     let austria = add_pack(&default_packs(), write_child("EU-AT", "EU", "codes = ['AT']"));
-    assert_eq!(Vec::from_iter(austria.list_shared_codes()), ["AT"]);
+    assert_eq!(austria.list_shared_codes().into_iter().collect::<Vec<_>>(), ["AT"]);
     assert_eq!(
         find_pack(&add_pack(&austria, write_child("AA", "EU-AT", "codes = ['AT']")), "AT"),
         "AA"

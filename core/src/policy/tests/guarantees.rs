@@ -6,7 +6,7 @@ use super::*;
 
 fn list_ended_ids(old: &PackSet, new: &PackSet) -> String {
     let ended = list_ended_guarantees(old, new, TODAY);
-    Vec::from_iter(ended.iter().map(|(guarantee, _)| guarantee.format_id())).join(" ")
+    ended.iter().map(|(guarantee, _)| guarantee.format_id()).collect::<Vec<_>>().join(" ")
 }
 
 #[test]

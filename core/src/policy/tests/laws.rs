@@ -82,7 +82,7 @@ impl CaseGenerator {
             facts: RequestFacts {
                 service: self.pick(Service::ALL),
                 purpose: self.pick(ListPurpose::ALL),
-                local_hour: self.pick(&Vec::from_iter(LocalHour::all())),
+                local_hour: self.pick(&LocalHour::all().collect::<Vec<_>>()),
                 age_band: std::cmp::max(self.pick(AgeBand::ALL), self.pick(AgeBand::ALL)),
                 age_assurance: self.pick(AgeAssurance::ALL),
                 consent: self.pick(Consent::ALL),

@@ -102,7 +102,8 @@ fn join_words<'a>(words: impl Iterator<Item = &'a str>) -> String {
 }
 
 fn describe_rule(conditions: &RuleConditions, terms: &RuleTerms) -> String {
-    let mut clauses = Vec::from_iter(terms.basis.map(|basis| describe_basis(basis).to_owned()));
+    let mut clauses: Vec<_> =
+        terms.basis.map(|basis| describe_basis(basis).to_owned()).into_iter().collect();
     let unmet = match terms.basis {
         Some(ProcessingBasis::Free | ProcessingBasis::OptOut) => "after an objection",
         Some(_) => "without it",
@@ -123,7 +124,7 @@ fn describe_rule(conditions: &RuleConditions, terms: &RuleTerms) -> String {
     if !terms.duties.is_empty() {
         clauses.push(format!(
             "the operator must also see to “{}”",
-            Vec::from_iter(terms.duties.iter().map(String::as_str)).join("”, “")
+            terms.duties.iter().map(String::as_str).collect::<Vec<_>>().join("”, “")
         ));
     }
     format!("{}: {}.", describe_conditions(conditions), clauses.join("; "))
@@ -203,7 +204,7 @@ fn describe_limits(values: &LimitValues) -> String {
 
 fn describe_transfer(transfer: &PackTransfer) -> String {
     let (DomainSet::Only(named) | DomainSet::AllExcept(named)) = &transfer.to;
-    let names = Vec::from_iter(named.iter().map(|domain| name_domain(domain.as_str())));
+    let names: Vec<_> = named.iter().map(|domain| name_domain(domain.as_str())).collect();
     let names = join_words(names.iter().map(String::as_str));
     let until = transfer.until.map(|last| format!(", until {last}")).unwrap_or_default();
     match (&transfer.to, named.is_empty()) {

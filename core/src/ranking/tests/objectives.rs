@@ -289,8 +289,8 @@ fn a_share_just_below_three_items_allows_two() {
         96, 35, 95, 43, 62, 32, 58, 54, 60, 66, 1, 50, 93, 18, 78, 19, 67, 81, 91, 5, 5, 40, 83,
         33, 65, 94, 40, 45, 6, 94, 91, 55, 98, 39, 63, 56, 80, 99, 34, 16,
     ];
-    let looks =
-        Vec::from_iter(creators.into_iter().zip(ages).map(|(creator, days)| (0, creator, days)));
+    let looks: Vec<_> =
+        creators.into_iter().zip(ages).map(|(creator, days)| (0, creator, days)).collect();
     let items = check_creator_share(&looks, 22, 136_363, 0.513_904);
     assert!(items.contains(&2) && items.iter().any(|count| *count > 3), "{items:?}");
 }

@@ -45,7 +45,7 @@ impl CandidateSource for &CountingSource {
         wanted: usize,
         _: &RowFilter<'_>,
     ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
-        let mut found = Vec::from_iter((0..ITEMS).map(|row| (row, self.draw_score(row))));
+        let mut found: Vec<_> = (0..ITEMS).map(|row| (row, self.draw_score(row))).collect();
         found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
         found.truncate(wanted);
         self.bound.set(found.last().map(|(_, last)| last.score));

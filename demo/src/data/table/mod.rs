@@ -59,7 +59,7 @@ impl TableReader {
         let separator = Separator::Quoted(detect_separator(&header));
         let mut names = StringRecord::new();
         separator.split_line(&header, &mut names);
-        Ok(Self::without_header(lines, separator, &Vec::from_iter(&names)))
+        Ok(Self::without_header(lines, separator, &names.iter().collect::<Vec<_>>()))
     }
 
     /// Opens a table that has no header line.

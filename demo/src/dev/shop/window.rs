@@ -48,7 +48,7 @@ pub(super) async fn build_view(
     for step in &mut steps {
         step.is_changed = form.is_new_value("step", &step.answer);
     }
-    let items = Vec::from_iter(rows.iter().flat_map(|row| &row.cards));
+    let items: Vec<_> = rows.iter().flat_map(|row| &row.cards).collect();
     let shown = items.iter().map(|card| ("shown", card.item.clone()));
     let consent = if visit.is_customer { None } else { stored.consent.as_ref() };
     let notice = match visit.is_customer && stored.events.is_empty() {
@@ -121,7 +121,7 @@ async fn fetch_row(
 
 fn list_newest_likes(events: &[v1::Event]) -> Vec<String> {
     let opinions = events.iter().filter(|event| !matches!(event.kind.as_str(), "view" | "cart"));
-    let mut likes = Vec::from_iter(opinions.filter(|event| is_positive_event(event)));
+    let mut likes: Vec<_> = opinions.filter(|event| is_positive_event(event)).collect();
     likes.sort_by_cached_key(|event| event.at.as_ref()?.parse::<jiff::Timestamp>().ok());
     likes.iter().rev().take(LIKED_MAX).map(|event| event.item.clone()).collect()
 }

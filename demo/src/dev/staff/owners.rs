@@ -57,7 +57,7 @@ mod tests {
         let text = fs::read_to_string(layout.trust_dir().join(OWNERS_FILE)).unwrap();
         let domains = OwnersFile::parse(&text).unwrap().domains.into_values();
         assert_eq!(
-            Vec::from_iter(domains.map(|d| (d.keys.len(), d.trial_wait_seconds))),
+            domains.map(|d| (d.keys.len(), d.trial_wait_seconds)).collect::<Vec<_>>(),
             [(3, Some(5)); 3]
         );
     }

@@ -116,8 +116,8 @@ fn close_gaps(cells: &[BiffRecord<'_>], stream: &mut [u8]) -> SheetAxes {
         rows.insert(read_number(cell.data, 0, 2));
         columns.extend((read_number(cell.data, 2, 2)..).take(width(cell)));
     }
-    let rows = Vec::from_iter(rows);
-    let columns = Vec::from_iter(columns);
+    let rows: Vec<_> = rows.into_iter().collect();
+    let columns: Vec<_> = columns.into_iter().collect();
     for cell in cells.iter().filter(|cell| cell.data.len() >= 6) {
         let last = (cell.kind == MUL_RK).then_some((cell.data.len() - 2, &columns));
         for (at, axis) in [(0, &rows), (2, &columns)].into_iter().chain(last) {

@@ -123,7 +123,7 @@ impl ReplayHistory {
         say(&format!("{} rows gave {} events", file.row_count(), events.len()));
         left_out.add_report(summary.reported);
         left_out.groups().iter().for_each(|group| say(&format!("left out: {group}")));
-        let ids = BTreeMap::from_iter(numbers.into_iter().map(|(id, number)| (number, id)));
+        let ids: BTreeMap<_, _> = numbers.into_iter().map(|(id, number)| (number, id)).collect();
         let items = ids.values().map(|id| described.remove(id).unwrap_or_default()).collect();
         Ok(Self { items, user_count: users.len(), events, time_scale: 1.0 })
     }
@@ -194,9 +194,8 @@ mod tests {
     #[test]
     fn years_are_compressed_into_the_days_that_the_law_keeps() {
         let history = read("user,item,kind,time\nann,a,view,2020-01-01T00:00:00Z\nann,b,view,2010-01-01T00:00:00Z\n").unwrap();
-        let found = Vec::from_iter(
-            history.events.iter().map(|event| (event.item, (event.at - 1) / DAY_MS)),
-        );
+        let found: Vec<_> =
+            history.events.iter().map(|event| (event.item, (event.at - 1) / DAY_MS)).collect();
         assert_eq!(found, [(1, -170), (0, 0)]);
     }
 

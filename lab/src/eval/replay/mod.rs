@@ -117,7 +117,7 @@ fn list_requests(
     time_scale: f64,
 ) -> Vec<(RequestKind, Vec<u32>)> {
     let last = |count: usize| {
-        Vec::from_iter(taken.iter().skip(taken.len() - count).map(|(item, _)| *item))
+        taken.iter().skip(taken.len() - count).map(|(item, _)| *item).collect::<Vec<_>>()
     };
     let mut later = event.at;
     let is_in_visit = |(_, at): &&(u32, i64)| {
@@ -140,7 +140,7 @@ mod tests {
         let taken = [(1, 0), (2, 2 * VISIT_PAUSE_MS), (3, 3 * VISIT_PAUSE_MS)];
         let known = |at| {
             let requests = list_requests(&taken, &ReplayEvent::view(0, 4, at), 1.0);
-            Vec::from_iter(requests.into_iter().map(|(_, items)| items))
+            requests.into_iter().map(|(_, items)| items).collect::<Vec<_>>()
         };
         assert_eq!(known(4 * VISIT_PAUSE_MS), [vec![1, 2, 3], vec![2, 3], vec![3]]);
         assert_eq!(known(4 * VISIT_PAUSE_MS + 1), [vec![1, 2, 3]]);

@@ -61,9 +61,8 @@ impl ReplayTally {
     pub(super) fn into_report(self, history: &ReplayHistory) -> Option<ReplayReport> {
         let summarize = |(kind, cases): (RequestKind, Vec<_>)| {
             let names = std::iter::once(PRODUCT).chain(baselines::list_names());
-            let all = Vec::from_iter(
-                names.enumerate().map(|(column, name)| measure(name, &cases, column)),
-            );
+            let all: Vec<_> =
+                names.enumerate().map(|(column, name)| measure(name, &cases, column)).collect();
             let best = |settings: &[ReplayFigures]| {
                 settings.iter().max_by(|a, b| a.hit_rate.total_cmp(&b.hit_rate)).cloned()
             };

@@ -15,10 +15,9 @@ fn customers(count: usize, orders: &[&[u32]], first_day: i64) -> Vec<Vec<Purchas
 /// Each ten items are of one kind.
 fn build_with(by_item: &OrderCounts, customers: &[Vec<Purchase>]) -> DomainLists {
     let count = by_item.item_users.len();
-    let items = Vec::from_iter(
-        (0..count as u32)
-            .map(|item| CountedItem { kind: Some(item / 10), ..CountedItem::default() }),
-    );
+    let items: Vec<_> = (0..count as u32)
+        .map(|item| CountedItem { kind: Some(item / 10), ..CountedItem::default() })
+        .collect();
     let by_kind = &OrderCounts { pairs: Vec::new(), item_users: vec![0; count] };
     DomainLists::default().with_orders(&DomainOrders { items: &items, by_item, by_kind, customers })
 }
@@ -46,7 +45,7 @@ fn one_buyer_s_many_orders_pass_no_floor() {
 
 #[test]
 fn a_pair_of_small_or_recent_orders_leads() {
-    let large = Vec::from_iter([0].into_iter().chain(10..30));
+    let large: Vec<_> = [0].into_iter().chain(10..30).collect();
     let lists = build_linked(&[
         customers(6, &[&[0, 1]], 100),
         customers(9, &[&[0, 2]], 40),
@@ -73,7 +72,7 @@ fn the_model_counts_a_set_as_one_cause() {
 
 #[test]
 fn orders_of_a_thousand_lines_give_short_lists() {
-    let lists = build_linked(&[customers(5, &[&Vec::from_iter(0..1000)], 0)]);
+    let lists = build_linked(&[customers(5, &[&(0..1000).collect::<Vec<_>>()], 0)]);
     assert_eq!(names(&lists.orders, 999).len(), 99);
     assert!((0..1000).all(|item| names(&lists.baskets, item).len() <= 40));
 }

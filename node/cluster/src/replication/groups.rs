@@ -37,17 +37,20 @@ impl RaftGroups {
 
     /// All groups of this moment, by id.
     pub fn iter(&self) -> impl Iterator<Item = Arc<RaftGroup>> + use<> {
-        Vec::from_iter(self.by_id.read().values().cloned()).into_iter()
+        self.by_id.read().values().cloned().collect::<Vec<_>>().into_iter()
     }
 
     /// The same without the groups that are moving to or from this node.
     pub fn iter_served(&self) -> impl Iterator<Item = Arc<RaftGroup>> + use<> {
         let served = self.iter().filter(|it| it.id().pinned_to().is_none() || it.is_served());
-        Vec::from_iter(served).into_iter()
+        served.into_iter().collect::<Vec<_>>().into_iter()
     }
 
     /// The users groups that this node serves, by number.
     pub fn users_groups(&self) -> impl Iterator<Item = Arc<RaftGroup>> + use<> {
-        Vec::from_iter(self.iter_served().filter(|it| it.id().pinned_to().is_some())).into_iter()
+        self.iter_served()
+            .filter(|it| it.id().pinned_to().is_some())
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 }

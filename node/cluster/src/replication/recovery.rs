@@ -94,7 +94,7 @@ impl RaftGroup {
         let last = raft.data_metrics().borrow_watched().last_log;
         let members = metrics.membership_config.membership().nodes();
         let left = members.filter(|(_, member)| !lost.contains(&member.node_id()));
-        let left = BTreeMap::from_iter(left.map(|(id, member)| (*id, member.clone())));
+        let left: BTreeMap<_, _> = left.map(|(id, member)| (*id, member.clone())).collect();
         let alone = Membership::new(vec![BTreeSet::from([metrics.id])], left);
         let alone = alone.map_err(|_| refused("this node is no member".into()))?;
         let vote = Vote::new_committed(metrics.current_term + TERM_JUMP, NOBODY);

@@ -177,7 +177,7 @@ pub async fn watch_own_speed(
         // The slower peers should hear the result too.
         let _ = tokio::time::timeout(Duration::from_millis(LATE_MS.into()), calls.count()).await;
         let read = |peer| statuses.read_hello(peer, |hello, _| hello.round_trip_ms).flatten();
-        let peers_ms = Vec::from_iter(peers.iter().map(read));
+        let peers_ms: Vec<_> = peers.iter().map(read).collect();
         trips.add_sample(sample_ms.into(), &peers_ms);
         speed.round_trip_ms.store(trips.median_ms(), Ordering::Relaxed);
         speed.is_slow.store(trips.is_slow, Ordering::Relaxed);

@@ -102,6 +102,6 @@ mod tests {
             published.insert(date_row(&item, row));
         }
         assert_eq!(uploads.filled_at(), UnixMillis(18_000));
-        assert_eq!(Vec::from_iter(uploads.merge_with(&published)), [4, 3, 1, 2, 0]);
+        assert_eq!(uploads.merge_with(&published).collect::<Vec<_>>(), [4, 3, 1, 2, 0]);
     }
 }

@@ -20,15 +20,15 @@ pub(super) fn is_available(row: &ItemRow) -> bool {
 pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)> {
     let own = list_own_values(row);
     let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
-    let mut names =
-        Vec::from_iter(own.keys().copied().chain(in_stock().flat_map(|sku| sku.attributes.keys())));
+    let mut names: Vec<_> =
+        own.keys().copied().chain(in_stock().flat_map(|sku| sku.attributes.keys())).collect();
     names.sort_unstable();
     names.dedup();
     let combine = |name: &String| {
         let fallback = own.get(name).copied();
         let values = in_stock()
             .filter_map(|sku| sku.attributes.get(name).map_or(fallback, |own| own.borrowed()));
-        let mut values = Vec::from_iter(values);
+        let mut values: Vec<_> = values.into_iter().collect();
         values.dedup();
         let value = match values.as_slice() {
             [] => normalize_value(fallback?),
@@ -48,13 +48,13 @@ pub(super) fn list_sku_attributes(row: &ItemRow) -> Vec<(String, Vec<Option<Attr
         let fallback = own.get(name).copied();
         let values =
             in_stock().map(|sku| sku.attributes.get(name).map_or(fallback, |own| own.borrowed()));
-        let values = Vec::from_iter(values);
+        let values: Vec<_> = values.into_iter().collect();
         let varies = values.iter().any(|value| Some(value) != values.first())
             && !ItemMetadata::FIELD_NAMES.contains(&name.as_str());
         varies
             .then(|| (name.clone(), values.into_iter().map(|it| it.map(normalize_value)).collect()))
     };
-    let names = BTreeSet::from_iter(in_stock().flat_map(|sku| sku.attributes.keys()));
+    let names: BTreeSet<_> = in_stock().flat_map(|sku| sku.attributes.keys()).collect();
     names.into_iter().filter_map(list_values).collect()
 }
 

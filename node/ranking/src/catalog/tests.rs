@@ -105,7 +105,7 @@ fn vectors_change_their_length_and_may_change_back() {
                 replica.reload();
             }
             let found = replica.find_nearest(vector, 5);
-            assert_eq!(Vec::from_iter(found.iter().map(|(item, _)| item.as_str())), [expected]);
+            assert_eq!(found.iter().map(|(item, _)| item.as_str()).collect::<Vec<_>>(), [expected]);
         };
         assert_eq!(name(&mut replica, good()), "");
         assert_eq!(replica.apply(Change::ResizeVectors(3)).changed, 1);

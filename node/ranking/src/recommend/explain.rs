@@ -34,7 +34,7 @@ pub fn items_to_proto(
     texts: &TextCatalog,
 ) -> Vec<v1::RankedItem> {
     let mask = catalog.attribute_mask(query.attribute_access);
-    let include = Vec::from_iter(query.include.iter().filter(|name| mask.is_visible(name)));
+    let include: Vec<_> = query.include.iter().filter(|name| mask.is_visible(name)).collect();
     let mut explainer =
         SlateExplainer { catalog, history, disclosure, texts, known_reasons: Vec::new() };
     let mut items = Vec::with_capacity(ranking.items.len());

@@ -104,7 +104,7 @@ pub(super) fn build_filters(
         }
     };
     let mut filters: Vec<Box<dyn CandidateFilter>> =
-        Vec::from_iter(passing.map(|rows| Box::new(rows) as _));
+        passing.map(|rows| Box::new(rows) as _).into_iter().collect();
     filters.extend([
         Box::new(UnavailableFilter) as Box<dyn CandidateFilter>,
         Box::new(ExpiryFilter { now: request.now }),

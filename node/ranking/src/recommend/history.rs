@@ -28,7 +28,7 @@ impl PastInteraction {
             weight,
             at,
             other_kinds: EventKindSet::default(),
-            purchase_times: Vec::from_iter((kind == EventKind::Purchase).then_some(at)),
+            purchase_times: (kind == EventKind::Purchase).then_some(at).into_iter().collect(),
         }
     }
 

@@ -140,7 +140,7 @@ pub fn list_notices(
     let included = query.include.iter().filter(|name| *name != "description");
     for name in included.chain(conditions().map(|own| &own.name)).filter(|name| is_unknown(name)) {
         let known =
-            Vec::from_iter(catalog.attribute_names(access).take(LISTED_NAMES_MAX)).join(", ");
+            catalog.attribute_names(access).take(LISTED_NAMES_MAX).collect::<Vec<_>>().join(", ");
         add(
             "unknown_attribute",
             format!("no item has the attribute `{name}`; the catalog has: {known}"),

@@ -67,8 +67,8 @@ pub(super) struct PopularRows {
 impl PopularRows {
     /// Returns the rows with each score times a share. The best one scores 1 again.
     pub(super) fn scale_rows(&self, share_of: impl Fn(RowId) -> f32) -> Self {
-        let mut ranked =
-            Vec::from_iter(self.ranked.iter().map(|&(row, score)| (row, score * share_of(row))));
+        let mut ranked: Vec<_> =
+            self.ranked.iter().map(|&(row, score)| (row, score * share_of(row))).collect();
         ranked.retain(|(_, score)| *score > 0.0);
         ranked.sort_by(|a, b| b.1.total_cmp(&a.1));
         let best = ranked.first().map_or(1.0, |(_, score)| *score);
@@ -101,7 +101,7 @@ impl PopularRows {
         self.uncounted.get_or_init(|| {
             let counted = RowSet::from_iter(self.list_rows());
             let newest = catalog.newest_rows().take(EXPLORATION_ITEMS_MAX);
-            let mut rows = Vec::from_iter(newest.filter(|row| !counted.contains(*row)));
+            let mut rows: Vec<_> = newest.filter(|row| !counted.contains(*row)).collect();
             // Row numbers differ between nodes. Sorted by date and id, the items have one order on all nodes. So a
             // repeated request draws the same items on any node.
             rows.sort_by_key(|row| {

@@ -141,9 +141,10 @@ impl QualityTest {
             let row = RequestedRow { definition, kind: case.kind, boosts: Vec::new() };
             let evidence = Evidence::from_lists(&catalog, &lists, Some(&lists.trends), self.floors);
             let slate = rank_row(&request, row, evidence.without_model()).items;
-            Vec::from_iter(
-                slate.iter().filter_map(|item| Some(catalog.metadata(item.row)?.id.clone())),
-            )
+            slate
+                .iter()
+                .filter_map(|item| Some(catalog.metadata(item.row)?.id.clone()))
+                .collect::<Vec<_>>()
         };
         let popular = QualityCase { kind: RowKind::Popular, ..QualityCase::default() };
         let best_sellers = rank_case(&popular, first, BEST_SELLERS_MAX);

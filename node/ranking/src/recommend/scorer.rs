@@ -160,9 +160,9 @@ impl BlendScorer<'_> {
             let (kind, fit) = self.weigh_complement(table, row, sums.fits)?;
             Some(Complement { row, kind, fit, claim: fit })
         };
-        let mut turns = Vec::from_iter(candidates.iter().filter_map(weigh));
+        let mut turns: Vec<_> = candidates.iter().filter_map(weigh).collect();
         turns.sort_by(|a, b| b.fit.total_cmp(&a.fit).then_with(|| id_of(a.row).cmp(&id_of(b.row))));
-        let fits = Vec::from_iter(turns.iter().map(|turn| turn.fit));
+        let fits: Vec<_> = turns.iter().map(|turn| turn.fit).collect();
         let mut counts = BTreeMap::<u32, u32>::new();
         for turn in &mut turns {
             let place = counts.entry(turn.kind).or_default();
@@ -236,7 +236,7 @@ impl CandidateScorer for BlendScorer<'_> {
         let fits = table.sum_scores(|source| self.find_weight(source).fits);
         let others = table.sum_scores(|source| self.find_weight(source).others);
         let sums = fits.into_iter().zip(others).map(|(fits, others)| ScoreSums { fits, others });
-        let mut candidates = Vec::from_iter(table.rows().iter().copied().zip(sums));
+        let mut candidates: Vec<_> = table.rows().iter().copied().zip(sums).collect();
         let kind = self.plan.row_kind;
         if !self.can_fill {
             candidates.retain(|(row, _)| table.list_scores(*row).any(|it| is_backing(kind, &it)));

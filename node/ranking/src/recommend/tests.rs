@@ -84,10 +84,9 @@ fn model() -> EmbeddingModel {
 
 /// Returns the lists of users who took these items, one after the other.
 fn lists_of(users: &[Vec<u32>]) -> ServedLists {
-    let times = Vec::from_iter((0..ITEMS.into()).map(UnixMillis));
-    let histories = Vec::from_iter(
-        users.iter().map(|items| TimedHistory { items, times: &times[..items.len()] }),
-    );
+    let times: Vec<_> = (0..ITEMS.into()).map(UnixMillis).collect();
+    let histories: Vec<_> =
+        users.iter().map(|items| TimedHistory { items, times: &times[..items.len()] }).collect();
     let lists = DomainLists::build(ITEMS as usize, &histories, SupportFloor::default());
     ServedLists {
         numbering: Arc::new(numbering()),
@@ -98,14 +97,14 @@ fn lists_of(users: &[Vec<u32>]) -> ServedLists {
 
 /// Returns the lists of users who went through the items 0 to 29, or 100 to 129.
 fn two_series() -> ServedLists {
-    let series = |first: u32| std::iter::repeat_n(Vec::from_iter(first..first + 30), 6);
-    lists_of(&Vec::from_iter(series(0).chain(series(100))))
+    let series = |first: u32| std::iter::repeat_n((first..first + 30).collect::<Vec<_>>(), 6);
+    lists_of(&series(0).chain(series(100)).collect::<Vec<_>>())
 }
 
 /// Returns the lists of 1,200 users. A profile is ranked by taste alone, with the model's weights.
 fn lists() -> ServedLists {
     let take = |user: u32| (0..9).map(|at| (user * 37 + at * at * 11) % (ITEMS - 1)).collect();
-    let mut lists = lists_of(&Vec::from_iter((0..1200).map(take)));
+    let mut lists = lists_of(&(0..1200).map(take).collect::<Vec<_>>());
     let own = model().score_weights();
     let mut weights = [0.0; bailiwick_core::ranking::BlendPart::ALL.len()];
     weights[..4].copy_from_slice(&[own.embedding, 0.0, own.taken_together(), own.texts]);
@@ -273,7 +272,10 @@ fn who_is_not_known_is_told_nothing_by_the_model() {
             .iter()
             .flat_map(|item| &item.contributions)
             .map(|(score, _)| score.source);
-        assert_eq!((BTreeSet::from_iter(sources), ranking.failures), (["catalog"].into(), vec![]));
+        assert_eq!(
+            (sources.into_iter().collect::<BTreeSet<_>>(), ranking.failures),
+            (["catalog"].into(), vec![])
+        );
     }
 }
 

@@ -96,7 +96,7 @@ impl FederatedLearning {
             CountRelease::new(&items, &numbering, &counts, &mut users, floors)
         })?;
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
-        let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
+        let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
         let lists = self.block_on_background(|| release.build_lists(&histories, &customers))??;
         let trends = self
             .block_on_background(|| release.build_trends(&histories, UnixMillis(stamp.built_ms)))?;
@@ -136,8 +136,8 @@ impl FederatedLearning {
         let Some(split) = OrderSplit::from_users(&draft.users, &numbering) else {
             return Ok(blends);
         };
-        let histories = Vec::from_iter(split.earlier.iter().map(UserHistory::timed));
-        let customers = Vec::from_iter(split.earlier.iter().map(|user| user.purchases.clone()));
+        let histories: Vec<_> = split.earlier.iter().map(UserHistory::timed).collect();
+        let customers: Vec<_> = split.earlier.iter().map(|user| user.purchases.clone()).collect();
         let lists =
             self.block_on_background(|| draft.release.build_lists(&histories, &customers))??;
         let lesson = OrderLesson {
@@ -156,10 +156,19 @@ impl FederatedLearning {
         let tested = || histories.iter().copied().zip(count_test_items(&histories));
         let known: Vec<TimedHistory<'_>> =
             tested().map(|(user, count)| user.without_last(count)).collect();
-        let customers = Vec::from_iter(draft.users.iter().zip(&known).map(|(user, known)| {
-            let left_out = user.items.get(known.items.len()..).unwrap_or_default();
-            user.purchases.iter().copied().filter(|line| !left_out.contains(&line.item)).collect()
-        }));
+        let customers: Vec<_> = draft
+            .users
+            .iter()
+            .zip(&known)
+            .map(|(user, known)| {
+                let left_out = user.items.get(known.items.len()..).unwrap_or_default();
+                user.purchases
+                    .iter()
+                    .copied()
+                    .filter(|line| !left_out.contains(&line.item))
+                    .collect()
+            })
+            .collect();
         let lists =
             self.block_on_background(|| draft.release.build_lists(&known, &customers))??;
         let groups = draft.popularity.iter().map(Arc::as_ref);

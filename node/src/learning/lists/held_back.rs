@@ -81,12 +81,12 @@ pub(super) fn are_histories_orders(users: &[UserHistory]) -> bool {
 
 /// Returns a user's history before a moment. An item that was taken since stays only if it had been bought before.
 pub(super) fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory {
-    let purchases =
-        Vec::from_iter(user.purchases.iter().copied().take_while(|line| line.at < moment));
+    let purchases: Vec<_> =
+        user.purchases.iter().copied().take_while(|line| line.at < moment).collect();
     let mut bought_at = BTreeMap::new();
     bought_at.extend(purchases.iter().map(|line| (line.item, line.at)));
     let rewind = |(item, at)| Some((if at < moment { at } else { *bought_at.get(&item)? }, item));
-    let mut events = Vec::from_iter(user.timed().events().filter_map(rewind));
+    let mut events: Vec<_> = user.timed().events().filter_map(rewind).collect();
     // The present order of one moment's items would tell which were taken again.
     events
         .sort_unstable_by_key(|&(at, item)| (at, CounterRng::new(user.tag).draw_u64(item.into())));

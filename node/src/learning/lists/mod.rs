@@ -98,7 +98,7 @@ impl ListsBuilder {
         let served = learning.lists_stamp().unwrap_or_default();
         let terms = learning.read_build_terms(&served);
         let shards = learning.shards.list();
-        try_join_all(Vec::from_iter(shards.iter().map(|shard| shard.group.open()))).await?;
+        try_join_all(shards.iter().map(|shard| shard.group.open()).collect::<Vec<_>>()).await?;
         let positions = (read_positions(&shards), learning.catalog.applied_index());
         let has_same_terms = self.terms.as_ref() == Some(&terms);
         let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);

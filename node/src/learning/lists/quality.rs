@@ -102,12 +102,12 @@ fn prepare_test(
     counts.iter_mut().for_each(|group| group.drop_later_orders(cut));
     *release = CountRelease::new(items, &numbering, counts, users, floors);
     let sales = release.rewind_counters(&unlinked, users, cut);
-    let mut popular = Vec::from_iter(numbering.item_ids().iter().cloned().zip(sales));
+    let mut popular: Vec<_> = numbering.item_ids().iter().cloned().zip(sales).collect();
     popular.retain(|(_, sales)| *sales > 0.0);
     popular.sort_by(|a, b| b.1.total_cmp(&a.1));
     popular.truncate(POPULAR_ITEMS_MAX);
-    let histories = Vec::from_iter(users.iter().map(UserHistory::timed));
-    let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
+    let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
+    let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
     let lists = Arc::new(ServedLists {
         numbering,
         lists: release.build_lists(&histories, &customers)?,

@@ -128,7 +128,8 @@ impl FederatedLearning {
         let may_count = options.budget.is_none();
         let probes =
             ProbeSampler::new(numbering.item_ids(), may_count.then(|| count_interactions(users)));
-        let last_items = count_test_items(&Vec::from_iter(users.iter().map(UserHistory::timed)));
+        let last_items =
+            count_test_items(&users.iter().map(UserHistory::timed).collect::<Vec<_>>());
         let without_tests = users.iter().zip(last_items).map(|(user, last)| {
             let last =
                 if may_count && user.items.len() >= last + EXAMPLE_ITEMS_MIN { last } else { 0 };

@@ -96,7 +96,7 @@ impl AuditService {
         }
         let remote = &self.parts.users.remote_domains;
         let domains = remote.list_other_domains(self.context.domain());
-        let mut nodes = Vec::from_iter(domains.iter().flat_map(|it| remote.domain_nodes(it)));
+        let mut nodes: Vec<_> = domains.iter().flat_map(|it| remote.domain_nodes(it)).collect();
         nodes.sort();
         if nodes.is_empty() {
             return Ok("The cluster has no node outside this domain, so none was searched.".into());
@@ -134,7 +134,7 @@ impl AuditService {
         let calls = nodes
             .iter()
             .map(|node| self.parts.mesh.call::<rpc::ProbeSearch>(node, request, timeout));
-        let answers = join_all(Vec::from_iter(calls)).await;
+        let answers = join_all(calls.into_iter().collect::<Vec<_>>()).await;
         let names = nodes.iter().map(|node| node.name.to_string());
         judge_answers(names.zip(answers.into_iter().map(Result::ok)).collect())
     }

@@ -131,7 +131,7 @@ impl RecommendService {
         for language in catalog.iter_items().filter_map(|(_, item)| item.language.as_ref()) {
             *counts.entry(tag_to_language(language).to_ascii_lowercase()).or_default() += 1;
         }
-        let mut languages = Vec::from_iter(counts);
+        let mut languages: Vec<_> = counts.into_iter().collect();
         languages.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         let languages = languages.into_iter().map(|(name, _)| FactChange::Language(name));
         let others =

@@ -74,7 +74,7 @@ impl ReleasedCells {
         ratio_min: f64,
     ) -> Vec<v1::GroupGap> {
         let sums = self.sum_lists(|_, label| (label.variant.clone(), group_of(label).clone()));
-        let sums = Vec::from_iter(sums);
+        let sums: Vec<_> = sums.into_iter().collect();
         let mut gaps = Vec::new();
         for groups in sums.chunk_by(|(one, _), (next, _)| one.0 == next.0) {
             for (at, measure) in ListMeasure::ALL.into_iter().enumerate() {

@@ -15,7 +15,8 @@ const BACKUPS: &str = "Encrypted backups";
 
 fn describe_reach(reach: &DomainSet) -> String {
     let (DomainSet::Only(named) | DomainSet::AllExcept(named)) = reach;
-    let names = Vec::from_iter(named.iter().map(|domain| name_domain(domain.as_str()))).join(", ");
+    let names =
+        named.iter().map(|domain| name_domain(domain.as_str())).collect::<Vec<_>>().join(", ");
     match reach {
         DomainSet::Only(_) if named.is_empty() => "no country".to_owned(),
         DomainSet::Only(_) => names,
@@ -28,7 +29,8 @@ impl AuditService {
     pub(super) fn list_residents(&self) -> Vec<v1::PlaceOfData> {
         let context = &self.context;
         let view = self.parts.control.view();
-        let homes = BTreeSet::from_iter(context.policy.list_homes(context.domain(), context.now()));
+        let homes: BTreeSet<_> =
+            context.policy.list_homes(context.domain(), context.now()).into_iter().collect();
         let describe = |home| {
             let law = context.resolve_law(home, home);
             let others = view.domains.keys().filter(|domain| *domain != context.domain());
@@ -71,17 +73,21 @@ impl AuditService {
             holders.insert((BACKUPS, self.context.domain().clone()), BTreeSet::new());
         }
         let view = self.parts.control.view();
-        let mut holdings = Vec::from_iter(holders.into_iter().map(|((kind, domain), nodes)| {
-            let regions =
-                nodes.iter().filter_map(|node| Some(view.nodes.get(node)?.site.region.to_string()));
-            v1::DataHolding {
-                kind: kind.to_owned(),
-                is_personal: [USERS, DECISIONS, BACKUPS].contains(&kind),
-                domain: domain.to_string(),
-                regions: BTreeSet::from_iter(regions).into_iter().collect(),
-                nodes: nodes.iter().map(|node| node.name.to_string()).collect(),
-            }
-        }));
+        let mut holdings: Vec<_> = holders
+            .into_iter()
+            .map(|((kind, domain), nodes)| {
+                let regions = nodes
+                    .iter()
+                    .filter_map(|node| Some(view.nodes.get(node)?.site.region.to_string()));
+                v1::DataHolding {
+                    kind: kind.to_owned(),
+                    is_personal: [USERS, DECISIONS, BACKUPS].contains(&kind),
+                    domain: domain.to_string(),
+                    regions: regions.into_iter().collect::<BTreeSet<_>>().into_iter().collect(),
+                    nodes: nodes.iter().map(|node| node.name.to_string()).collect(),
+                }
+            })
+            .collect();
         holdings.sort_by_key(|holding| !holding.is_personal);
         holdings
     }

@@ -77,11 +77,13 @@ impl AuditService {
         let expiry = self.users.decisions.find_expiry();
         let listed = page.holders.iter().flat_map(|(_, lengths)| lengths.keys());
         let files = listed.chain(page.heads.keys()).filter_map(|path| AuditedFile::parse(path));
-        let files = BTreeSet::from_iter(files.filter(|file| {
-            u32::try_from(file.name.began.0 / DAY_MS).is_ok_and(|day| days.contains(&day))
-                && !expiry.has_expired(&file.path)
-                && Some(file) >= after.as_ref()
-        }));
+        let files: BTreeSet<_> = files
+            .filter(|file| {
+                u32::try_from(file.name.began.0 / DAY_MS).is_ok_and(|day| days.contains(&day))
+                    && !expiry.has_expired(&file.path)
+                    && Some(file) >= after.as_ref()
+            })
+            .collect();
         let began = Instant::now();
         let mut last = None::<(&AuditedFile, Option<Vec<u8>>)>;
         for (number, file) in files.iter().enumerate() {
@@ -140,7 +142,7 @@ impl AuditService {
 
     /// Fetches the longest copy of a file.
     async fn fetch_file(&self, page: &LogPage, path: &str) -> Option<Vec<u8>> {
-        let mut holders = Vec::from_iter(&page.holders);
+        let mut holders: Vec<_> = page.holders.iter().collect();
         holders.sort_by_key(|(_, lengths)| std::cmp::Reverse(lengths.get(path).copied()));
         for (node, _) in holders {
             let mut bytes = Vec::new();

@@ -59,7 +59,7 @@ fn may_follow(record: &DecisionRecord, packs: &PackSet, input: &DecisionInput) -
 
 impl DecisionReplayer {
     pub(super) fn new(ledger: Arc<Ledger>) -> Self {
-        let mut times = Vec::from_iter(ledger.list_statement_times().map(|at| at.0));
+        let mut times: Vec<_> = ledger.list_statement_times().map(|at| at.0).collect();
         times.sort_unstable();
         let laws = HashMap::new();
         let faults = HashMap::new();

@@ -51,7 +51,7 @@ fn search_folder(dir: &Path, traces: &[Vec<u8>]) -> io::Result<Vec<(PathBuf, usi
         let found = match (path.is_dir(), path.is_file()) {
             (true, _) => search_folder(&path, traces),
             (_, true) => search_file(&path, traces)
-                .map(|found| Vec::from_iter(found.into_iter().map(|at| (path.clone(), at)))),
+                .map(|found| found.into_iter().map(|at| (path.clone(), at)).collect::<Vec<_>>()),
             _ => Ok(Vec::new()),
         };
         match found {
@@ -82,7 +82,7 @@ impl AuditService {
             self.plant_rows(person).await?;
         }
         let parts =
-            join_all(Vec::from_iter(nodes.iter().map(|node| self.search_node(node, request))))
+            join_all(nodes.iter().map(|node| self.search_node(node, request)).collect::<Vec<_>>())
                 .await;
         for person in &planted {
             self.erase_rows(person.local_key).await?;
@@ -122,7 +122,7 @@ impl AuditService {
         }
         let planted =
             people.iter().filter(|person| request.leaked_markers.contains(&person.marker));
-        self.plant_leaks(&Vec::from_iter(planted))?;
+        self.plant_leaks(&planted.into_iter().collect::<Vec<_>>())?;
         let hits = self.find_hits(&people).await;
         self.plant_leaks(&[])?;
         Ok(v1::ResidencyFindings { hits: hits?, ..Default::default() })
@@ -202,7 +202,9 @@ impl AuditService {
         match people.is_empty() {
             true if !path.exists() => Ok(()),
             true => fs::remove_file(path).map_err(Failure::broken),
-            false => fs::write(path, Vec::from_iter(traces)).map_err(Failure::broken),
+            false => {
+                fs::write(path, traces.into_iter().collect::<Vec<_>>()).map_err(Failure::broken)
+            }
         }
     }
 

@@ -157,7 +157,7 @@ mod tests {
         let kept = drop_hearsay(&"us/a".parse().unwrap(), serde_json::from_value(told).unwrap());
         let logs = kept.groups.iter().flat_map(|group| &group.members).map(|it| it.last_index);
         assert_eq!(
-            (kept.groups[0].group.as_str(), Vec::from_iter(logs)),
+            (kept.groups[0].group.as_str(), logs.into_iter().collect::<Vec<_>>()),
             ("control", vec![None, Some(9)])
         );
     }
@@ -184,7 +184,10 @@ mod tests {
             member.domain = Some("eu".into());
         }
         mark_empty_learners(&mut group, &[("eu/d".parse().unwrap(), told(0, None, &[]))].into());
-        assert_eq!(Vec::from_iter(group.members.iter().map(|it| it.last_index)), [Some(0), None]);
+        assert_eq!(
+            group.members.iter().map(|it| it.last_index).collect::<Vec<_>>(),
+            [Some(0), None]
+        );
     }
 
     #[test]

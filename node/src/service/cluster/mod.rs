@@ -179,7 +179,7 @@ impl ClusterService {
         let mut problems = self.find_problems();
         problems.retain(|problem| *reader == identity.domain || !problem.is_about_users());
         let select = |is_wanted: fn(&NodeProblem) -> bool| {
-            Vec::from_iter(problems.iter().filter(|it| is_wanted(it)).map(|it| it.text.clone()))
+            problems.iter().filter(|it| is_wanted(it)).map(|it| it.text.clone()).collect::<Vec<_>>()
         };
         let pending = select(|it| it.severity == Severity::Blocking);
         v1::NodeStatus {

@@ -46,7 +46,7 @@ impl ClusterService {
         }
         let mut found = self.machine.find_problems();
         let hellos = self.peer_statuses.latest_hellos();
-        let hellos = Vec::from_iter(hellos.iter().map(|(peer, (_, hello, _))| (peer, &**hello)));
+        let hellos: Vec<_> = hellos.iter().map(|(peer, (_, hello, _))| (peer, &**hello)).collect();
         found.extend(self.find_identity_problem());
         found.extend(self.find_other_cluster(&hellos));
         for (peer, hello) in hellos.iter().filter(|(peer, _)| peer.domain == *self.context.domain())
@@ -134,9 +134,10 @@ impl ClusterService {
             .filter(|group| is_behind(group) && !self.can_do_without(group));
         let (stuck, waiting): (Vec<_>, Vec<_>) =
             behind.partition(|group| group.find_obstacle().is_some());
-        let mut found = Vec::from_iter(
-            stuck.iter().map(|group| NodeProblem::blocking("obstacle", describe_lag(group))),
-        );
+        let mut found: Vec<_> = stuck
+            .iter()
+            .map(|group| NodeProblem::blocking("obstacle", describe_lag(group)))
+            .collect();
         if let Some((first, others)) = waiting.split_first() {
             let text = match others.len() {
                 0 => describe_lag(first),
@@ -254,9 +255,13 @@ impl ClusterService {
         let differs = |(name, hash): &(&String, &Vec<u8>)| {
             hello.setting_hashes.get(*name).is_some_and(|other| other != *hash)
         };
-        let names = Vec::from_iter(
-            self.machine.setting_hashes.iter().filter(differs).map(|(name, _)| name.as_str()),
-        );
+        let names: Vec<_> = self
+            .machine
+            .setting_hashes
+            .iter()
+            .filter(differs)
+            .map(|(name, _)| name.as_str())
+            .collect();
         // Another release may hash the same settings in another way.
         (!names.is_empty() && hello.cluster_version == LogVersion::NEWEST.number()).then(|| {
             let text = format!(

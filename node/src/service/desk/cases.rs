@@ -59,7 +59,7 @@ pub(in crate::service) fn name_staff(staff: &VerifiedCaller) -> Option<String> {
 fn shorten_home(home: &Jurisdiction) -> String {
     let home = home.to_canonical();
     let parts = if home.as_str().starts_with("EU-") { 3 } else { 2 };
-    Vec::from_iter(home.as_str().split('-').take(parts)).join("-")
+    home.as_str().split('-').take(parts).collect::<Vec<_>>().join("-")
 }
 
 fn format_ms(at_ms: i64) -> String {
@@ -307,7 +307,7 @@ impl UserService {
     }
 
     pub(super) async fn cases_to_proto(&self, cases: Vec<StoredCase>) -> Vec<v1::DeskCase> {
-        let users = Vec::from_iter(cases.iter().map(|case| case.user));
+        let users: Vec<_> = cases.iter().map(|case| case.user).collect();
         let mut converted = Vec::new();
         for case in cases {
             converted.push(self.case_to_proto(case).await);

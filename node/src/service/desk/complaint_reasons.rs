@@ -21,7 +21,7 @@ impl UserService {
         user: &LocalUser,
     ) -> Result<Vec<v1::Complaint>, Failure> {
         let mut complaints = self.list_complaints(user).await?;
-        self.explain_complaints(user, Vec::from_iter(&mut complaints)).await?;
+        self.explain_complaints(user, complaints.iter_mut().collect::<Vec<_>>()).await?;
         Ok(complaints)
     }
 

@@ -216,7 +216,7 @@ impl UserService {
             ([], Some(issuer)) => to_caller(issuer),
             ([], None) => refuse("issuer is none whose users you may name".into()),
             (several, _) => {
-                let names = Vec::from_iter(several.iter().map(|issuer| issuer.as_str()));
+                let names: Vec<_> = several.iter().map(|issuer| issuer.as_str()).collect();
                 refuse(format!("several issuers have this id; name one: {}", names.join(", ")))
             }
         }
@@ -235,7 +235,7 @@ impl UserService {
         };
         let erasure = self.erasures.report_last_erasure(&call.subject, &user).await?;
         let erased_in = erasure.iter().flat_map(|it| &it.slices).map(|it| it.domain.clone());
-        let known = Vec::from_iter(erased_in.chain(export.visitor_slices.clone()));
+        let known: Vec<_> = erased_in.chain(export.visitor_slices.clone()).collect();
         let others = self.find_former_homes(&call.subject, &known).await;
         let mut visitor_slices = export.visitor_slices.clone();
         visitor_slices.extend(export.guests.iter().flat_map(|it| it.visitor_slices.clone()));
@@ -258,7 +258,11 @@ impl UserService {
             has_more: export.next_page.is_some() || export.decisions_since.is_some(),
             consent: if export.found() { export.consent.clone() } else { None },
             facts: export.facts,
-            visitor_slices: BTreeSet::from_iter(visitor_slices).into_iter().collect(),
+            visitor_slices: visitor_slices
+                .into_iter()
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect(),
             missing_nodes: export.missing_nodes,
             erasure,
             cases: self.cases_to_proto(cases).await,

@@ -361,13 +361,13 @@ impl ErasureService {
             erased_ms: erasure.erased_at.0,
         };
         // Any node may have buffered events, lists, or old segments of the group's log.
-        let mut roles = BTreeMap::from_iter(
-            self.users
-                .remote_domains
-                .domain_nodes(self.context.domain())
-                .into_iter()
-                .map(|node| (node, "other")),
-        );
+        let mut roles: BTreeMap<_, _> = self
+            .users
+            .remote_domains
+            .domain_nodes(self.context.domain())
+            .into_iter()
+            .map(|node| (node, "other"))
+            .collect();
         roles.extend(shard.group.list_members().await);
         let members = roles.into_iter().map(|(node, role)| async move {
             let answer = self.fetch_erasure_status(&node, request).await;

@@ -36,9 +36,10 @@ impl EventService {
                 by_user.entry(subject).or_default().push(numbered);
             }
         }
-        let searches = Vec::from_iter(
-            by_user.iter().map(|(subject, rows)| self.find_known_lines(token, subject, rows)),
-        );
+        let searches: Vec<_> = by_user
+            .iter()
+            .map(|(subject, rows)| self.find_known_lines(token, subject, rows))
+            .collect();
         futures::stream::iter(searches).buffer_unordered(CONCURRENT_USERS).try_concat().await
     }
 
@@ -55,7 +56,7 @@ impl EventService {
         };
         let known = self.users.read_known(&user)?;
         let refuses = known.choices.consent.meaning() == AnswerMeaning::Refuses;
-        let ids = Vec::from_iter(rows.iter().flat_map(|(_, row)| list_event_ids(row)));
+        let ids: Vec<_> = rows.iter().flat_map(|(_, row)| list_event_ids(row)).collect();
         let stored = read_id_states(&user, &ids).await?;
         let is_known = |row: &ImportRow| {
             let is_forgotten = known.forgotten_at.is_some_and(|end| row.event.at <= Some(end));
@@ -77,7 +78,7 @@ impl EventService {
             return Ok(marks);
         }
         let by_order = self.read_former_orders(&pending.events, identities).await?;
-        let ids = Vec::from_iter(identities.values().flat_map(|former| &former.ids));
+        let ids: Vec<_> = identities.values().flat_map(|former| &former.ids).collect();
         let by_id = read_id_states(&pending.user(), &ids).await?;
         for event in &mut pending.events {
             let Some(former) = identities.get(&event.id) else { continue };
@@ -111,14 +112,14 @@ impl EventService {
         for event in &mut events {
             event.order = identities.get(&event.id).and_then(|former| former.order.clone());
         }
-        let lines = self.name_marks(&[Vec::from_iter(&events)]).pop().unwrap_or_default();
+        let lines = self.name_marks(&[events.iter().collect::<Vec<_>>()]).pop().unwrap_or_default();
         if lines.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let marks = Vec::from_iter(lines.values());
+        let marks: Vec<_> = lines.values().collect();
         let group = self.users.shards.first().group;
         let states = group.read(|rows| read_former_states(rows, &marks)).await?;
-        Ok(index_states(&Vec::from_iter(lines.keys()), states))
+        Ok(index_states(&lines.keys().collect::<Vec<_>>(), states))
     }
 }
 

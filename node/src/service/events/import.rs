@@ -88,12 +88,12 @@ grpc_service!(
             let users = self.group_by_user(token, rows, now, &mut report).await?;
             let events =
                 users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
-            let orders = self.events.read_orders(&Vec::from_iter(events)).await?;
+            let orders = self.events.read_orders(&events.into_iter().collect::<Vec<_>>()).await?;
             let imports = users.into_iter().zip(orders);
             let imports =
                 imports.map(|((owner, rows), lines)| self.import_rows(token, owner, rows, lines));
-            let mut parts =
-                futures::stream::iter(Vec::from_iter(imports)).buffer_unordered(CONCURRENT_USERS);
+            let mut parts = futures::stream::iter(imports.into_iter().collect::<Vec<_>>())
+                .buffer_unordered(CONCURRENT_USERS);
             // The rows of some users may be stored before a failure.
             let uncertain = |failure| Failure { kind: ErrorKind::Uncertain, ..failure };
             let mut lines = Vec::new();

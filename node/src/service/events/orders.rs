@@ -111,7 +111,7 @@ impl EventService {
     fn list_claims(&self, stored: &StoredEvents) -> Vec<MarkedLine> {
         let purchases = stored.linked_purchases.iter().chain(&stored.counted_purchases);
         let first = purchases.clone().filter(|it| stored.find_line(it) == Some(LineOutcome::First));
-        let first = BTreeSet::from_iter(first.map(|it| (&it.order, &it.item)));
+        let first: BTreeSet<_> = first.map(|it| (&it.order, &it.item)).collect();
         let claimed = purchases.filter(|it| first.contains(&(&it.order, &it.item))).collect();
         let lines = self.name_marks(&[claimed]).into_iter().flat_map(BTreeMap::into_values);
         let state = LineState::Claimed.into();
@@ -124,7 +124,7 @@ impl EventService {
         users: &[Vec<&UserEvent>],
     ) -> Result<Vec<OrderLines>, Failure> {
         let mut all = self.name_marks(users);
-        let lines = Vec::from_iter(all.iter().flat_map(BTreeMap::values));
+        let lines: Vec<_> = all.iter().flat_map(BTreeMap::values).collect();
         if lines.is_empty() {
             return Ok(all);
         }
@@ -181,7 +181,7 @@ impl EventService {
     ) -> Result<(), Failure> {
         let lines = lines.chunks(limits::EVENTS_MAX).map(|part| (part.to_vec(), Vec::new()));
         let buyers = buyers.chunks(limits::EVENTS_MAX).map(|part| (Vec::new(), part.to_vec()));
-        for (lines, buyers) in Vec::from_iter(lines.chain(buyers)) {
+        for (lines, buyers) in lines.chain(buyers).collect::<Vec<_>>() {
             let shard = self.users.shards.first();
             shard.group.open().await?;
             let has_claims = lines.iter().any(|line| line.state() == LineState::Claimed);
@@ -206,7 +206,7 @@ impl EventService {
         let lines = if is_claim {
             None
         } else {
-            let events = [Vec::from_iter(&pending.events)];
+            let events = [pending.events.iter().collect::<Vec<_>>()];
             self.read_orders(&events).await.ok().and_then(|mut all| all.pop())
         };
         let mut stored =

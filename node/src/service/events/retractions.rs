@@ -43,7 +43,7 @@ impl EventService {
         let asked_at = pending.asked_at;
         let guests = self.users.list_guests(&user).await.map_err(|_| RecordError::NoQuorum)?;
         let own = pending.name.clone().map(|name| NoticeSource { user: &user, name, asked_at });
-        let mut sources = Vec::from_iter(own);
+        let mut sources: Vec<_> = own.into_iter().collect();
         for guest in &guests {
             let applied = self
                 .apply_retractions(pending, &guest.with_origin(ChangeOrigin::Link), &events)
@@ -55,9 +55,8 @@ impl EventService {
             sources.extend(self.users.find_merged_source(guest, asked_at).await?);
         }
         for sources in sources.chunks(CONCURRENT_GUESTS) {
-            let calls = Vec::from_iter(
-                sources.iter().map(|it| self.users.pass_on_retractions(it, &events)),
-            );
+            let calls: Vec<_> =
+                sources.iter().map(|it| self.users.pass_on_retractions(it, &events)).collect();
             join_all(calls).await.into_iter().collect::<Result<(), _>>()?;
         }
         Ok(())
@@ -80,7 +79,7 @@ impl EventService {
             event.undo.is_some() && items.any(|item| *item == event.item)
                 || record.blocked_items.iter().any(|block| block.item == event.item)
         };
-        let own = Vec::from_iter(events.iter().filter(is_known).cloned());
+        let own: Vec<_> = events.iter().filter(is_known).cloned().collect();
         if own.is_empty() {
             return Ok(CommandOutcome::default());
         }

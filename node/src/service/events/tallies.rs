@@ -87,7 +87,7 @@ impl EventService {
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
         let mut errors = Vec::new();
-        let faulty = BTreeSet::from_iter(faulty.iter().filter_map(v1::EventError::event_index));
+        let faulty: BTreeSet<_> = faulty.iter().filter_map(v1::EventError::event_index).collect();
         let mut hashes_by_list = BTreeMap::<_, BTreeSet<_>>::new();
         for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
         {

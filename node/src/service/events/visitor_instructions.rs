@@ -32,14 +32,20 @@ impl EventService {
     ) {
         let here = self.context.domain();
         let Some(home) = decision.home_domain.as_ref().filter(|home| *home != here) else { return };
-        let events = Vec::from_iter(pending.events.iter().filter(|event| {
-            // At home an undo lifts any block of its item. So one that may mean another event goes only if it found one.
-            event.undo.as_ref().map_or(event.kind.is_instruction(), |target| match target.kind {
-                EventKind::Block if target.event.is_none() => true,
-                EventKind::Block | EventKind::Dislike => stored.linked.0.undone > 0,
-                _ => false,
+        let events: Vec<_> = pending
+            .events
+            .iter()
+            .filter(|event| {
+                // At home an undo lifts any block of its item. So one that may mean another event goes only if it found one.
+                event.undo.as_ref().map_or(event.kind.is_instruction(), |target| {
+                    match target.kind {
+                        EventKind::Block if target.event.is_none() => true,
+                        EventKind::Block | EventKind::Dislike => stored.linked.0.undone > 0,
+                        _ => false,
+                    }
+                })
             })
-        }));
+            .collect();
         if events.is_empty() {
             return;
         }

@@ -58,7 +58,7 @@ impl DecisionFinder {
         };
         let mut nodes = self.users.remote_domains.domain_nodes(self.users.context.domain());
         nodes.sort();
-        let searches = Vec::from_iter(nodes.iter().map(|node| self.search_node(node, &search)));
+        let searches: Vec<_> = nodes.iter().map(|node| self.search_node(node, &search)).collect();
         let parts = join_all(searches).await;
         let mut records = Vec::new();
         let mut since_ms = 0;
@@ -109,7 +109,7 @@ impl DecisionFinder {
         let retired = ledger.list_retired_since(context.now().plus_ms(-i64::from(days) * DAY_MS));
         let lost =
             retired.filter(|(id, node)| node.domain == *context.domain() && !searched.contains(id));
-        BTreeSet::from_iter(lost.map(|(_, node)| node.name.to_string())).into_iter().collect()
+        lost.map(|(_, node)| node.name.to_string()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     async fn search_node(&self, node: &NodeId, search: &DecisionSearch) -> Option<FoundDecisions> {
@@ -142,7 +142,7 @@ impl DecisionFinder {
         let keys = [search.guests, vec![search.row_key]].concat();
         for keys in keys.chunks(CONCURRENT_GUESTS) {
             for names in
-                join_all(Vec::from_iter(keys.iter().map(|key| self.list_subjects(key)))).await
+                join_all(keys.iter().map(|key| self.list_subjects(key)).collect::<Vec<_>>()).await
             {
                 subjects.extend(names?);
             }

@@ -181,7 +181,7 @@ fn facts_to_proto(facts: &StoredRequestFacts) -> v1::AppFacts {
 }
 
 fn profile_to_proto(profile: &UserProfile) -> Vec<v1::ProfileItem> {
-    let mut entries = Vec::from_iter(profile.explicit.iter().chain(&profile.behavior));
+    let mut entries: Vec<_> = profile.explicit.iter().chain(&profile.behavior).collect();
     entries.sort_by_key(|entry| std::cmp::Reverse(entry.at));
     let listed = entries.iter().map(|entry| v1::ProfileItem {
         item: entry.item.to_string(),

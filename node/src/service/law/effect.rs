@@ -40,10 +40,9 @@ impl LawService {
         let compared = self.offload.call(move || comparison.compare_packs(today));
         let mut effect = compared.await.map_err(Failure::broken)?;
         let ledger = self.rollout.ledger();
-        let nodes = Vec::from_iter(
-            ledger.nodes().keys().filter(|node| node.domain == *self.context.domain()),
-        );
-        let replays = Vec::from_iter(nodes.iter().map(|node| self.fetch_replay(node, &request)));
+        let nodes: Vec<_> =
+            ledger.nodes().keys().filter(|node| node.domain == *self.context.domain()).collect();
+        let replays: Vec<_> = nodes.iter().map(|node| self.fetch_replay(node, &request)).collect();
         let day = effect.as_of.parse().unwrap_or(today);
         let times = ledger.retention_with_draft(self.context.domain(), &request.draft)?;
         let counting = timeout(CALL_TIMEOUT, self.upkeep.estimate_due(Some((times.into(), day))));
@@ -87,9 +86,11 @@ impl LawService {
         Ok(ReplayAnswer {
             decisions: replayed.decisions,
             groups: replayed.changes.into_groups(),
-            incomplete_nodes: Vec::from_iter(
-                replayed.is_incomplete.then(|| self.context.identity.name.to_string()),
-            ),
+            incomplete_nodes: replayed
+                .is_incomplete
+                .then(|| self.context.identity.name.to_string())
+                .into_iter()
+                .collect(),
         })
     }
 }

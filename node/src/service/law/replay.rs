@@ -68,7 +68,7 @@ fn add_user(changed: ReplayedGroup, record: &DecisionRecord) -> ReplayedGroup {
         && record.home == record.location;
     let name = if is_anonymous { &record.log_id } else { &record.row_key };
     ReplayedGroup {
-        users: Vec::from_iter(name.get(..8).map(<[u8]>::to_vec)),
+        users: name.get(..8).map(<[u8]>::to_vec).into_iter().collect(),
         is_anonymous,
         ..changed
     }

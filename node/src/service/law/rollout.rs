@@ -79,9 +79,11 @@ impl LawRollout {
         let view = self.control.view();
         if let Some(last) = view.waiting_of(self.context.domain()).last() {
             let linked = view.nodes.keys().filter(|node| self.mesh.has_link(node));
-            join_all(Vec::from_iter(
-                linked.map(|node| self.order.send_notice(node, &last.signature)),
-            ))
+            join_all(
+                linked
+                    .map(|node| self.order.send_notice(node, &last.signature))
+                    .collect::<Vec<_>>(),
+            )
             .await;
         }
         Ok(())
@@ -137,7 +139,7 @@ impl LawRollout {
             let confirm = |node| async move {
                 self.order.send_notice(node, signature).await.then_some(newest)
             };
-            join_all(Vec::from_iter(ledger.nodes().keys().map(confirm))).await
+            join_all(ledger.nodes().keys().map(confirm).collect::<Vec<_>>()).await
         } else {
             self.fetch_positions(&ledger, newest)
                 .await
@@ -177,10 +179,11 @@ impl LawRollout {
         ledger: &Ledger,
         wanted: u64,
     ) -> Vec<(NodeId, Option<u64>)> {
-        let nodes = Vec::from_iter(ledger.nodes().keys().cloned());
-        let positions =
-            join_all(Vec::from_iter(nodes.iter().map(|node| self.fetch_position(node, wanted))))
-                .await;
+        let nodes: Vec<_> = ledger.nodes().keys().cloned().collect();
+        let positions = join_all(
+            nodes.iter().map(|node| self.fetch_position(node, wanted)).collect::<Vec<_>>(),
+        )
+        .await;
         nodes.into_iter().zip(positions).collect()
     }
 

@@ -243,7 +243,7 @@ impl UserMove<'_> {
             (&mut joined.creators, &page.creators),
             (&mut joined.languages, &page.languages),
         ] {
-            let new = Vec::from_iter(former.iter().filter(|text| !own.contains(text)).cloned());
+            let new: Vec<_> = former.iter().filter(|text| !own.contains(text)).cloned().collect();
             own.extend(new);
             if own.len() > limits::CATEGORIES_MAX {
                 return Ok(Some(TOO_MANY));

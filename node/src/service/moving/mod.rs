@@ -81,11 +81,10 @@ impl UserService {
             ..v1::MoveResponse::default()
         };
         let asked = attempt.build_request(Vec::new());
-        let calls = Vec::from_iter(
-            domains
-                .iter()
-                .map(|domain| attempt.client.call_domain::<rpc::UserHandover>(domain, &asked)),
-        );
+        let calls: Vec<_> = domains
+            .iter()
+            .map(|domain| attempt.client.call_domain::<rpc::UserHandover>(domain, &asked))
+            .collect();
         let mut migrations = Vec::new();
         let mut former_homes = Vec::new();
         for (domain, migration) in domains.iter().zip(join_all(calls).await) {
@@ -254,7 +253,7 @@ impl UserMove<'_> {
         let is_left = |own: &&Instruction| {
             own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.word.erased_at
         };
-        let blocks = Vec::from_iter(migration.blocks.iter().filter(is_left).cloned());
+        let blocks: Vec<_> = migration.blocks.iter().filter(is_left).cloned().collect();
         let stored = self.service.events.store_foreign_instructions(
             self.caller,
             &blocks,

@@ -24,7 +24,7 @@ impl UserMove<'_> {
         moved: &mut MovedHistory,
     ) -> Result<(), Failure> {
         let record = self.read_record().await?;
-        let blocked = BTreeSet::from_iter(record.blocked_items.iter().map(|block| &block.item));
+        let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
         let oldest = self.find_oldest(LimitKind::ProfileDays, terms.receiver);
         let oldest_event = self.find_oldest(LimitKind::EventsDays, terms.receiver);
         let mut items = BTreeSet::new();

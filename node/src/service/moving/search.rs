@@ -37,9 +37,10 @@ impl UserService {
         let (domains, barred): (Vec<_>, Vec<_>) =
             client.list_other_domains(self.context.domain()).into_iter().partition(may_ask);
         let request = FormerHomeRequest { token: caller.token.clone().unwrap_or_default() };
-        let calls = Vec::from_iter(
-            domains.iter().map(|domain| client.call_domain::<rpc::FormerHome>(domain, &request)),
-        );
+        let calls: Vec<_> = domains
+            .iter()
+            .map(|domain| client.call_domain::<rpc::FormerHome>(domain, &request))
+            .collect();
         let not_asked = barred.iter().map(DomainId::to_string).collect();
         let mut homes = FormerHomes { not_asked, ..FormerHomes::default() };
         for (domain, answer) in domains.iter().zip(join_all(calls).await) {

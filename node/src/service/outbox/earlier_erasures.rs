@@ -44,8 +44,8 @@ impl ErasureService {
     ) -> Result<(), Failure> {
         let erasure = self.locate_erasure(user.shard.clone(), erase.receipt_hash).await?;
         let (Some(erasure), Some(name)) = (erasure, &erase.delivery.name) else { return Ok(()) };
-        let mut domains =
-            Vec::from_iter(erasure.progress.slices.iter().map(|(domain, _)| domain.clone()));
+        let mut domains: Vec<_> =
+            erasure.progress.slices.iter().map(|(domain, _)| domain.clone()).collect();
         domains.extend(erase.delivery.former_homes.iter().filter_map(|it| it.parse().ok()));
         domains.sort();
         domains.dedup();

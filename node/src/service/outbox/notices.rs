@@ -161,10 +161,13 @@ impl UserAccess {
         }
         let reached = self.list_reach_of_name(&source.name)?;
         domains.retain(|domain| reached.contains(domain));
-        let notices = Vec::from_iter(events.chunks(EVENTS_PER_NOTICE).map(|part| {
-            let events = part.iter().map(|event| event.to_row().encode_to_vec()).collect();
-            self.queue_notice(source, &domains, Content::Retractions(Retractions { events }))
-        }));
+        let notices: Vec<_> = events
+            .chunks(EVENTS_PER_NOTICE)
+            .map(|part| {
+                let events = part.iter().map(|event| event.to_row().encode_to_vec()).collect();
+                self.queue_notice(source, &domains, Content::Retractions(Retractions { events }))
+            })
+            .collect();
         join_all(notices).await.into_iter().collect()
     }
 
@@ -218,14 +221,17 @@ impl UserAccess {
             content: Some(content),
         };
         let notice = self.seal_for_domain(NOTICE_PURPOSE, &notice)?;
-        let mut rows = Vec::from_iter(domains.iter().map(|domain| OutboxRow {
-            row_key: key.as_bytes().into(),
-            domain: Some(domain.to_string()),
-            name: Some(source.name.clone()),
-            has_items,
-            message: Some(Message::Notice(notice.clone())),
-            ..OutboxRow::default()
-        }));
+        let mut rows: Vec<_> = domains
+            .iter()
+            .map(|domain| OutboxRow {
+                row_key: key.as_bytes().into(),
+                domain: Some(domain.to_string()),
+                name: Some(source.name.clone()),
+                has_items,
+                message: Some(Message::Notice(notice.clone())),
+                ..OutboxRow::default()
+            })
+            .collect();
         if shard.has_outbox() && !rows.is_empty() {
             let log_index = self.queue_rows(shard, rows.clone()).await?;
             rows.iter_mut().for_each(|row| row.log_index = log_index);

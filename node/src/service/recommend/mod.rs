@@ -289,7 +289,7 @@ impl RecommendService {
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
-        let rows = Vec::from_iter(ranking.items.iter().map(|item| item.row));
+        let rows: Vec<_> = ranking.items.iter().map(|item| item.row).collect();
         let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
         let measured = meter.run_stage(RequestStage::Measure, measure);
         let notices = list_notices(&request, &catalog, &ranking);

@@ -124,23 +124,28 @@ impl EventService {
     /// Proposes each count once. After an unknown outcome, a second try could count it twice.
     pub(crate) async fn flush_counts(&self) {
         let CountedCells { tallies, census } = std::mem::take(&mut *self.unsent_counts.0.lock());
-        let tallies =
-            Vec::from_iter(tallies.into_iter().map(|(label, (lists, people))| TallyChange {
+        let tallies: Vec<_> = tallies
+            .into_iter()
+            .map(|(label, (lists, people))| TallyChange {
                 label: ListLabel::decode(label.as_slice()).ok(),
                 counts: TallyKind::List.to_counts(lists).into(),
                 people: people.into_iter().collect(),
                 ..TallyChange::default()
-            }));
+            })
+            .collect();
         let context = &self.context;
         let mut k_min = None;
         let find_floor = || {
             context.require_policy_lease().ok()?;
             Some(context.policy.find_floors(context.now()).k_min)
         };
-        let census = Vec::from_iter(census.into_iter().map(|((day, name), cell)| {
-            let k_min = *k_min.get_or_insert_with(find_floor);
-            census_to_row(name.into_label(day), CensusCell { k_min, ..cell })
-        }));
+        let census: Vec<_> = census
+            .into_iter()
+            .map(|((day, name), cell)| {
+                let k_min = *k_min.get_or_insert_with(find_floor);
+                census_to_row(name.into_label(day), CensusCell { k_min, ..cell })
+            })
+            .collect();
         let mut tallies = tallies.chunks(limits::EVENTS_MAX);
         let mut census = census.chunks(CENSUS_CELLS_PER_COMMAND);
         while tallies.len() + census.len() > 0 {

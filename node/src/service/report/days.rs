@@ -95,7 +95,7 @@ impl<'a> DaySums<'a> {
         let to_line = |(LineNames { purpose, row, variant, place }, sums): (_, Tally)| {
             v1::ReportLine { purpose, row, variant, place, ..tally_to_line(&sums) }
         };
-        let mut lines = Vec::from_iter(sums.into_iter().map(to_line));
+        let mut lines: Vec<_> = sums.into_iter().map(to_line).collect();
         lines.sort_by_key(|line| std::cmp::Reverse(line.lists));
         lines
     }

@@ -28,7 +28,7 @@ pub(super) fn report_experiments(
 ) -> Vec<v1::ExperimentReport> {
     let ReportTerms { first, k_min, only_row, .. } = *terms;
     let unseen = running.keys().map(|name| (name.clone(), (BTreeSet::new(), ArmCells::new())));
-    let mut experiments = BTreeMap::from_iter(unseen);
+    let mut experiments: BTreeMap<_, _> = unseen.into_iter().collect();
     for (label, StoredTally { days, tally }) in stored {
         let (all_days, cells) = experiments.entry((label.row, label.experiment)).or_default();
         let age = AgeBand::ALL.get(label.age_band as usize).map_or(OTHER, |band| band.as_str());
@@ -38,24 +38,27 @@ pub(super) fn report_experiments(
     }
     experiments.retain(|name, (days, _)| running.contains_key(name) || days.last() >= Some(&first));
     experiments.retain(|(row, _), _| only_row.is_none_or(|only| only == row));
-    let mut reports = Vec::from_iter(experiments.into_iter().map(|(name, (days, cells))| {
-        let (cells, _) = fold_small_cells(cells, k_min);
-        let (row, id) = &name;
-        let kinds = running.get(&name);
-        let result = (!cells.is_empty())
-            .then(|| compare_arms(None, &sum_arms(&cells, revenue, row, *id), 1));
-        v1::ExperimentReport {
-            is_running: kinds.is_some(),
-            main_kind: kinds.map(|[main, _]| main.as_str().to_owned()),
-            control_kind: kinds.map(|[_, control]| control.as_str().to_owned()),
-            row: name.0,
-            from: days.first().copied().map(format_day),
-            until: days.last().copied().map(format_day),
-            result,
-            places: compare_groups(&cells, |[place, _]| place),
-            age_bands: compare_groups(&cells, |[_, age]| age),
-        }
-    }));
+    let mut reports: Vec<_> = experiments
+        .into_iter()
+        .map(|(name, (days, cells))| {
+            let (cells, _) = fold_small_cells(cells, k_min);
+            let (row, id) = &name;
+            let kinds = running.get(&name);
+            let result = (!cells.is_empty())
+                .then(|| compare_arms(None, &sum_arms(&cells, revenue, row, *id), 1));
+            v1::ExperimentReport {
+                is_running: kinds.is_some(),
+                main_kind: kinds.map(|[main, _]| main.as_str().to_owned()),
+                control_kind: kinds.map(|[_, control]| control.as_str().to_owned()),
+                row: name.0,
+                from: days.first().copied().map(format_day),
+                until: days.last().copied().map(format_day),
+                result,
+                places: compare_groups(&cells, |[place, _]| place),
+                age_bands: compare_groups(&cells, |[_, age]| age),
+            }
+        })
+        .collect();
     reports
         .sort_by(|one, other| (other.is_running, &other.until).cmp(&(one.is_running, &one.until)));
     reports

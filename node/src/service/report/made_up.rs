@@ -134,7 +134,7 @@ pub(super) fn simulate_shop(terms: &ReportTerms<'_>) -> (v1::Report, f64) {
         days.entry(label.day).or_default().push((label, StoredTally { days: span, tally }));
     }
     let arms = days.remove(&0).unwrap_or_default();
-    let revenue = Vec::from_iter(cells.revenue.into_values());
+    let revenue: Vec<_> = cells.revenue.into_values().collect();
     let mut sums = DaySums::new(terms);
     days.into_iter().for_each(|(day, stored)| sums.add_day(day, stored, &revenue));
     let running = [((TESTED_ROW.to_owned(), EXPERIMENT_ID), [RowKind::ForYou, RowKind::Popular])];
@@ -178,8 +178,8 @@ mod tests {
         let (report, _) = simulate(20);
         let lists = |lines: &[v1::ReportLine]| lines.iter().map(|line| line.lists).sum::<u64>();
         let mails = report.rows.iter().find(|line| line.purpose() == "advertising").unwrap();
-        let pages =
-            Vec::from_iter(report.rows.iter().filter(|line| line.purpose.is_none()).cloned());
+        let pages: Vec<_> =
+            report.rows.iter().filter(|line| line.purpose.is_none()).cloned().collect();
         assert!(mails.lists > 5000 && lists(&report.variants) == lists(&pages));
     }
 

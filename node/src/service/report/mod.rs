@@ -136,8 +136,8 @@ fn report_quality(result: QualityResult, k_min: u32) -> v1::QualityReport {
         hits,
         best_seller_hits,
     };
-    let rows =
-        Vec::from_iter(result.rows.into_iter().filter(|row| row.orders >= orders_min).map(to_row));
+    let rows: Vec<_> =
+        result.rows.into_iter().filter(|row| row.orders >= orders_min).map(to_row).collect();
     let since =
         u32::try_from(result.cut_ms / DAY_MS).ok().filter(|_| !rows.is_empty()).map(format_day);
     v1::QualityReport { limit: QualityTest::LIST_ITEMS, orders_min, since, rows }

@@ -67,7 +67,7 @@ impl UserAccess {
     ) -> Result<Vec<LocalUser>, Failure> {
         let mut found = Vec::new();
         for keys in self.read_links(account).await?.guests.chunks(CONCURRENT_GUESTS) {
-            let guests = Vec::from_iter(keys.iter().map(|key| self.find_guest(account, *key)));
+            let guests: Vec<_> = keys.iter().map(|key| self.find_guest(account, *key)).collect();
             for guest in join_all(guests).await {
                 found.extend(guest?);
             }
@@ -175,8 +175,8 @@ impl UserAccess {
 
     async fn instruct_guests(&self, account: &LocalUser, known: &KnownUser) -> Result<(), Failure> {
         for guests in self.list_guests(account).await?.chunks(CONCURRENT_GUESTS) {
-            let calls =
-                Vec::from_iter(guests.iter().map(|guest| self.instruct_guest(guest, known)));
+            let calls: Vec<_> =
+                guests.iter().map(|guest| self.instruct_guest(guest, known)).collect();
             join_all(calls).await.into_iter().collect::<Result<(), _>>()?;
         }
         Ok(())

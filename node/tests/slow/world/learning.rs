@@ -59,7 +59,7 @@ pub async fn put_people(world: &TestCluster) {
 /// for tests.
 pub async fn lift_eu_over_the_floor(world: &TestCluster) {
     for person in 0..PEOPLE {
-        let all = Vec::from_iter((0..20).map(|at| item(person % 2 * 20 + at)));
+        let all: Vec<_> = (0..20).map(|at| item(person % 2 * 20 + at)).collect();
         world.put_person(&format!("eu-{person}"), HOMES[0], &all).await;
     }
 }

@@ -157,16 +157,18 @@ impl TestCluster {
     }
 
     fn plan_node(&self, name: &str) -> NodePlan {
-        let names = Vec::from_iter(self.members.iter().map(|(name, _)| (self.naming)(name)));
-        let regions =
-            Vec::from_iter(self.members.iter().map(|(_, domain)| format!("{domain}-west")));
+        let names: Vec<_> = self.members.iter().map(|(name, _)| (self.naming)(name)).collect();
+        let regions: Vec<_> =
+            self.members.iter().map(|(_, domain)| format!("{domain}-west")).collect();
         let members = self.members.iter().zip(names.iter().zip(&regions));
-        let members = Vec::from_iter(members.map(|((key, domain), (name, region))| NodePlace {
-            number: place(key),
-            name,
-            domain,
-            region,
-        }));
+        let members: Vec<_> = members
+            .map(|((key, domain), (name, region))| NodePlace {
+                number: place(key),
+                name,
+                domain,
+                region,
+            })
+            .collect();
         let own = members.iter().find(|member| member.number == place(name)).unwrap();
         let mut plan = self.files.plan_node(*own, &members).unwrap();
         plan.config.data_dir = self.data_dir(name);

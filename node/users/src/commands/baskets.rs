@@ -180,7 +180,11 @@ fn add_line(basket: &mut BasketRow, buyer: &mut BuyerRow, purchase: &AggregateEv
         order.items.push(item);
         order.kinds.extend(kind);
     } else {
-        buyer.orders.push(BuyerOrder { mark, items: vec![item], kinds: Vec::from_iter(kind) });
+        buyer.orders.push(BuyerOrder {
+            mark,
+            items: vec![item],
+            kinds: kind.into_iter().collect(),
+        });
     }
 }
 

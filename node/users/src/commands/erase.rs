@@ -249,8 +249,8 @@ fn uncount_and_mark(
 ) -> Result<(), ApplyError> {
     writer.update_counters(batch, &BTreeMap::new())?;
     let rows = uncount_events(batch, writer, usize::MAX)?;
-    let mut dedup_hashes =
-        Vec::from_iter(rows.iter().filter_map(|(event, _)| tombstone.event_hash_key(event)));
+    let mut dedup_hashes: Vec<_> =
+        rows.iter().filter_map(|(event, _)| tombstone.event_hash_key(event)).collect();
     let buckets = writer.list_buckets(batch, 0, usize::MAX);
     let events = buckets
         .iter()

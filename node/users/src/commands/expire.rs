@@ -171,7 +171,8 @@ pub(super) fn expire_events(
             continue;
         };
         progress.read_events += bucket.events.len();
-        let expired = Vec::from_iter(bucket.events.extract_if(.., |event| event.at.0 < before_ms));
+        let expired: Vec<_> =
+            bucket.events.extract_if(.., |event| event.at.0 < before_ms).collect();
         bucket.is_changed = !expired.is_empty();
         progress.outcome.accepted += expired.len() as u32;
         progress.deleted.extend(expired);

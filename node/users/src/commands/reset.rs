@@ -85,7 +85,7 @@ fn forget_profile(
         note_departure(batch, record, now)?;
     }
     let later = record.entries().filter(|entry| entry.at_ms > until_ms);
-    let later_items = BTreeSet::from_iter(later.map(|entry| entry.item.clone()));
+    let later_items: BTreeSet<_> = later.map(|entry| entry.item.clone()).collect();
     let trim = |entry: &mut Interaction| trim_entry(entry, |at_ms| at_ms <= until_ms);
     record.profile.explicit.retain_mut(trim);
     record.profile.behaviour.retain_mut(trim);

@@ -31,7 +31,7 @@ pub(super) fn add_profile(
                 && unheard_ms.is_none_or(|until_ms| trim_entry(entry, |at_ms| at_ms <= until_ms))
         });
     }
-    let counted_items = BTreeSet::from_iter(moving.counted_items);
+    let counted_items: BTreeSet<_> = moving.counted_items.into_iter().collect();
     let mut profile =
         ProfileBuilder::new(writer.read_profile(batch)?).with_log_version(batch.log_version());
     for entry in moving.entries {

@@ -79,8 +79,8 @@ impl StoredUndos {
     /// Takes from an entry of another profile what was undone here. Returns whether something is left.
     pub(super) fn trim_entry(&self, entry: &mut Interaction) -> bool {
         let undos = self.list_undos(&entry.item);
-        let own =
-            Vec::from_iter(undos.iter().filter(|undo| undo.meant_kind().as_str() == entry.kind));
+        let own: Vec<_> =
+            undos.iter().filter(|undo| undo.meant_kind().as_str() == entry.kind).collect();
         let is_gone = |at_ms| {
             own.iter().any(|undo| at_ms == undo.at.0 || at_ms < undo.at.0 && !undo.is_undone())
         };
@@ -157,7 +157,7 @@ impl<'a> UndoableEvents<'a> {
         let is_meant = |event: &mut UserEvent| {
             is_of_kind(event) && meant_id.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
         };
-        let undone = Vec::from_iter(events.extract_if(.., is_meant));
+        let undone: Vec<_> = events.extract_if(.., is_meant).collect();
         // An entry outlives its events.
         let has_entry = batch.log_version() >= LogVersion::WORD_RECORD
             && target.event.is_none()
@@ -171,7 +171,7 @@ impl<'a> UndoableEvents<'a> {
                 UserEvent { id, at, order_line, undo: target, ..undo.clone() },
             )?;
         }
-        let left = Vec::from_iter(events.iter().filter(|event| event.item == undo.item).cloned());
+        let left: Vec<_> = events.iter().filter(|event| event.item == undo.item).cloned().collect();
         if let Some(record) = writer.record.as_mut()
             && !left.iter().any(UserEvent::is_positive)
         {

@@ -86,9 +86,8 @@ pub fn list_files(dir: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
 /// Lists the files of records in a folder, the oldest of each series first.
 pub fn list_record_files(dir: &Path) -> io::Result<Vec<(LogFileName, PathBuf)>> {
     let files = list_files(dir)?.into_iter();
-    let mut found = Vec::from_iter(
-        files.filter_map(|(name, path)| Some((LogFileName::parse_records(&name)?, path))),
-    );
+    let mut found: Vec<_> =
+        files.filter_map(|(name, path)| Some((LogFileName::parse_records(&name)?, path))).collect();
     found.sort();
     Ok(found)
 }
@@ -133,7 +132,7 @@ pub fn add_member(dir: &Path, name: &NodeName, raft_id: RaftId) -> io::Result<()
     if members.contains(&own) {
         return Ok(());
     }
-    let lines = String::from_iter(members.iter().chain([&own]).map(|member| format!("{member}\n")));
+    let lines: String = members.iter().chain([&own]).map(|member| format!("{member}\n")).collect();
     durable::replace_file(&dir.join(MEMBERS_FILE), FileAccess::Public, lines.as_bytes())
 }
 

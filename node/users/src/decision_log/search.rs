@@ -23,7 +23,7 @@ pub fn find_decisions(
     has_time: impl Fn() -> bool,
 ) -> Result<FoundDecisions, ChainError> {
     let mut found = FoundDecisions::default();
-    let subjects = BTreeSet::from_iter(subjects.iter().map(Vec::as_slice));
+    let subjects: BTreeSet<_> = subjects.iter().map(Vec::as_slice).collect();
     for log in list_logs(dir).map_err(ChainError::io(dir))?.values() {
         found.members.extend(read_member_ids(log));
         let files = list_record_files(log).map_err(ChainError::io(log))?;

@@ -200,9 +200,8 @@ impl<'a> EventReader<'a> {
         if after.is_empty() && rows.is_empty() && next.is_none() {
             return Ok(EventPage { events, next });
         }
-        let mut by_hash = BTreeMap::from_iter(
-            events.into_iter().map(|event| (hash_event_id(&user.key, &event.id), event)),
-        );
+        let mut by_hash: BTreeMap<_, _> =
+            events.into_iter().map(|event| (hash_event_id(&user.key, &event.id), event)).collect();
         by_hash.retain(|hash, _| {
             after < &hash[..] && next.as_ref().is_none_or(|last| hash[..] <= last[..])
         });

@@ -18,7 +18,7 @@ pub fn read_line_states(
     // All rows are asked for before the first error ends the read. So one fetch brings those of another node.
     let dedup_hashes =
         lines.iter().map(|line| reader.get(&UsersRowKind::OrderHash.named_key(&line.hash)));
-    let dedup_hashes = Vec::from_iter(dedup_hashes);
+    let dedup_hashes: Vec<_> = dedup_hashes.into_iter().collect();
     let span = reader.get(&UsersRowKind::OrderSpan.prefix())?;
     let span: Option<OrderSpanRow> = span.map(|row| decode_row(&row)).transpose()?;
     let mut states = Vec::new();
@@ -41,7 +41,7 @@ pub fn read_former_states(
 ) -> Result<Vec<LineState>, UserReadError> {
     let rows = lines.iter().map(|line| reader.get(&UsersRowKind::OrderHash.named_key(&line.hash)));
     let mut states = Vec::new();
-    for row in Vec::from_iter(rows) {
+    for row in rows.into_iter().collect::<Vec<_>>() {
         let row = row?.map(|row| decode_row::<OrderMarkRow>(&row)).transpose()?;
         let row = row.filter(|row| !row.is_renumbered && row.state() != LineState::Claimed);
         states.push(row.unwrap_or_default().state());
@@ -68,5 +68,5 @@ pub fn read_event_states(
         Ok(if reader.get(&key)?.is_some() { LineState::Counted } else { LineState::New })
     };
     // All ids are asked for before the first error ends the read.
-    Vec::from_iter(ids.iter().map(read_state)).into_iter().collect()
+    ids.iter().map(read_state).collect::<Vec<_>>().into_iter().collect()
 }

@@ -71,9 +71,8 @@ impl FetchedRows {
         let around = self.known.range::<Vec<u8>, _>(..=&from).next_back();
         let known_to = around.map_or(&from, |(_, end)| end.max(&from)).min(&to);
         let rows = self.rows.range::<[u8], _>(to_bounds(&from, known_to)).take(limit);
-        let rows = Vec::from_iter(
-            rows.map(|(key, value)| KeyValue { key: key.clone(), value: value.clone() }),
-        );
+        let rows: Vec<_> =
+            rows.map(|(key, value)| KeyValue { key: key.clone(), value: value.clone() }).collect();
         if *known_to < to && rows.len() < limit {
             self.missed.push(RowRange { from: known_to.clone(), to });
             return Err(StoreError::Absent);
@@ -83,7 +82,7 @@ impl FetchedRows {
 
     fn add_range(&mut self, RowRange { mut from, mut to }: RowRange) {
         let earlier = self.rows.range::<[u8], _>(to_bounds(&from, &to));
-        for key in Vec::from_iter(earlier.map(|(key, _)| key.clone())) {
+        for key in earlier.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.rows.remove(&key);
         }
         while let Some((start, end)) = self.known.range::<Vec<u8>, _>(..=&to).next_back()
@@ -215,11 +214,11 @@ pub fn copy_rows(
         let mut reached = from.clone();
         while reached < to && bytes < bytes_max {
             let rows = if to.strip_suffix(&[0]) == Some(&reached[..]) {
-                Vec::from_iter(
-                    replica
-                        .get(&reached)?
-                        .map(|value| KeyValue { key: reached.clone().into(), value }),
-                )
+                replica
+                    .get(&reached)?
+                    .map(|value| KeyValue { key: reached.clone().into(), value })
+                    .into_iter()
+                    .collect::<Vec<_>>()
             } else {
                 replica.scan_range(to_bounds(&reached, &to), ROWS_AT_ONCE)?
             };
@@ -298,13 +297,13 @@ mod tests {
         let mut replica = UsersReplica::new();
         for (who, count) in [("anna", 100), ("bert", 3)] {
             let event = |at| test_event(&format!("e{at}"), &format!("i{at}"), "like");
-            replica.record_events(who, &Vec::from_iter((0..count).map(event)));
+            replica.record_events(who, &(0..count).map(event).collect::<Vec<_>>());
         }
         let read = |reader: &RowReader| {
             let events = EventReader::open(reader, &replica.cipher, &test_user_key("anna"));
             let events = events.and_then(|events| events.count_signals()).ok()?;
             let all = reader.scan_prefix(&[], None, usize::MAX).ok()?;
-            let all = Vec::from_iter(all.into_iter().map(|row| (row.key, row.value)));
+            let all: Vec<_> = all.into_iter().map(|row| (row.key, row.value)).collect();
             Some((events, read_counts(reader, &replica.cipher).ok()?.items, all))
         };
         let expected = read(&replica.reader()).unwrap();

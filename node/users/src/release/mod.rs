@@ -65,8 +65,8 @@ impl CountRelease {
     ) -> Self {
         let items = vec![CountedItem::default(); numbering.len()];
         let mut release = Self { floors, items, ..Self::default() };
-        let kinds = BTreeSet::from_iter(catalog.iter().filter_map(|item| item.kind));
-        let kinds = BTreeMap::from_iter(kinds.into_iter().zip(0..));
+        let kinds: BTreeSet<_> = catalog.iter().filter_map(|item| item.kind).collect();
+        let kinds: BTreeMap<_, _> = kinds.into_iter().zip(0..).collect();
         let mut sensitive_ids = BTreeSet::new();
         for item in catalog {
             let Some(number) = numbering.number_of(&item.id) else { continue };

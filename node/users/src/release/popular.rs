@@ -57,9 +57,9 @@ pub fn append_rough_items<'a>(
     k_min: u32,
 ) {
     let unit = released.last().map_or(1.0, |(_, weight)| *weight) / f64::from(k_min + 1);
-    let known = BTreeSet::from_iter(released.iter().map(|(item, _)| item.clone()));
+    let known: BTreeSet<_> = released.iter().map(|(item, _)| item.clone()).collect();
     let rest = rough.filter(|(item, _)| !known.contains(*item));
-    let mut rest = Vec::from_iter(rest.take(RELEASED_ITEMS_MAX.saturating_sub(known.len())));
+    let mut rest: Vec<_> = rest.take(RELEASED_ITEMS_MAX.saturating_sub(known.len())).collect();
     rest.sort_by_cached_key(|(item, users)| (Reverse(*users), item.stable_hash()));
     let weigh = |(item, users): (&ItemId, u32)| (item.clone(), unit * f64::from(users.min(k_min)));
     released.extend(rest.into_iter().map(weigh));
@@ -77,7 +77,7 @@ fn add_counters<'a>(
     let named = groups.iter().flat_map(|group| group.top_counters(share, 2 * most));
     let today = groups.iter().map(|group| group.newest_day).max().unwrap_or_default();
     let add_up = |item: &ItemId| {
-        let counters = Vec::from_iter(groups.iter().filter_map(|group| group.counters.get(item)));
+        let counters: Vec<_> = groups.iter().filter_map(|group| group.counters.get(item)).collect();
         let counters = counters.into_iter();
         let sum = |count: fn(&ItemCounter) -> u32| {
             counters.clone().map(count).fold(0, u32::saturating_add)
@@ -90,7 +90,7 @@ fn add_counters<'a>(
         let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
         (users >= k_min.into()).then(|| (item.clone(), users, weight))
     };
-    let named = BTreeSet::from_iter(named.map(|(item, _)| item));
+    let named: BTreeSet<_> = named.map(|(item, _)| item).collect();
     let mut released: Vec<(ItemId, u64, f64)> = named.into_iter().filter_map(add_up).collect();
     // Of equally popular items, the alphabet prefers none.
     released
@@ -217,9 +217,12 @@ impl ItemPopularity {
 
     /// Updates the counters from the rows that a batch wrote.
     pub(crate) fn apply_changes(&self, rows: &[(Bytes, Option<Bytes>)], cipher: &RowCipher) {
-        let mut counters = Vec::from_iter(rows.iter().filter_map(|(key, value)| {
-            Some((cipher.open_counter_key(key)?, value.as_deref().and_then(decode_counter)))
-        }));
+        let mut counters: Vec<_> = rows
+            .iter()
+            .filter_map(|(key, value)| {
+                Some((cipher.open_counter_key(key)?, value.as_deref().and_then(decode_counter)))
+            })
+            .collect();
         // A counter that moves to its sealed key is deleted under the plain one.
         counters.sort_by_key(|(_, counter)| counter.is_some());
         let mut ranking = self.ranking.write();

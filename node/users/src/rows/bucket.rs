@@ -56,12 +56,12 @@ pub(crate) fn split_bucket(
     if row.encoded_len() <= BUCKET_BYTES_MAX {
         return vec![(bound, row)];
     }
-    let hashes =
-        Vec::from_iter(events.iter().map(|event| hash_to_bound(&hash_event_id(key, &event.id))));
+    let hashes: Vec<_> =
+        events.iter().map(|event| hash_to_bound(&hash_event_id(key, &event.id))).collect();
     let middle = *hashes.clone().select_nth_unstable((hashes.len() - 1) / 2).1;
     let select = |is_lower: bool| {
         let part = events.iter().zip(&hashes).filter(|(_, hash)| (**hash <= middle) == is_lower);
-        Vec::from_iter(part.map(|(event, _)| event.clone()))
+        part.map(|(event, _)| event.clone()).collect::<Vec<_>>()
     };
     match select(false) {
         upper if upper.is_empty() => vec![(bound, row)],
@@ -72,7 +72,7 @@ pub(crate) fn split_bucket(
 }
 
 fn pack(events: &[UserEvent]) -> BucketRow {
-    let mut events = Vec::from_iter(events);
+    let mut events: Vec<_> = events.iter().collect();
     events.sort_by_key(|event| (event.at, event.id.as_str()));
     let times = times_to_steps(events.iter().map(|event| event.at.0));
     let mut row = BucketRow { format: FORMAT, times, ..BucketRow::default() };
@@ -157,8 +157,9 @@ mod tests {
 
     #[test]
     fn every_field_of_every_kind_survives_its_bucket() {
-        let events =
-            Vec::from_iter((0_i64..).zip(EventKind::ALL).map(|(number, kind)| UserEvent {
+        let events: Vec<_> = (0_i64..)
+            .zip(EventKind::ALL)
+            .map(|(number, kind)| UserEvent {
                 at: NOW.plus_ms(number),
                 value: (number % 2 == 0).then_some(4.5),
                 position: (number % 3 == 0).then_some(7),
@@ -174,7 +175,8 @@ mod tests {
                     event: (number > 9).then(|| "e".parse().unwrap()),
                 }),
                 ..test_event(&format!("e{number}"), "Füße-42", kind.as_str())
-            }));
+            })
+            .collect();
         assert_eq!(unpack(&pack(&events)), Some(events));
     }
 }

@@ -91,7 +91,7 @@ mod tests {
             let mut column = Vec::new();
             texts.iter().for_each(|text| push_text(&mut column, text));
             let mut rest = &column[..];
-            prop_assert_eq!(Vec::from_iter(std::iter::from_fn(|| take_text(&mut rest))), texts);
+            prop_assert_eq!(std::iter::from_fn(|| take_text(&mut rest)).collect::<Vec<_>>(), texts);
         }
     }
 }

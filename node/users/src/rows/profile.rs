@@ -204,7 +204,7 @@ pub(crate) fn trim_entry(entry: &mut Interaction, is_gone: impl Fn(i64) -> bool)
             entry.kind.parse().is_ok_and(|kind| profile_section(kind) == ProfileSection::Behavior);
         return !(is_gone(entry.at_ms) || is_mixed && is_observed);
     }
-    let mut times = Vec::from_iter(list_purchases(entry).filter(|at_ms| !is_gone(*at_ms)));
+    let mut times: Vec<_> = list_purchases(entry).filter(|at_ms| !is_gone(*at_ms)).collect();
     let Some(last_ms) = times.pop() else { return false };
     entry.at_ms = last_ms;
     entry.bought_ms = None;
@@ -215,7 +215,7 @@ pub(crate) fn trim_entry(entry: &mut Interaction, is_gone: impl Fn(i64) -> bool)
 
 /// Returns the times of the purchases of both entries, except the last. Two lines of one moment are one purchase.
 fn list_earlier_purchases(old: &Interaction, new: &Interaction) -> Vec<i64> {
-    let mut times = Vec::from_iter([old, new].into_iter().flat_map(list_purchases));
+    let mut times: Vec<_> = [old, new].into_iter().flat_map(list_purchases).collect();
     times.sort_unstable();
     times.dedup();
     times.pop();
@@ -365,7 +365,10 @@ mod tests {
             builder.into_row().unwrap().behaviour.remove(0).earlier_bought_ms
         };
         assert_eq!(earlier(LogVersion::NEWEST, &[7, 3, 9, 3, 9]), [3, 7]);
-        assert_eq!(earlier(LogVersion::NEWEST, &Vec::from_iter(0..100)), Vec::from_iter(68..99));
+        assert_eq!(
+            earlier(LogVersion::NEWEST, &(0..100).collect::<Vec<_>>()),
+            (68..99).collect::<Vec<_>>()
+        );
         assert!(earlier(LogVersion::SALES, &[7, 3, 9]).is_empty(), "older replicas keep none");
     }
 

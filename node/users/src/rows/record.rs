@@ -170,7 +170,7 @@ impl StoredUserRecord {
     /// Ends the counts of items that have left the profile.
     pub(crate) fn drop_unlisted_counts(&mut self) {
         let entries = self.profile.explicit.iter().chain(&self.profile.behaviour);
-        let listed = BTreeSet::from_iter(entries.map(|entry| &entry.item));
+        let listed: BTreeSet<_> = entries.map(|entry| &entry.item).collect();
         self.counted_days.retain(|item, _| listed.contains(item));
     }
 

@@ -286,7 +286,7 @@ pub(crate) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
 
 /// Returns the key of the counter of one kind of items, or of a pair of kinds.
 pub(crate) fn kind_key(kinds: &[u64]) -> Vec<u8> {
-    let mut parts = Vec::from_iter(kinds.iter().map(|kind| kind.to_be_bytes()));
+    let mut parts: Vec<_> = kinds.iter().map(|kind| kind.to_be_bytes()).collect();
     parts.sort_unstable();
     UsersRowKind::KindCounter.named_key(parts.as_flattened())
 }
@@ -457,7 +457,7 @@ mod tests {
                 for key in [of_user, of_day, named] {
                     prop_assert_eq!(UsersRowKind::from_key(&key), Some(kind));
                     let scans = UsersRowKind::ALL.into_iter().filter(|it| key.starts_with(&it.prefix()));
-                    prop_assert_eq!(Vec::from_iter(scans), [kind]);
+                    prop_assert_eq!(scans.into_iter().collect::<Vec<_>>(), [kind]);
                 }
             }
         }

@@ -179,8 +179,8 @@ fn one_buyer_counts_once_for_a_pair_however_often_and_on_whatever_day() {
 
 #[test]
 fn a_huge_order_makes_pairs_of_its_first_lines_and_an_older_log_makes_none() {
-    let names = Vec::from_iter((0..1000).map(|item| item.to_string()));
-    let lines = order("1", &Vec::from_iter(names.iter().map(String::as_str)));
+    let names: Vec<_> = (0..1000).map(|item| item.to_string()).collect();
+    let lines = order("1", &names.iter().map(String::as_str).collect::<Vec<_>>());
     for (version, pairs) in
         [(LogVersion::BASKETS, 1225), (LogVersion::ORDER_PAIRS, 190), (LogVersion::MACHINES, 0)]
     {

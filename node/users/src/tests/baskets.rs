@@ -17,10 +17,12 @@ pub(super) fn read_group(replica: &UsersReplica) -> read::GroupCounts {
 
 /// Returns the pairs of different items, by names such as `gas+tent`.
 pub(super) fn sum_pairs(replicas: &[UsersReplica]) -> BTreeMap<String, OrderPair> {
-    let groups = Vec::from_iter(replicas.iter().map(read_group));
-    let items = BTreeSet::from_iter(groups.iter().flat_map(|it| &it.items).map(|it| it.0.clone()));
+    let groups: Vec<_> = replicas.iter().map(read_group).collect();
+    let items: BTreeSet<_> =
+        groups.iter().flat_map(|it| &it.items).map(|it| it.0.clone()).collect();
     let numbering = ItemNumbering::new(items.iter().cloned().collect());
-    let names = BTreeMap::from_iter(items.iter().map(|it| (numbering.number_of(it).unwrap(), it)));
+    let names: BTreeMap<_, _> =
+        items.iter().map(|it| (numbering.number_of(it).unwrap(), it)).collect();
     let pairs = WitnessedOrders::from_shop(&groups).sum_item_pairs(&numbering).into_iter();
     let pairs = pairs.filter(|pair| pair.items[0] != pair.items[1]);
     pairs.map(|pair| (pair.items.map(|item| names[&item].as_str()).join("+"), pair)).collect()
@@ -58,7 +60,7 @@ fn replicas_agree_and_no_command_or_row_shows_an_item() {
     follower.apply_raw(&bought);
     follower.apply_raw(&joint);
     let [rows, copies] = [&replica, &follower].map(|it| {
-        Vec::from_iter(it.all_rows().into_iter().map(|row| [row.key, row.value].concat()))
+        it.all_rows().into_iter().map(|row| [row.key, row.value].concat()).collect::<Vec<_>>()
     });
     assert_eq!(rows, copies);
     let all = [rows.concat(), bought.into(), joint.into()].concat();
@@ -130,7 +132,10 @@ fn an_order_weighs_by_its_size_and_its_own_day() {
     let numbering = ItemNumbering::new(vec!["gas".parse().unwrap(), "tent".parse().unwrap()]);
     let pairs = WitnessedOrders::from_shop(&[read_group(&replica)]).sum_item_pairs(&numbering);
     let found = pairs.iter().map(|it| format!("{:?} {} {:.2}", it.items, it.users, it.weight));
-    assert_eq!(Vec::from_iter(found), ["[0, 0] 1 2.09", "[0, 1] 1 1.09", "[1, 1] 1 1.09"]);
+    assert_eq!(
+        found.into_iter().collect::<Vec<_>>(),
+        ["[0, 0] 1 2.09", "[0, 1] 1 1.09", "[1, 1] 1 1.09"]
+    );
 }
 
 #[test]
@@ -169,8 +174,8 @@ fn a_basket_outlives_its_salt_and_its_epoch_and_expires_with_the_counters() {
 #[ignore = "slow"]
 fn a_buyer_with_endless_orders_is_never_refused_and_fills_a_bounded_number_of_baskets() {
     let mut replica = UsersReplica::new();
-    let names = Vec::from_iter((0..50).map(|item| format!("{item:0>100}")));
-    let names = Vec::from_iter(names.iter().map(String::as_str));
+    let names: Vec<_> = (0..50).map(|item| format!("{item:0>100}")).collect();
+    let names: Vec<_> = names.iter().map(String::as_str).collect();
     for number in 0..160 {
         let mut lines = order(&number.to_string(), &names);
         lines.iter_mut().for_each(|line| line.item_kind = Some(7));
@@ -192,7 +197,10 @@ fn orders_without_a_customer_add_weight_and_no_person() {
     let erasure = replica.builder.erase_user(&test_user_key("ann"), &UserErasure::default(), NOW);
     replica.apply(erasure.unwrap()).unwrap();
     let items = read_group(&replica).items;
-    assert_eq!(Vec::from_iter(items.iter().map(|(_, it)| (it.users, it.weight))), [(0, 3.0); 2]);
+    assert_eq!(
+        items.iter().map(|(_, it)| (it.users, it.weight)).collect::<Vec<_>>(),
+        [(0, 3.0); 2]
+    );
     assert!(replica.popularity.top_items(1, 9).is_empty());
     let pair = sum_pairs(&[replica])["gas+tent"];
     assert_eq!((pair.users, pair.weight), (0, 3.0));
@@ -218,7 +226,7 @@ proptest! {
             let numbers = [(0, 0), (1, 1), (2, 2)].into();
             let kinds = WitnessedOrders::from_shop(&groups.each_ref().map(read_group)).sum_kind_orders(&numbers);
             let pairs = sum_pairs(&groups).into_values().chain(kinds.pairs);
-            (Vec::from_iter(pairs.map(|it| (it.items, it.users, it.orders))), kinds.item_users)
+            (pairs.map(|it| (it.items, it.users, it.orders)).collect::<Vec<_>>(), kinds.item_users)
         });
         prop_assert_eq!(counters, baskets);
     }

@@ -41,9 +41,8 @@ fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> V
     let mut shard_split = ShardSplit::new(&cipher, &secret, lineage.clone());
     let open_child_shard =
         |number| UsersReplica::with_cipher(cipher_of(&format!("users-eu-{number}")));
-    let mut groups = Vec::from_iter(
-        [parent].into_iter().chain(shard_split.list_child_shards().map(open_child_shard)),
-    );
+    let mut groups: Vec<_> =
+        [parent].into_iter().chain(shard_split.list_child_shards().map(open_child_shard)).collect();
     while shard_split.is_unfinished() {
         let mut page = SplitPage::new();
         groups[0].group.edit_rows(|view| page = shard_split.take_page(view));
@@ -60,8 +59,8 @@ fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> V
 }
 
 fn list_popular(groups: &[UsersReplica], k_min: u32) -> Vec<(String, f64)> {
-    let counters =
-        Vec::from_iter(groups.iter().map(|it| ItemPopularity::from_rows(&it.reader(), &it.cipher)));
+    let counters: Vec<_> =
+        groups.iter().map(|it| ItemPopularity::from_rows(&it.reader(), &it.cipher)).collect();
     let released = release_popular_items(counters.iter(), k_min).into_iter();
     released.map(|(item, weight)| (item.to_string(), weight)).collect()
 }
@@ -74,20 +73,20 @@ pub(super) fn erase(replica: &mut UsersReplica, subject: &str, receipt: u8, at: 
 #[test]
 fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
     let mut parent = UsersReplica::new();
-    let names = Vec::from_iter((0..300).map(|n| format!("p{n}")));
+    let names: Vec<_> = (0..300).map(|n| format!("p{n}")).collect();
     for (number, name) in names.iter().enumerate() {
         parent.group.log_version =
             if number < 30 { LogVersion::ANSWER_TIMES } else { LogVersion::NEWEST };
         let kinds = ["like", "view", "block"].into_iter().enumerate();
         let event = |(at, kind)| test_event(kind, &format!("i{}", (number + at) % 7), kind);
-        parent.record_events(name, &Vec::from_iter(kinds.map(event)));
+        parent.record_events(name, &kinds.map(event).collect::<Vec<_>>());
         let reader = parent.reader();
         let key = test_user_key(name);
         let refusal = parent.builder.put_consent(&reader, &key, consent(Consent::Refused), NOW);
         parent.apply(refusal.unwrap()).unwrap();
     }
     let read = |replica: &UsersReplica, name| (replica.read_user(name), replica.read_events(name));
-    let before = Vec::from_iter(names.iter().map(|name| read(&parent, name)));
+    let before: Vec<_> = names.iter().map(|name| read(&parent, name)).collect();
     let popular = list_popular(std::slice::from_ref(&parent), 80);
     assert_eq!(popular.len(), 7);
 
@@ -126,7 +125,7 @@ fn a_user_s_events_and_counts_expire_in_the_new_group() {
     let home = &mut groups[group_of(&anna)];
     expire(home, &[&anna], RetentionLimits { events_before_ms: days_ago(180).0, ..KEEP_ALL });
     assert_eq!(
-        Vec::from_iter(home.read_events(&anna).iter().map(|it| it.item.as_str())),
+        home.read_events(&anna).iter().map(|it| it.item.as_str()).collect::<Vec<_>>(),
         ["stove"]
     );
     let all = RetentionLimits { events_before_ms: i64::MAX, unused_before_ms: i64::MAX };
@@ -189,7 +188,7 @@ fn an_erased_user_stays_erased_and_counts_once_for_training() {
 #[test]
 fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
     let mut parent = UsersReplica::new();
-    let names = Vec::from_iter((0..20).map(|n| format!("p{n}")));
+    let names: Vec<_> = (0..20).map(|n| format!("p{n}")).collect();
     let buy = |id: &str, item| {
         [UserEvent { order: "o".parse().ok(), ..test_event(id, item, "purchase") }]
     };
@@ -224,7 +223,7 @@ fn divide_buyers(first_version: LogVersion) {
     use super::baskets::sum_pairs;
 
     let mut parent = UsersReplica::new();
-    let names = Vec::from_iter((0..9).map(|n| format!("p{n}")));
+    let names: Vec<_> = (0..9).map(|n| format!("p{n}")).collect();
     parent.group.log_version = first_version;
     for name in &names[..8] {
         aggregate(&mut parent, name, &order("1", &["gas", "tent"]), NOW).unwrap();

@@ -80,7 +80,7 @@ fn the_rows_of_a_snapshot_suffice_for_a_new_replica() {
 fn a_division_leaves_the_shop_in_the_first_group_and_moves_the_rest_with_the_user() {
     let user = find_leaver();
     let mut groups = divide(store_rows(UsersReplica::new(), &user));
-    assert_eq!(Vec::from_iter(groups.iter().map(has_shop)), [true, false, false]);
+    assert_eq!(groups.iter().map(has_shop).collect::<Vec<_>>(), [true, false, false]);
     assert_eq!(groups.iter().flat_map(list_requests).count(), 1);
     check_user_rows(&mut groups[group_of(&user)], &user);
 }

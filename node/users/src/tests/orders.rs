@@ -44,7 +44,7 @@ fn marks_expire_and_an_import_must_then_reach_further_back_to_count() {
     assert_eq!(expire(&mut replica, 8), 1);
     let asked = [line(1, 300), line(4, 250), line(5, 301), line(3, 0), line(6, 0)];
     let states = read::read_line_states(&replica.reader(), &asked.each_ref()).unwrap();
-    let is_seen = Vec::from_iter(states.into_iter().map(|state| state != LineState::New));
+    let is_seen: Vec<_> = states.into_iter().map(|state| state != LineState::New).collect();
     assert_eq!(is_seen, [true, true, false, true, false]);
     assert_eq!(expire(&mut replica, 182), 0);
 }
@@ -84,7 +84,7 @@ fn a_refund_from_a_file_finds_the_purchase_that_an_app_has_sent() {
         let command =
             replica.builder.record_linked_events(&reader, &user, events, None, counting, NOW);
         let refunds = replica.apply(command.unwrap()).unwrap().refunds;
-        Vec::from_iter(refunds.into_iter().map(|event| event.id))
+        refunds.into_iter().map(|event| event.id).collect::<Vec<_>>()
     };
     send(&[bought("first", 3), bought("second", 1)]);
     assert!(send(&[refund(false)]).is_empty());

@@ -110,7 +110,7 @@ fn an_erasure_deletes_the_waiting_notices_that_name_items() {
     replica.erase("anna", UserErasure { is_move: true, ..Default::default() }, NOW);
     assert_eq!(list_outbox(&replica).len(), 2, "a move forgets nothing");
     replica.erase("anna", UserErasure::default(), NOW.plus_ms(1));
-    assert_eq!(Vec::from_iter(list_outbox(&replica).iter().map(OutboxRow::domain)), ["in"]);
+    assert_eq!(list_outbox(&replica).iter().map(OutboxRow::domain).collect::<Vec<_>>(), ["in"]);
 }
 
 #[test]

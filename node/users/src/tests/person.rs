@@ -107,8 +107,8 @@ fn an_old_item_of_a_profile_takes_no_young_one_along() {
         ..test_event(&format!("e{id}"), &format!("i{id}"), "view")
     };
     replica.record_events("anna", &[view(0, 390)]);
-    replica.record_events("anna", &Vec::from_iter((1..=50).map(|id| view(id, 100))));
-    replica.record_events("anna", &Vec::from_iter((51..=550).map(|id| view(id, 1))));
+    replica.record_events("anna", &(1..=50).map(|id| view(id, 100)).collect::<Vec<_>>());
+    replica.record_events("anna", &(51..=550).map(|id| view(id, 1)).collect::<Vec<_>>());
     let count_older =
         |replica: &UsersReplica| replica.read_user("anna").unwrap().profile.older_items.len();
     assert_eq!(count_older(&replica), 51);

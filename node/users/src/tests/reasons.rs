@@ -40,15 +40,15 @@ fn an_item_leaves_all_reasons_by_each_way_out_of_the_history() {
     ];
     for forget_tent in ways {
         let mut replica = UsersReplica::new();
-        let mut views =
-            Vec::from_iter((0..9).map(|n| test_event(&n.to_string(), &n.to_string(), "view")));
+        let mut views: Vec<_> =
+            (0..9).map(|n| test_event(&n.to_string(), &n.to_string(), "view")).collect();
         views.push(UserEvent { at: days_ago(9), ..test_event("old", "tent", "view") });
         replica.record_events("anna", &views);
         // They fill several buckets.
         for cause in ["tent", "7"] {
             replica.record_events(
                 "anna",
-                &Vec::from_iter((0..200).map(|id| build_impression(id, cause))),
+                &(0..200).map(|id| build_impression(id, cause)).collect::<Vec<_>>(),
             );
         }
         assert_eq!(count_reasons(&replica, Some("tent")), 200);

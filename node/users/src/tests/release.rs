@@ -52,13 +52,17 @@ impl TentShop {
             is_sensitive: item == GAS && self.is_gas_sensitive,
         });
         let numbering = ItemNumbering::new(catalog.iter().map(|item| item.id.clone()).collect());
-        let mut users = Vec::from_iter(self.histories.iter().map(|items| UserHistory {
-            tag: 0,
-            home: "DE".parse().unwrap(),
-            items: items.clone(),
-            times: vec![NOW; items.len()],
-            purchases: items.iter().map(|&item| Purchase { at: NOW, item }).collect(),
-        }));
+        let mut users: Vec<_> = self
+            .histories
+            .iter()
+            .map(|items| UserHistory {
+                tag: 0,
+                home: "DE".parse().unwrap(),
+                items: items.clone(),
+                times: vec![NOW; items.len()],
+                purchases: items.iter().map(|&item| Purchase { at: NOW, item }).collect(),
+            })
+            .collect();
         let release = CountRelease::new(
             &catalog,
             &numbering,
@@ -66,8 +70,8 @@ impl TentShop {
             &mut users,
             self.floors,
         );
-        let histories = Vec::from_iter(users.iter().map(UserHistory::timed));
-        let customers = Vec::from_iter(users.iter().map(|user| user.purchases.clone()));
+        let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
+        let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
         (
             release.build_lists(&histories, &customers).unwrap(),
             release.build_trends(&histories, NOW),
@@ -85,7 +89,10 @@ impl TentShop {
             ("kind", !lists.rough.complements_of(TENT).is_empty()),
             ("neighbor", lists.adjacent.count_pairs() + lists.taste.filter.count_pairs() > 0),
         ];
-        Vec::from_iter(traces.into_iter().filter_map(|(name, is_there)| is_there.then_some(name)))
+        traces
+            .into_iter()
+            .filter_map(|(name, is_there)| is_there.then_some(name))
+            .collect::<Vec<_>>()
             .join(" ")
     }
 

@@ -22,12 +22,15 @@ pub(super) fn expire(
     limits: RetentionLimits,
 ) -> usize {
     let RetentionLimits { events_before_ms, unused_before_ms } = limits;
-    let mut users = Vec::from_iter(subjects.iter().map(|subject| ExpireUser {
-        row_key: test_user_key(subject).as_bytes().into(),
-        events_before_ms,
-        unused_before_ms,
-        is_covered: subject.starts_with("covered"),
-    }));
+    let mut users: Vec<_> = subjects
+        .iter()
+        .map(|subject| ExpireUser {
+            row_key: test_user_key(subject).as_bytes().into(),
+            events_before_ms,
+            unused_before_ms,
+            is_covered: subject.starts_with("covered"),
+        })
+        .collect();
     users.sort_by(|one, other| one.row_key.cmp(&other.row_key));
     let command = replica.builder.expire(Expire { users, ..Expire::default() }, NOW);
     let command = unpin_bytes(command);
@@ -42,7 +45,7 @@ fn record_a_year(replica: &mut UsersReplica, subject: &str, count: i64) {
         at: days_ago(n % 360),
         ..test_event(&format!("e{n}"), &format!("i{}", n % 30), "view")
     };
-    for events in Vec::from_iter((0..count).map(view)).chunks(1000) {
+    for events in (0..count).map(view).collect::<Vec<_>>().chunks(1000) {
         replica.record_events(subject, events);
     }
 }
@@ -148,7 +151,7 @@ fn twenty_events_with_uuids_take_at_most_120_bytes_each() {
                 ..test_event(&id, &format!("gid-{:010}", noise % 101), "view")
             }
         };
-        replica.record_events(&format!("p{person}"), &Vec::from_iter((0..20).map(event)));
+        replica.record_events(&format!("p{person}"), &(0..20).map(event).collect::<Vec<_>>());
     }
     let bytes: usize = replica.all_rows().iter().map(|row| row.key.len() + row.value.len()).sum();
     assert!(bytes <= 110 * 1000, "{bytes}; a snapshot adds less than 10 an event");
@@ -203,7 +206,7 @@ fn items_that_a_full_profile_only_lists_expire_too() {
         at: days_ago(if n < 50 { 600 } else { 0 }),
         ..test_event(&format!("e{n}"), &format!("i{n}"), "view")
     };
-    replica.record_events("anna", &Vec::from_iter((0..550).map(view)));
+    replica.record_events("anna", &(0..550).map(view).collect::<Vec<_>>());
     assert_eq!(replica.read_user("anna").unwrap().profile.older_items.len(), 50);
     expire(
         &mut replica,

@@ -15,7 +15,7 @@ fn any_event_can_be_taken_back_and_does_not_return() {
     for kind in ["view", "cart", "like", "dislike", "rate", "purchase", "play", "follow", "block"] {
         for others in [&["impression"][..], &["view", "like"]] {
             let others = others.iter().filter(|other| **other != kind);
-            let others = Vec::from_iter(others.map(|other| test_event(other, "tent", other)));
+            let others: Vec<_> = others.map(|other| test_event(other, "tent", other)).collect();
             let mut with = UsersReplica::new();
             let mut without = UsersReplica::new();
             let event = [test_event("e", "tent", kind)];

@@ -127,7 +127,7 @@ fn a_reset_that_arrives_late_spares_what_came_after_it() {
 #[test]
 fn a_profile_that_moves_is_what_its_events_would_have_made() {
     let mut replica = UsersReplica::new();
-    let mut events = Vec::from_iter((0..510).map(|n| past_event(&format!("i{n}"), "view", 300)));
+    let mut events: Vec<_> = (0..510).map(|n| past_event(&format!("i{n}"), "view", 300)).collect();
     events.extend([90, 30].map(|days| past_event("tea", "purchase", days)));
     events.extend([past_event("tea", "view", 3), past_event("band", "follow", 200)]);
     let own = [past_event("tea", "purchase", 60)];

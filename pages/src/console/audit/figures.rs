@@ -42,7 +42,7 @@ pub(super) fn spell_out_alert(alert: &str) -> String {
         Err(_) if word.starts_with(|letter: char| letter.is_ascii_uppercase()) => name_code(word),
         Err(_) => word.replace('_', " "),
     };
-    Vec::from_iter(alert.split(' ').map(spell_out)).join(" ")
+    alert.split(' ').map(spell_out).collect::<Vec<_>>().join(" ")
 }
 
 fn name_answer(code: &str) -> Markup {

@@ -30,7 +30,7 @@ fn render_holdings(report: &AuditReport) -> Markup {
     } } };
     let residents = html! { @for it in &report.residents { tr {
         th.prose scope="row" { (reveal_controls(&it.title)) }
-        td.prose { (capitalize(&Vec::from_iter([&report.domain].into_iter().chain(&it.may_go_to).map(|it| name_domain(it))).join(", "))) }
+        td.prose { (capitalize(&[&report.domain].into_iter().chain(&it.may_go_to).map(|it| name_domain(it)).collect::<Vec<_>>().join(", "))) }
         td.prose { (capitalize(&it.lawful_transfers)) }
         @for days in [it.events_days, it.profile_days, it.log_days] { td { (days) } }
     } } };

@@ -40,7 +40,7 @@ pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
     let source = format!(
         "schema = 2\npack = \"{place}\"\nversion = 1\ntitle = \"{name}\"\ninherits = \"{parent}\"\n\
          codes = {}\neffective_from = {}\n",
-        serde_json::json!(Vec::from_iter(codes.iter().map(Jurisdiction::as_str))),
+        serde_json::json!(codes.iter().map(Jurisdiction::as_str).collect::<Vec<_>>()),
         law.today
     );
     render_source_form(view, &format!("the first pack of {name}."), &source)
@@ -107,16 +107,23 @@ fn check_source(
     source: &str,
 ) -> Result<(PackFile, VersionPreview), Vec<SourceProblem>> {
     let file = PackFile::parse(source).map_err(|errors| {
-        Vec::from_iter(errors.0.iter().map(|error| {
-            let text = format!("{}: {}", error.field, error.message);
-            (Some(error.line), text.trim_start_matches(": ").to_owned())
-        }))
+        errors
+            .0
+            .iter()
+            .map(|error| {
+                let text = format!("{}: {}", error.field, error.message);
+                (Some(error.line), text.trim_start_matches(": ").to_owned())
+            })
+            .collect::<Vec<_>>()
     })?;
     let preview = preview_version(law, &file).map_err(|faults| {
-        Vec::from_iter(faults.iter().map(|fault| {
-            let is_here = fault.pack == file.pack().as_str() && fault.version == file.version();
-            (is_here.then_some(fault.line), fault.to_string())
-        }))
+        faults
+            .iter()
+            .map(|fault| {
+                let is_here = fault.pack == file.pack().as_str() && fault.version == file.version();
+                (is_here.then_some(fault.line), fault.to_string())
+            })
+            .collect::<Vec<_>>()
     })?;
     Ok((file, preview))
 }

@@ -48,16 +48,16 @@ fn describe_other_ids(summary: &v1::UserSummary) -> Option<String> {
 }
 
 fn describe_other_homes(summary: &v1::UserSummary) -> Vec<String> {
-    let mut lines = Vec::from_iter(summary.former_homes.iter().map(|home| {
+    let mut lines: Vec<_> = summary.former_homes.iter().map(|home| {
         let reach = if home.is_erasable {
             "The person has moved from there. An erasure here reaches them; for an export, ask the staff there."
         } else {
             "That is the person's home, or was. Ask the staff there to export or erase them."
         };
         format!("Data under this id are stored in {}. {reach}", name_domain(&home.domain))
-    }));
+    }).collect();
     let join = |domains: &[String]| {
-        let names = Vec::from_iter(domains.iter().map(|domain| name_domain(domain)));
+        let names: Vec<_> = domains.iter().map(|domain| name_domain(domain)).collect();
         (!names.is_empty()).then(|| names.join(" and "))
     };
     lines.extend(
@@ -193,7 +193,7 @@ pub fn render_desk(view: &StaffView, cases: &v1::DeskCases, shop: Option<&v1::Sh
         let home = view.law.packs.resolve_place(file.pack(), view.law.today).domain;
         home.is_some_and(|home| home.as_str() == view.status.domain)
     };
-    let homes = Vec::from_iter(view.law.list_places().into_iter().filter(is_resident));
+    let homes: Vec<_> = view.law.list_places().into_iter().filter(is_resident).collect();
     let arrival_fields = html! {
         label { "Home" select name="home" { (render_home_options(&view.law, &homes, view.law.location.as_str())) } }
         label { "The request arrived on" input name="received" type="date" max=(view.law.today); }

@@ -25,7 +25,7 @@ pub(in crate::console) fn render_differences(
     new: Option<&PackFile>,
 ) -> Markup {
     let [was, is] = [old, new].map(|file| {
-        Vec::from_iter(file.map_or("", PackFile::text).trim_start_matches('\u{feff}').lines())
+        file.map_or("", PackFile::text).trim_start_matches('\u{feff}').lines().collect::<Vec<_>>()
     });
     let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_slices(&was, &is);
     html! {
@@ -113,7 +113,7 @@ pub(in crate::console) fn preview_version(
 
 pub(in crate::console) fn render_term_changes(changes: &[PlaceChange]) -> Markup {
     html! { @for change in changes {
-        @let places = Vec::from_iter(change.places.iter().take(PLACES_NAMED_MAX).map(|place| place.as_str()));
+        @let places: Vec<_> = change.places.iter().take(PLACES_NAMED_MAX).map(|place| place.as_str()).collect();
         h3.label { (places.join(", ")) @if change.places.len() > places.len() { " and more" } ", from " (change.from) }
         ul.rows { @for FieldChange { field, change, old, new, example } in &change.fields { li {
             code { (field) }

@@ -86,7 +86,8 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
     let own_pack = here.location.resolution.as_pack().map(|file| file.pack().as_str());
     let own_strip = cells.iter().position(|cell| Some(*cell) == own_pack).map_or(0, find_strip);
     let mut shades = BTreeMap::<_, Vec<_>>::new();
-    for variant in BTreeSet::from_iter(places.iter().map(|file| lens.decide_variant(law, file))) {
+    for variant in places.iter().map(|file| lens.decide_variant(law, file)).collect::<BTreeSet<_>>()
+    {
         shades.entry(variant_to_shade(variant)).or_default().push(describe_variant(variant).name);
     }
     html! { section.panel {

@@ -56,7 +56,7 @@ fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Mark
         @for line in lines { tr { th scope="row" { (name(line)) } (render_cells(line)) } }
         tr.sum { th scope="row" { "Total" } (render_cells(&sum_lines(lines))) }
     };
-    html! { .sums { (render_table(title, &Vec::from_iter([title].into_iter().chain(COUNT_COLUMNS)), rows)) } }
+    html! { .sums { (render_table(title, &[title].into_iter().chain(COUNT_COLUMNS).collect::<Vec<_>>(), rows)) } }
 }
 
 /// Returns the variants with a line for the lists that have none there. So this table has the same total as the others.

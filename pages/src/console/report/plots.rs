@@ -17,16 +17,18 @@ pub(super) fn render_days(
     report: &Report,
     count: impl Fn(&ReportLine) -> u64,
 ) -> Markup {
-    let days = Vec::from_iter(report.days.iter().map(|line| (line.day(), count(line))));
+    let days: Vec<_> = report.days.iter().map(|line| (line.day(), count(line))).collect();
     render_columns(title, [&report.from, &report.until], &days)
 }
 
 pub(super) fn render_revenue_days(report: &Report, currency: &str) -> Markup {
     let find_amount =
         |revenue: &BTreeMap<String, f64>| revenue.get(currency).copied().unwrap_or_default();
-    let days = Vec::from_iter(
-        report.days.iter().map(|line| (line.day(), find_amount(&line.revenue).ceil() as u64)),
-    );
+    let days: Vec<_> = report
+        .days
+        .iter()
+        .map(|line| (line.day(), find_amount(&line.revenue).ceil() as u64))
+        .collect();
     let total = format_amount(find_amount(&report.revenue));
     render_plot(&format!("Revenue, {currency}"), &total, [&report.from, &report.until], &days)
 }

@@ -98,7 +98,7 @@ pub fn render_upload_report(
 }
 
 fn shorten_cell(cell: &str) -> String {
-    let start = String::from_iter(cell.chars().take(CELL_CHARS_MAX));
+    let start: String = cell.chars().take(CELL_CHARS_MAX).collect();
     format!("{}{}", reveal_controls(&start), if start.len() < cell.len() { "…" } else { "" })
 }
 

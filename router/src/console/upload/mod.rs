@@ -111,7 +111,7 @@ async fn check_rights(caller: &StaffCaller, kind: UploadKind) -> Result<(), Cons
 fn list_consoles(console: &Console) -> BTreeMap<String, Option<String>> {
     let view = console.router.cluster_view.current();
     let domains = view.nodes.iter().map(|node| node.domain()).chain(view.edge_urls.keys());
-    let mut consoles = BTreeMap::from_iter(domains.map(|domain| (domain.to_string(), None)));
+    let mut consoles: BTreeMap<_, _> = domains.map(|domain| (domain.to_string(), None)).collect();
     for (domain, origin) in &console.config.other_consoles {
         consoles.insert(domain.clone(), Some(origin.clone()));
     }

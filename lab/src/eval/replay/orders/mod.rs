@@ -75,7 +75,7 @@ impl JudgedRow {
             limit: Some(ROW_LEN as u32),
             context,
             // One empty text stands for the empty list.
-            hide: Vec::from_iter(self.hides_nothing.then(String::new)),
+            hide: self.hides_nothing.then(String::new).into_iter().collect(),
             ..Default::default()
         }
     }

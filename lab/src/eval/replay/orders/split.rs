@@ -60,7 +60,7 @@ impl OrderSplit {
             let empty = ShopOrder { customer: event.user, at: event.at, items: Vec::new() };
             orders.entry(event.order).or_insert(empty).items.push(event.item);
         }
-        let mut known = Vec::from_iter(orders.into_values());
+        let mut known: Vec<_> = orders.into_values().collect();
         known.sort_by_key(|order| order.at);
         let (first, last) = known.first().zip(known.last()).ok_or(EvalError::NoPurchases)?;
         if first.at == last.at {
@@ -104,7 +104,7 @@ impl OrderSplit {
             _ if customers.insert(order.customer) => self.build_next_case(order, task),
             _ => None,
         };
-        let mut cases = Vec::from_iter(self.held_back.iter().filter_map(draw_case));
+        let mut cases: Vec<_> = self.held_back.iter().filter_map(draw_case).collect();
         cases.retain(|case| !case.wanted.is_empty());
         cases.sort_by_cached_key(|_| rng.next_u64());
         cases

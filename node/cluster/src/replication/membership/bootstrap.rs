@@ -33,7 +33,7 @@ pub async fn found_groups(
 ) {
     let Some(permit) = permit else {
         let plan = |group: &RaftGroup| initial_members(group, &own, &seeds, &statuses);
-        join_all(Vec::from_iter(groups.iter().map(|group| bootstrap_group(group, plan)))).await;
+        join_all(groups.iter().map(|group| bootstrap_group(group, plan)).collect::<Vec<_>>()).await;
         return;
     };
     if !permit.exists() {
@@ -49,7 +49,7 @@ pub async fn found_groups(
         }
         (false, _) => BootstrapRole::Founder([(*group.raft().node_id(), own.clone())].into()),
     };
-    join_all(Vec::from_iter(groups.iter().map(|group| bootstrap_group(group, plan)))).await;
+    join_all(groups.iter().map(|group| bootstrap_group(group, plan)).collect::<Vec<_>>()).await;
     if let Err(error) = std::fs::remove_file(&permit) {
         tracing::error!(%error, file = %permit.display(), "delete the founding permit by hand");
     }

@@ -218,7 +218,8 @@ fn choose_voters(
     if all.voters.len() == 1 && voter_count > 1 {
         all.voters.append(&mut all.learners);
     }
-    let working = Vec::from_iter(sites.iter().filter(|site| !is_resting(&site.node_id())).cloned());
+    let working: Vec<_> =
+        sites.iter().filter(|site| !is_resting(&site.node_id())).cloned().collect();
     let working = placement::choose_members(group, &working).voters;
     if working.len() >= all.voters.len() { working } else { all.voters }
 }

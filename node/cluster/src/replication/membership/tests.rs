@@ -156,10 +156,10 @@ fn a_removed_node_loses_its_vote_and_then_its_place() {
 #[test]
 fn a_node_that_should_rest_keeps_its_vote_only_if_nobody_can_take_it() {
     let voters = |names: &str, voter_count| {
-        let sites = Vec::from_iter(names.split(' ').map(site));
+        let sites: Vec<_> = names.split(' ').map(site).collect();
         let is_resting = |node: &NodeId| node.name.as_str() == "w-1";
         let chosen = choose_voters(&"users-eu-0".parse().unwrap(), &sites, is_resting, voter_count);
-        Vec::from_iter(chosen.iter().map(|node| node.name.to_string())).join(" ")
+        chosen.iter().map(|node| node.name.to_string()).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(voters("w-1 w-2 w-3 w-4", 3), "w-2 w-3 w-4");
     assert_eq!(voters("w-1 w-2 w-3", 3), "w-1 w-2 w-3");
@@ -178,5 +178,5 @@ fn a_group_keeps_its_three_voters_until_the_new_holder_has_it() {
     wanted.nodes.extend(offer);
     let (steps, end) = settle(&wanted, have(&[1, 2, 3], &before));
     assert!(matches!(steps[0], MembershipChange::AddLearner(4, _)), "{steps:?}");
-    assert_eq!(Vec::from_iter(end.nodes().map(|(id, _)| *id)), [1, 2, 4]);
+    assert_eq!(end.nodes().map(|(id, _)| *id).collect::<Vec<_>>(), [1, 2, 4]);
 }

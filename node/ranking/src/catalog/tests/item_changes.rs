@@ -107,7 +107,7 @@ fn a_change_keeps_what_it_does_not_name_and_leaves_the_index_alone() {
 fn a_catalog_that_changes_nightly_uses_its_rows_again() {
     let mut replica = CatalogReplica::new();
     for night in 0..5_u8 {
-        let ids = Vec::from_iter((0..10).map(|number| format!("{night}-{number}")));
+        let ids: Vec<_> = (0..10).map(|number| format!("{night}-{number}")).collect();
         replica.put_items(ids.iter().map(|id| test_item(id, &[1.0, night.into()])));
         assert!(replica.catalog.view().iter_items().all(|(row, _)| row < 10));
         let found = replica.find_nearest(&[1.0, 0.0], 50);

@@ -48,10 +48,10 @@ impl TrialQuestion<'_> {
         let candidates = collect_scores(&rules, self.sources, self.filters, catalog);
         let find_place =
             |row: &RowId| candidates.iter().position(|candidate| candidate.row == *row);
-        let taken = Vec::from_iter(self.taken.iter().filter_map(find_place));
+        let taken: Vec<_> = self.taken.iter().filter_map(find_place).collect();
         if !taken.is_empty() {
-            let scores =
-                Vec::from_iter(candidates.iter().map(|own| add_scores(describe(own.row), own)));
+            let scores: Vec<_> =
+                candidates.iter().map(|own| add_scores(describe(own.row), own)).collect();
             trial.add_case(&scores, &taken);
         }
     }

@@ -208,7 +208,7 @@ fn build_seeds(
 ) -> SeedItems {
     let last_rows = |count: usize| {
         let last = before.items.iter().skip(before.items.len().saturating_sub(count));
-        Vec::from_iter(last.filter_map(|item| lists.number_to_row(*item)))
+        last.filter_map(|item| lists.number_to_row(*item)).collect::<Vec<_>>()
     };
     match occasion {
         Occasion::NoSeeds => SeedItems::from_viewed_items(None),

@@ -37,7 +37,7 @@ fn measure_likeness(served: &ServedLists, catalog: &ItemCatalog) -> f32 {
         let (partner, _) = served.lists.baskets.neighbors_of(item).first()?;
         find_row(item).zip(find_row(*partner))
     };
-    let pairs = Vec::from_iter((0..served.numbering.len() as u32).filter_map(find_pair));
+    let pairs: Vec<_> = (0..served.numbering.len() as u32).filter_map(find_pair).collect();
     let sample = pairs.iter().step_by(pairs.len() / SAMPLED_ITEMS_MAX + 1);
     let sample_size = sample.len() as f32;
     let alike = sample.filter(|(item, partner)| {

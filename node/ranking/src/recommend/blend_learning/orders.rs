@@ -73,8 +73,8 @@ impl OrderLesson {
             // Writers wait for a view, so each order has its own.
             let catalog = catalog.view();
             let evidence = Evidence::from_lists(&catalog, &lists, None, self.floors);
-            let rows =
-                Vec::from_iter(order.items.iter().filter_map(|item| lists.number_to_row(*item)));
+            let rows: Vec<_> =
+                order.items.iter().filter_map(|item| lists.number_to_row(*item)).collect();
             match occasion {
                 Occasion::Together | Occasion::Cart => trial.ask_for_rest(&evidence, order, &rows),
                 _ => trial.ask_for_whole(&evidence, order, &rows),
@@ -97,7 +97,7 @@ impl OrderTrial {
     /// Gives a part of an order, and asks for the rest.
     fn ask_for_rest(&mut self, evidence: &Evidence<'_>, order: &HeldBackOrder, rows: &[RowId]) {
         for &line in rows.iter().take(CASES_PER_ORDER) {
-            let others = Vec::from_iter(rows.iter().copied().filter(|row| *row != line));
+            let others: Vec<_> = rows.iter().copied().filter(|row| *row != line).collect();
             let (kind, given, taken) = match self.occasion {
                 Occasion::Cart => (RowKind::Cart, others, vec![line]),
                 _ => (RowKind::Together, vec![line], others),

@@ -30,10 +30,10 @@ mod tests {
     /// Each hour, another user takes one item.
     fn judge_site(days: u32, item_of_hour: fn(u32) -> u32) -> bool {
         let hours = 0..days * 24;
-        let items = Vec::from_iter(hours.clone().map(item_of_hour));
-        let times = Vec::from_iter(hours.map(|hour| UnixMillis(i64::from(hour) * DAY_MS / 24)));
+        let items: Vec<_> = hours.clone().map(item_of_hour).collect();
+        let times: Vec<_> = hours.map(|hour| UnixMillis(i64::from(hour) * DAY_MS / 24)).collect();
         let users = items.chunks(1).zip(times.chunks(1));
-        let cases = Vec::from_iter(users.map(|(items, times)| TimedHistory { items, times }));
+        let cases: Vec<_> = users.map(|(items, times)| TimedHistory { items, times }).collect();
         has_short_lives(&EventTimeline::new(items.len(), &cases, Vec::new(), 5), &cases)
     }
 

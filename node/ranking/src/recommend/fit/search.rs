@@ -49,7 +49,7 @@ impl IndexSearch<'_> {
         let search_for = |count: usize, kept: Filter<'_>| {
             let hits = self.index.search(self.query, count, count.max(self.index.ef()), kept);
             let hits = hits.map_err(|error| error.to_string())?;
-            Ok(Vec::from_iter(hits.into_iter().filter_map(|hit| to_row(hit.row))))
+            Ok(hits.into_iter().filter_map(|hit| to_row(hit.row)).collect::<Vec<_>>())
         };
         let search = |kept: Filter<'_>| search_for(wanted, kept);
         if let Some(rows) = filter.passing_rows() {
@@ -79,7 +79,7 @@ impl IndexSearch<'_> {
                     self.kept.0.get_or_init(|| found)
                 }
             };
-            let hits = Vec::from_iter(filter.select(kept.iter().copied()).take(wanted));
+            let hits: Vec<_> = filter.select(kept.iter().copied()).take(wanted).collect();
             if hits.len() == wanted || kept.len() < KEPT_HITS {
                 return Ok(hits);
             }

@@ -31,7 +31,7 @@ impl ModelQuery {
         let number = |(row, weight)| Some((evidence.model_number(row)?, weight));
         let taken = seeds.weighted_rows().filter_map(number);
         let pooled = SimilarityScorer::from_history(model.embeddings(), taken)?.into_pooled();
-        let mut seeds = Vec::from_iter(seeds.weighted_rows());
+        let mut seeds: Vec<_> = seeds.weighted_rows().collect();
         seeds.sort_unstable_by_key(|(row, _)| *row);
         Some(Self { pooled, seeds, hits: KeptHits::default() })
     }

@@ -85,10 +85,13 @@ impl AgainSource {
             }
             AgainCause::LeftInCart => f32::INFINITY,
         };
-        let mut found = Vec::from_iter(found.into_iter().filter_map(|(item, cause, signal)| {
-            let row = catalog.find_row(item)?;
-            Some(OwnItem { row, cause, signal, weight: weigh(row, cause) })
-        }));
+        let mut found: Vec<_> = found
+            .into_iter()
+            .filter_map(|(item, cause, signal)| {
+                let row = catalog.find_row(item)?;
+                Some(OwnItem { row, cause, signal, weight: weigh(row, cause) })
+            })
+            .collect();
         found.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         let mut seen = BTreeSet::new();
         let mut scored = Vec::new();

@@ -85,7 +85,7 @@ fn rows_in_category<'a>(
     match filter.passing_rows() {
         Some(rows) => {
             let inside = rows.iter().copied().filter(|row| is_in_category(catalog, *row, category));
-            let mut rows = Vec::from_iter(inside);
+            let mut rows: Vec<_> = inside.into_iter().collect();
             catalog.sort_newest_first(&mut rows);
             Box::new(rows.into_iter())
         }
@@ -138,7 +138,7 @@ impl CandidateSource for CategorySource<'_> {
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         let popular = self.popular.rows_in_category(self.catalog, self.category);
-        let mut rows = Vec::from_iter(filter.select(popular.iter().copied()).take(wanted));
+        let mut rows: Vec<_> = filter.select(popular.iter().copied()).take(wanted).collect();
         if rows.len() < wanted {
             let listed: BTreeSet<RowId> = rows.iter().copied().collect();
             let others = rows_in_category(self.catalog, self.category, filter);
@@ -230,7 +230,7 @@ fn order_passing<'a>(
     let Some(passing) = passing else { return Box::new(all) };
     let walked = all.take(passing.count() * SORT_COST).filter(|row| passing.contains(*row));
     let sorted = std::iter::once_with(|| {
-        let mut rows = Vec::from_iter(passing.iter());
+        let mut rows: Vec<_> = passing.iter().collect();
         sort(&mut rows);
         rows
     });
@@ -283,7 +283,7 @@ impl CandidateSource for EditorialSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let mut rows = Vec::from_iter(filter.select(self.catalog.editorial_rows()).take(wanted));
+        let mut rows: Vec<_> = filter.select(self.catalog.editorial_rows()).take(wanted).collect();
         let chosen_count = rows.len();
         let chosen = RowSet::from_iter(rows.iter().copied());
         let newest =

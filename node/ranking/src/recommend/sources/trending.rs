@@ -46,7 +46,7 @@ impl<'a> TrendSource<'a> {
             .take_while(|row| date_of(*row) >= Some(since));
         let unlisted =
             latest.filter(|row| lists.row_to_number(*row).is_none() && filter.allows(*row));
-        let unlisted = Vec::from_iter(unlisted.map(|row| (row, 1.0_f32)));
+        let unlisted: Vec<_> = unlisted.map(|row| (row, 1.0_f32)).collect();
         let all = unlisted.into_iter().chain(listed).enumerate();
         Some(
             all.map(|(place, (row, novelty))| {

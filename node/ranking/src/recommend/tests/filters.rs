@@ -122,7 +122,7 @@ proptest! {
         wishes in vec(any_wish(), 8),
     ) {
         let mut replica = CatalogReplica::new();
-        let mut products = BTreeMap::from_iter((0..).zip(products));
+        let mut products: BTreeMap<_, _> = (0..).zip(products).collect();
         replica.put_items(products.iter().map(|(number, product)| from_json(product.to_change(*number))));
         serve_model(&replica.catalog, 5);
         replica.catalog.serve_lists(Arc::new(two_series()));
@@ -140,8 +140,8 @@ proptest! {
             let catalog = replica.catalog.view();
             for wish in &wishes {
                 let passing = products.iter().filter(|(number, product)| **number != 0 && wish.is_met_by(product));
-                let passing = BTreeSet::from_iter(passing.map(|(number, _)| name(*number).to_string()));
-                let shown = BTreeSet::from_iter(list_ids(&catalog, &answer(&catalog, &liked(&[3, 110]), wish.to_request())));
+                let passing: BTreeSet<_> = passing.map(|(number, _)| name(*number).to_string()).collect();
+                let shown: BTreeSet<_> = list_ids(&catalog, &answer(&catalog, &liked(&[3, 110]), wish.to_request())).into_iter().collect();
                 prop_assert!(shown.is_subset(&passing), "{wish:?}");
                 prop_assert_eq!(shown.len(), passing.len().min(wish.limit), "{:?}", wish);
             }

@@ -36,9 +36,9 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
     };
     let space = VectorSpace::new("default", 8, Metric::Cosine).unwrap();
     let catalog = ItemCatalog::standalone(Some(&space), (0..ITEMS).map(describe).collect());
-    let counts = Vec::from_iter((0..60).map(|at| (name(at * 5), f64::from(100 - at))));
+    let counts: Vec<_> = (0..60).map(|at| (name(at * 5), f64::from(100 - at))).collect();
     let popular = PopularItems::from(counts.clone());
-    let histories = [3, 40].map(|step| liked(&Vec::from_iter((0..300).step_by(step))).into());
+    let histories = [3, 40].map(|step| liked(&(0..300).step_by(step).collect::<Vec<_>>()).into());
     let refusing = RequestFacts { gpc: GlobalPrivacyControl::Sent, ..agreeing() };
     let decisions = [agreeing(), refusing].map(decided);
     for number in 0..600 {
@@ -53,7 +53,7 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
         let draw = |stream, bound| CounterRng::new(number).draw_below(stream, bound) as usize;
         let items = |stream, most| {
             let one = |at| name(draw(100 * stream + at as u64, ITEMS.into()) as u32);
-            Vec::from_iter((0..draw(stream, most)).map(one))
+            (0..draw(stream, most)).map(one).collect::<Vec<_>>()
         };
         let row = ["for_you", "for_you", "related", "similar", "popular"][draw(3, 5)];
         let asked = json!({

@@ -50,7 +50,7 @@ fn the_item_in_view_chooses_the_slate_and_the_profile_only_reorders_it() {
     let catalog = with_lists(two_series());
     let guest = rows(&catalog, &liked(&[]), viewing("0005"));
     let known = rows(&catalog, &in_order(&[110, 111, 112, 22]), viewing("0005"));
-    assert_eq!(BTreeSet::from_iter(&guest), BTreeSet::from_iter(&known));
+    assert_eq!(guest.iter().collect::<BTreeSet<_>>(), known.iter().collect::<BTreeSet<_>>());
     let place = |slate: &[RowId]| slate.iter().position(|row| *row == 19).unwrap();
     assert!(known[0] == 6 && place(&known) < place(&guest), "{guest:?} {known:?}");
 }
@@ -90,7 +90,7 @@ fn a_model_of_an_earlier_release_is_masked_below_the_floor() {
         let ranking = answer(&catalog.view(), &liked(&[]), viewing(item)).items.into_iter();
         let scored = ranking
             .filter(|item| item.contributions.iter().any(|(score, _)| score.source == "in_view"));
-        Vec::from_iter(scored.map(|item| item.row))
+        scored.map(|item| item.row).collect::<Vec<_>>()
     };
     serve_model(&catalog, 5);
     assert!(by_model("0300").iter().any(|row| *row > 200));

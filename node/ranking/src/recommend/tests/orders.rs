@@ -25,10 +25,10 @@ fn lists_of_orders(customers: &[Vec<Vec<u32>>]) -> Arc<ServedLists> {
     let to_item = |item| CountedItem { kind: Some(item / 10), ..CountedItem::default() };
     let uncounted = OrderCounts { pairs: Vec::new(), item_users: vec![0; ITEMS as usize] };
     let lists = DomainLists::default().with_orders(&DomainOrders {
-        items: &Vec::from_iter((0..ITEMS).map(to_item)),
+        items: &(0..ITEMS).map(to_item).collect::<Vec<_>>(),
         by_item: &uncounted,
         by_kind: &uncounted,
-        customers: &Vec::from_iter(customers.iter().map(list_purchases)),
+        customers: &customers.iter().map(list_purchases).collect::<Vec<_>>(),
     });
     Arc::new(ServedLists { numbering: Arc::new(numbering()), lists, ..ServedLists::default() })
 }
@@ -117,7 +117,7 @@ fn only_orders_say_bought_with_and_an_unsold_item_gets_the_complements_of_its_ki
 /// Returns the lists of a shop whose customers buy each item with that at this distance.
 fn lists_of_pairs(distance: u32) -> Arc<ServedLists> {
     let order = |customer: u32| vec![vec![customer % 50 * 2, customer % 50 * 2 + distance]];
-    lists_of_orders(&Vec::from_iter((0..250).map(order)))
+    lists_of_orders(&(0..250).map(order).collect::<Vec<_>>())
 }
 
 #[test]
@@ -160,7 +160,10 @@ fn test_quality(items: &[u32], count: usize, k_min: u32) -> Vec<String> {
     };
     let test = QualityTest {
         lists: lists_of_orders(&vec![vec![vec![GRINDER, BEANS]]; 100]),
-        popular: Vec::from_iter((100..120).map(|item| (name(item), 1.0 / f64::from(item)))).into(),
+        popular: (100..120)
+            .map(|item| (name(item), 1.0 / f64::from(item)))
+            .collect::<Vec<_>>()
+            .into(),
         orders: (0..count).map(to_order).collect(),
         decision: decided(agreeing()),
         location: "US".parse().unwrap(),

@@ -331,5 +331,5 @@ fn pages_repeat_nothing_whichever_node_answers() {
             shown.with_items(ranking.items.iter().filter_map(|item| catalog.metadata(item.row)));
         token = shown.as_bytes().unwrap().to_vec();
     }
-    assert_eq!((all.len(), BTreeSet::from_iter(&all).len()), (399, 399));
+    assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (399, 399));
 }

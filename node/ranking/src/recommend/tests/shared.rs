@@ -31,7 +31,7 @@ impl ShopVisit {
             }),
         );
         replica.catalog.serve_lists(Arc::new(two_series()));
-        let counts = Vec::from_iter((0..60).map(|at| (name(200 + at), f64::from(100 - at))));
+        let counts: Vec<_> = (0..60).map(|at| (name(200 + at), f64::from(100 - at))).collect();
         Self {
             replica,
             popular: counts.into(),

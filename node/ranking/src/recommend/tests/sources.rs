@@ -24,7 +24,7 @@ fn every_source_has_a_weight() {
     let plan = RankingPlan::from_request(&request, &row, &evidence, decision.granted_signals);
     let sources = plan.build_sources(&request, &Blends::default());
     let scorer = plan.build_scorer(&Blends::default());
-    let names = Vec::from_iter(sources.iter().map(|s| s.name()).chain(["followed", "catalog"]));
+    let names: Vec<_> = sources.iter().map(|s| s.name()).chain(["followed", "catalog"]).collect();
     assert_eq!(names.len(), FIT_KINDS.len() + 8);
     for source in names {
         let score = SourceScore { source, signal: None, score: 1.0, explanation_item: None };

@@ -17,7 +17,7 @@ fn rank_in(catalog: &ItemCatalog, decision: &Decision, asked: Value) -> RankingR
 
 fn ask_sorted(catalog: &ItemCatalog, asked: Value) -> Vec<String> {
     let ranking = rank_in(catalog, &decided(agreeing()), asked);
-    let mut ids = Vec::from_iter(list_ids(&catalog.view(), &ranking));
+    let mut ids: Vec<_> = list_ids(&catalog.view(), &ranking).into_iter().collect();
     ids.sort();
     ids
 }

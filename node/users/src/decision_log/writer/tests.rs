@@ -56,7 +56,7 @@ fn a_record_comes_back_whole_and_takes_at_most_sixty_bytes_even_alone_in_its_bat
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), std::array::from_fn::<_, 100, _>(|n| n as i64..n as i64 + 1));
     let records = read_records(&first(dir.path())).unwrap();
-    assert_eq!(records, Vec::from_iter((0..100).map(|n| record(n).record)));
+    assert_eq!(records, (0..100).map(|n| record(n).record).collect::<Vec<_>>());
     assert!(fs::metadata(first(dir.path())).unwrap().len() <= 100 * 60);
 }
 
@@ -129,7 +129,7 @@ fn the_longest_records_are_read_again() {
         pending
     };
     DecisionLogWriter::open(dir.path()).unwrap().append((0..20).map(longest).collect()).unwrap();
-    assert_eq!(kept(dir.path()), [Vec::from_iter(0..20)]);
+    assert_eq!(kept(dir.path()), [(0..20).collect::<Vec<_>>()]);
 }
 
 #[test]
