@@ -50,7 +50,9 @@ fn main() -> ExitCode {
     let (configs, folders): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
     match run_recall_benches(&configs, &progress) {
         Ok(reports) => {
-            reports.iter().for_each(|report| eprintln!("{}", report.to_table()));
+            for report in &reports {
+                eprintln!("{}", report.to_table());
+            }
             let written = reports
                 .iter()
                 .zip(&folders)

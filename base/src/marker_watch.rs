@@ -83,7 +83,9 @@ mod tests {
     fn only_what_passes_during_the_watch_counts() {
         let watch = MarkerWatch::default();
         watch.observe(b"too early: one");
-        [b"one", b"two"].iter().for_each(|marker| watch.watch_for(*marker));
+        for marker in &[b"one", b"two"] {
+            watch.watch_for(*marker);
+        }
         watch.observe(b"here is two, and six");
         watch.watch_for(b"two");
         let seen = [b"one", b"two", b"six"].map(|marker| watch.was_seen(marker));

@@ -132,7 +132,9 @@ impl FaultTarget<'_> {
                 return self.inject_domain_fault(fault, domain, duration).await;
             }
             ClusterFault::Storm => {
-                self.namespaces.into_iter().for_each(|all| all.set_all_links(STORM_LINK))
+                if let Some(all) = self.namespaces {
+                    all.set_all_links(STORM_LINK);
+                }
             }
         }
         sleep(duration).await;
@@ -150,21 +152,27 @@ impl FaultTarget<'_> {
 
     /// Brings a domain back that was taken away. Does not wait until it is ready.
     pub fn restore_domain(&self, domain: &str) {
-        self.namespaces.into_iter().for_each(NetworkNamespaces::reset_links);
+        if let Some(namespaces) = self.namespaces {
+            namespaces.reset_links();
+        }
         let nodes = self.cluster.node_names_in(domain).into_iter();
-        nodes
-            .filter(|node| !self.cluster.is_node_running(node))
-            .for_each(|node| self.cluster.restart_node(&node));
+        for node in nodes.filter(|node| !self.cluster.is_node_running(node)) {
+            self.cluster.restart_node(&node);
+        }
     }
 
     /// Repairs everything and waits until every node is ready.
     pub async fn heal(&self) {
-        self.namespaces.into_iter().for_each(NetworkNamespaces::reset_links);
+        if let Some(namespaces) = self.namespaces {
+            namespaces.reset_links();
+        }
         self.cluster.heal().await;
     }
 
     fn cut_domain_links(&self, domain: &str, both: bool) {
-        self.namespaces.into_iter().for_each(|all| all.set_domain_links(domain, both, CUT_LINK));
+        if let Some(all) = self.namespaces {
+            all.set_domain_links(domain, both, CUT_LINK);
+        }
     }
 
     async fn kill_leader(&self, fallback: String, rng: &mut ChaCha8Rng) {
@@ -206,10 +214,14 @@ impl FaultTarget<'_> {
         let leader = cluster.find_leader("users-eu-0").await.unwrap_or(fallback);
         let others: Vec<_> =
             cluster.node_names_in("eu").into_iter().filter(|node| *node != leader).collect();
-        others.iter().for_each(|node| cluster.signal_node(node, ProcessSignal::Stop));
+        for node in &others {
+            cluster.signal_node(node, ProcessSignal::Stop);
+        }
         sleep(duration).await;
         cluster.kill_node(&leader).await;
-        others.iter().for_each(|node| cluster.signal_node(node, ProcessSignal::Continue));
+        for node in &others {
+            cluster.signal_node(node, ProcessSignal::Continue);
+        }
     }
 
     /// Fills the disk of the node that leads a group, so that the node ends itself. Then makes room and restarts it.

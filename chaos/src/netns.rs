@@ -158,7 +158,9 @@ impl NetworkNamespaces {
 impl Drop for NetworkNamespaces {
     fn drop(&mut self) {
         drop(self.proxy.take());
-        self.names.iter().for_each(|name| delete_namespace(name));
+        for name in &self.names {
+            delete_namespace(name);
+        }
     }
 }
 

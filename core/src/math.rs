@@ -11,10 +11,14 @@ pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let whole_a = a.as_chunks::<LANES>().0;
     let whole_b = b.as_chunks::<LANES>().0;
     for (a, b) in whole_a.iter().zip(whole_b) {
-        sums.iter_mut().zip(a.iter().zip(b)).for_each(|(sum, (a, b))| *sum += a * b);
+        for (sum, (a, b)) in sums.iter_mut().zip(a.iter().zip(b)) {
+            *sum += a * b;
+        }
     }
     let rest = a.iter().zip(b).skip(whole_a.len().min(whole_b.len()) * LANES);
-    sums.iter_mut().zip(rest).for_each(|(sum, (a, b))| *sum += a * b);
+    for (sum, (a, b)) in sums.iter_mut().zip(rest) {
+        *sum += a * b;
+    }
     sums.iter().sum()
 }
 
@@ -27,7 +31,9 @@ pub fn l2_norm(a: &[f32]) -> f32 {
 /// Adds `factor` times `row` to `out`.
 #[inline(always)]
 pub fn add_scaled(out: &mut [f32], row: &[f32], factor: f32) {
-    out.iter_mut().zip(row).for_each(|(o, &v)| *o += factor * v);
+    for (o, &v) in out.iter_mut().zip(row) {
+        *o += factor * v;
+    }
 }
 
 /// Scales a vector to length 1. Returns its old length, but at least 1e-12.
@@ -35,7 +41,9 @@ pub fn add_scaled(out: &mut [f32], row: &[f32], factor: f32) {
 pub fn normalize_vector(a: &mut [f32]) -> f32 {
     let length = l2_norm(a).max(NORM_MIN);
     let factor = 1.0 / length;
-    a.iter_mut().for_each(|v| *v *= factor);
+    for v in a.iter_mut() {
+        *v *= factor;
+    }
     length
 }
 

@@ -130,7 +130,9 @@ pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocatio
     let mut led: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
     for chosen in &mut holders {
         chosen.sort_by_key(|node| (led.get(node).copied(), held.get(node)));
-        chosen.iter().take(1).for_each(|node| *led.entry(node).or_default() += 1);
+        for node in chosen.iter().take(1) {
+            *led.entry(node).or_default() += 1;
+        }
     }
     holders
 }

@@ -22,7 +22,9 @@ fn model(seed: u64) -> EmbeddingModel {
 fn lists(users: &[Vec<u32>]) -> ItemNeighbors {
     let mut taken =
         InteractionMatrix::new(ITEMS).with_support_floor(SupportFloor { item_min: 1, pair_min: 1 });
-    users.iter().for_each(|user| taken.push(user, 100).unwrap());
+    for user in users {
+        taken.push(user, 100).unwrap();
+    }
     let [lists] = build_neighbors(&taken, [NeighborOptions { shrink: 1.0, ..Default::default() }]);
     lists
 }
@@ -124,7 +126,9 @@ let lists = 0.4 * together.score(item) + 0.3 * filter.score(item);
         let length = |vector: &[f32]| vector.iter().map(|v| v * v).sum::<f32>().sqrt();
         let mut sum = [0.0_f32; 4];
         for (by, weight) in &taken {
-            sum.iter_mut().zip(history(*by)).for_each(|(sum, v)| *sum += weight * v);
+            for (sum, v) in sum.iter_mut().zip(history(*by)) {
+                *sum += weight * v;
+            }
         }
         for item in 0..ITEMS as u32 {
             let target = model.target_vectors().row(item as usize).unwrap();

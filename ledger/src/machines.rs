@@ -184,7 +184,9 @@ impl Ledger {
                 let key = PublicKey::from_slice(&new.key).ok()?;
                 let at = origin.at;
                 let own = records.server_keys.iter_mut().filter(|it| it.domain == domain.as_str());
-                own.for_each(|server_key| server_key.signer.clone_from(&new.key));
+                for server_key in own {
+                    server_key.signer.clone_from(&new.key);
+                }
                 self.key_changes.push(KeyChange {
                     domain: domain.clone(),
                     number: new.number,

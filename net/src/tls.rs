@@ -173,7 +173,9 @@ impl PeerVerifier {
         }
         self.trust.replace(bundle);
         *self.domains.write() = domains;
-        self.connections.list().iter().for_each(|open| self.cut_if_refused(open));
+        for open in &self.connections.list() {
+            self.cut_if_refused(open);
+        }
         Ok(())
     }
 
@@ -185,7 +187,9 @@ impl PeerVerifier {
         if !new.is_empty() {
             known.extend(new);
             drop(known);
-            self.connections.list().iter().for_each(|open| self.cut_if_refused(open));
+            for open in &self.connections.list() {
+                self.cut_if_refused(open);
+            }
         }
     }
 

@@ -43,7 +43,9 @@ mod tests {
     #[test]
     fn ten_thousand_bad_rows_are_a_summary() {
         let mut report = ImportEventsResponse::default();
-        (1..=10_000).for_each(|line| report.leave_out(&format!("fault {line}"), 1, [line]));
+        for line in 1..=10_000 {
+            report.leave_out(&format!("fault {line}"), 1, [line]);
+        }
         let rest = report.left_out.last().unwrap();
         assert_eq!((report.left_out.len(), rest.count, rest.lines.len()), (101, 9900, 100));
     }

@@ -40,7 +40,9 @@ pub fn read_snapshot(file: &Path) {
     let Ok(found) = SnapshotFile::open(file) else { return };
     let _ = found.verify();
     if let Ok(table) = SnapshotTable::build(found) {
-        table.range((Bound::Unbounded, Bound::Unbounded)).for_each(drop);
+        for row in table.range((Bound::Unbounded, Bound::Unbounded)) {
+            drop(row);
+        }
     }
 }
 

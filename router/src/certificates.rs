@@ -141,7 +141,9 @@ impl RouterCertificates {
             let mut read = FileStamps::default();
             let mut logged = Vec::new();
             loop {
-                self.public.iter().for_each(|public| public.follow_files(&mut read));
+                if let Some(public) = &self.public {
+                    public.follow_files(&mut read);
+                }
                 let public = self
                     .public
                     .iter()
@@ -160,10 +162,9 @@ impl RouterCertificates {
                         .set(left);
                 }
                 let warnings = self.process.list_warnings();
-                warnings
-                    .iter()
-                    .filter(|text| !logged.contains(*text))
-                    .for_each(|text| tracing::warn!("{text}"));
+                for text in warnings.iter().filter(|text| !logged.contains(*text)) {
+                    tracing::warn!("{text}");
+                }
                 logged = warnings;
                 tokio::time::sleep(FILE_CHECK_INTERVAL).await;
             }

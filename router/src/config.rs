@@ -180,7 +180,9 @@ impl ConfigValidator {
 
     fn validate_tokens(&mut self, raw: &RawTokens) -> TokenSettings {
         TokenSettings::try_from(raw).unwrap_or_else(|problems| {
-            problems.iter().for_each(|found| self.require(&found.field, false, &found.problem));
+            for found in &problems {
+                self.require(&found.field, false, &found.problem);
+            }
             TokenSettings::default()
         })
     }

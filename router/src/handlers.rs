@@ -127,7 +127,9 @@ impl RouterState {
                 return Err(Failure::invalid_field("requests", words));
             }
         }
-        answers.iter().for_each(|answer| self.count_variant(answer));
+        for answer in &answers {
+            self.count_variant(answer);
+        }
         Ok(v1::RecommendBatchResponse { answers })
     }
 

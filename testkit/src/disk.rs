@@ -319,7 +319,9 @@ impl FileSystem for SimDisk {
         state.durable.retain(|path, _| !inside(path));
         state.durable.extend(now);
         let directories = state.directories.iter_mut().filter(|(path, _)| inside(path));
-        directories.for_each(|(_, durable)| *durable = true);
+        for (_, durable) in directories {
+            *durable = true;
+        }
         Ok(())
     }
 }

@@ -66,7 +66,11 @@ impl BareReplica {
 
     /// Writes empty rows, as if earlier commands had written them.
     pub fn put_rows(&mut self, keys: impl IntoIterator<Item = Vec<u8>>) {
-        self.edit_rows(|view| keys.into_iter().for_each(|key| view.put(&key, Vec::new()).unwrap()));
+        self.edit_rows(|view| {
+            for key in keys {
+                view.put(&key, Vec::new()).unwrap();
+            }
+        });
     }
 
     /// Changes rows without a command.

@@ -59,7 +59,9 @@ async fn staff_find_export_and_erase_a_person_and_each_step_is_recorded() {
         run_user(&["export", id, "--home", "US-CA", "--received", "2020-01-01"]).await,
         expect(&dora.client_at("us"), "GET /v1/me/export", Value::Null).await,
     ];
-    exports.iter_mut().for_each(|export| export["consent"] = export["consent"]["consent"].take());
+    for export in &mut exports {
+        export["consent"] = export["consent"]["consent"].take();
+    }
     assert_eq!(exports[0], exports[1]);
 
     let receipt = run_user(&["erase", id, "--home", "US-CA"]).await;

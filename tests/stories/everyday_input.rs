@@ -56,7 +56,9 @@ async fn only_items_that_may_be_shown_come_however_that_was_written() {
         json!({"item": "epoch", "expires_at": "1970-01-01T00:00:00Z"}),
         json!({"item": "future", "published_at": "2290-01-01"}),
     ];
-    items.iter_mut().for_each(|item| item["category"] = json!(["Cafe\u{301}"]));
+    for item in &mut items {
+        item["category"] = json!(["Cafe\u{301}"]);
+    }
     let put = call(&ann, "PUT /v1/items", &items).await;
     assert_eq!((&put["upserted"], &put["errors"][0]["line"]), (&json!(5), &json!(4)), "{put}");
     assert_eq!(list(&ann, "Caf\u{e9}", &put).await, ["plain"]);

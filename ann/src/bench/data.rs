@@ -175,7 +175,9 @@ fn sample_normal_matrix(rng: &mut ChaCha8Rng, rows: usize, width: usize) -> Matr
 fn weighted_row_sum(coefficients: &[f32], basis: &Matrix) -> Vec<f32> {
     let mut sum = vec![0.0; basis.width()];
     for (c, row) in coefficients.iter().zip(basis.iter()) {
-        sum.iter_mut().zip(row).for_each(|(s, v)| *s += c * v);
+        for (s, v) in sum.iter_mut().zip(row) {
+            *s += c * v;
+        }
     }
     sum
 }
@@ -215,7 +217,9 @@ pub(super) fn generate_clusters(
         let mut vector = weighted_row_sum(&at, &basis);
         let norm = vector.iter().map(|v| v * v).sum::<f32>().sqrt();
         let noise = 0.12 * norm / (width as f32).sqrt();
-        vector.iter_mut().for_each(|v| *v += sample_normal(rng) * noise);
+        for v in &mut vector {
+            *v += sample_normal(rng) * noise;
+        }
         out.push(&vector);
     }
     (out, labels)

@@ -35,7 +35,9 @@ fn measure_line_ns(bytes: usize, run: usize) -> Result<f64, AnnError> {
     let starts: Vec<usize> = (0..LINES_PER_ROUND / run).map(|_| at()).collect();
     let round = |_| {
         let began = ThreadTime::now();
-        starts.chunks((PREFETCH_LINES / run).max(1)).for_each(|some| read_lines(&table, some, run));
+        for some in starts.chunks((PREFETCH_LINES / run).max(1)) {
+            read_lines(&table, some, run);
+        }
         began.elapsed().as_secs_f64() * 1e9 / (starts.len() * run) as f64
     };
     Ok((0..ROUNDS).map(round).fold(f64::INFINITY, f64::min))

@@ -66,10 +66,9 @@ impl<'a> EngineSet<'a> {
     ) -> Result<Option<PassResult>, BenchError> {
         match point.engine.checked_sub(SEARCH_MODES.len()) {
             None => {
-                SEARCH_MODES
-                    .get(point.engine)
-                    .into_iter()
-                    .for_each(|&mode| self.ours.set_mode(mode));
+                if let Some(&mode) = SEARCH_MODES.get(point.engine) {
+                    self.ours.set_mode(mode);
+                }
                 self.ours.run_pass(set, point.case, point.ef)
             }
             Some(at) => match self.others.get_mut(at) {

@@ -77,7 +77,9 @@ impl BenchReport {
                 self.dataset_name()
             );
             _ = write!(out, "{:<20}", "engine");
-            RECALLS.iter().for_each(|r| _ = write!(out, "{:>34}", format!(">= {r:.2}")));
+            for r in &RECALLS {
+                let _ = write!(out, "{:>34}", format!(">= {r:.2}"));
+            }
             _ = writeln!(out, "{:>10}{:>12}", "bytes", "build s");
             let ours: Vec<Option<&ReportRow>> =
                 RECALLS.iter().map(|&r| find_fastest(&rows, "bailiwick", r)).collect();

@@ -176,7 +176,9 @@ impl ColumnStore {
                 }
                 Column::Numbers(numbers) => {
                     let number = numbers.get(slot).map(ColumnValue::Number);
-                    number.into_iter().for_each(|number| number.add_to(name, &mut row));
+                    if let Some(number) = number {
+                        number.add_to(name, &mut row);
+                    }
                 }
             }
         }
@@ -192,16 +194,17 @@ impl ColumnStore {
         match column {
             Column::Keywords(keywords) => (0..keywords.len()).try_for_each(|at| {
                 let text = keyword_text(keywords, at)?;
-                keywords
-                    .decode_slots_at(at)?
-                    .iter()
-                    .for_each(|slot| visit(slot, ColumnValue::Keyword(text)));
+                for slot in &keywords.decode_slots_at(at)? {
+                    visit(slot, ColumnValue::Keyword(text));
+                }
                 Ok(())
             }),
             Column::Numbers(numbers) => {
                 let slots = (0u32..).take(self.slots);
                 let there = slots.filter_map(|slot| Some((slot, numbers.get(slot)?)));
-                there.for_each(|(slot, number)| visit(slot, ColumnValue::Number(number)));
+                for (slot, number) in there {
+                    visit(slot, ColumnValue::Number(number));
+                }
                 Ok(())
             }
         }

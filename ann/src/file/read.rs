@@ -87,7 +87,9 @@ fn swap_bytes(file: &mut [u8], header: &FileHeader) {
         let SectionEntry { offset, bytes, .. } = header.section(kind);
         let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
         let section = file.get_mut(place(offset)..place(offset.saturating_add(bytes)));
-        section.unwrap_or_default().as_chunks_mut::<4>().0.iter_mut().for_each(|n| n.reverse());
+        for n in section.unwrap_or_default().as_chunks_mut::<4>().0.iter_mut() {
+            n.reverse();
+        }
     }
 }
 

@@ -58,7 +58,9 @@ fn write_u32_words<T: Copy>(
     let mut some = vec![0; CHUNK.min(values.len() * 4)];
     for values in values.chunks(CHUNK / 4) {
         let part = some.get_mut(..values.len() * 4).unwrap_or_default();
-        part.as_chunks_mut().0.iter_mut().zip(values).for_each(|(slot, &v)| *slot = bytes(v));
+        for (slot, &v) in part.as_chunks_mut().0.iter_mut().zip(values) {
+            *slot = bytes(v);
+        }
         put(part)?;
     }
     Ok(())
@@ -80,7 +82,9 @@ impl SegmentTables {
         let fresh = || state.segment.live_entries(0, state.sequence);
         let mut columns = ColumnBuilders::new(fresh().count(), &state.schema);
         for (at, entry) in (0u32..).zip(fresh()) {
-            entry.attributes.into_iter().for_each(|attributes| columns.push_row(at, attributes));
+            if let Some(attributes) = entry.attributes {
+                columns.push_row(at, attributes);
+            }
         }
         Ok(Self {
             dead: dead.map(|(_, &row)| row).collect(),

@@ -58,7 +58,9 @@ impl<P: Fn(u32) -> bool, D: FnMut(usize, &SearchScratch, SearchStats)> dispatch:
 
     #[inline(always)]
     fn run(mut self) {
-        (0..SEARCHES_IN_FLIGHT).for_each(|at| self.start_next_query(at));
+        for at in 0..SEARCHES_IN_FLIGHT {
+            self.start_next_query(at);
+        }
         let mut last = 0;
         let mut waiting = None;
         loop {

@@ -367,7 +367,7 @@ impl QuantizedGraph {
         visited_nodes: &mut VisitedSet,
         two_hop_nodes: &mut Vec<u32>,
     ) {
-        self.adjacency.neighbors(node).for_each(|link| {
+        self.adjacency.neighbors(node).visit_links(|link| {
             let beyond = self.adjacency.neighbors(link);
             visited_nodes.reserve(1 + beyond.len());
             if !visited_nodes.insert(link) {
@@ -376,7 +376,7 @@ impl QuantizedGraph {
             if passes(link) {
                 two_hop_nodes.push(link);
             } else {
-                beyond.for_each(|far| {
+                beyond.visit_links(|far| {
                     if passes(far) && visited_nodes.insert(far) {
                         two_hop_nodes.push(far);
                     }
@@ -394,7 +394,9 @@ fn find_best_of_lanes(scores: &[i32]) -> impl Iterator<Item = (i32, usize)> {
     let mut rounds = [0_u32; BEST_ENTRY_POINTS];
     let (whole, rest) = scores.as_chunks::<BEST_ENTRY_POINTS>();
     let mut last = best;
-    last.iter_mut().zip(rest).for_each(|(slot, score)| *slot = *score);
+    for (slot, score) in last.iter_mut().zip(rest) {
+        *slot = *score;
+    }
     for (round, scores) in (0..).zip(whole.iter().chain([&last])) {
         for ((best, best_round), &score) in best.iter_mut().zip(&mut rounds).zip(scores) {
             *best_round = if score > *best { round } else { *best_round };

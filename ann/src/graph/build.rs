@@ -97,7 +97,9 @@ impl GraphBuilder<'_> {
             candidates.reset(BATCH_NEIGHBORS);
             for some in ids.chunks(256) {
                 score_above(&graph.codes, &query, some, candidates.threshold(), scored_ids, &[]);
-                scored_ids.iter().for_each(|(score, id)| candidates.push(score, id, true));
+                for (score, id) in scored_ids.iter() {
+                    candidates.push(score, id, true);
+                }
             }
             candidates.iter_passing().map(|(_, id)| id).filter(|&id| id as usize != node).collect()
         };
@@ -132,7 +134,9 @@ impl GraphBuilder<'_> {
         for &node in nodes {
             for &link in self.lists.get(node as usize).into_iter().flatten() {
                 let into = incoming.get_mut(link as usize).filter(|i| i.len() < INCOMING_MAX);
-                into.into_iter().for_each(|into| into.push(node));
+                if let Some(into) = into {
+                    into.push(node);
+                }
             }
         }
         let links_max = self.options.links_max;

@@ -18,7 +18,9 @@ pub(crate) fn group_equal_rows(rows: &Matrix) -> Vec<Vec<u32>> {
 
 fn hash(row: &[f32]) -> u64 {
     let mut hasher = DefaultHasher::new();
-    row.iter().for_each(|v| v.to_bits().hash(&mut hasher));
+    for v in row {
+        v.to_bits().hash(&mut hasher);
+    }
     hasher.finish()
 }
 

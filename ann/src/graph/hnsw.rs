@@ -28,7 +28,9 @@ pub(crate) fn build_neighbors(rows: MatrixView<'_>, options: &IndexOptions) -> V
     let hnsw = Hnsw::new(per_layer, rows.len(), LAYERS, options.ef_construction, SquaredDistance);
     // This inserts one point after the other. In parallel, the first points of an empty graph would stay without
     // links. The graph would also depend on the timing of threads. Larger graphs grow from this one in parallel.
-    rows.iter().zip(0..).for_each(|point| hnsw.insert_slice(point));
+    for point in rows.iter().zip(0..) {
+        hnsw.insert_slice(point);
+    }
     read_bottom_layer(&hnsw, rows.len())
 }
 
@@ -73,11 +75,17 @@ impl<'a> HnswBaseline<'a> {
             Hnsw::new(16, rows.len(), LAYERS, ef, BaselineDistance { metric, inner_product_max });
         let points: Vec<(&[f32], usize)> = rows.iter().zip(0..).collect();
         let (first, rest) = points.split_at(points.len().min(256));
-        first.iter().for_each(|&point| hnsw.insert_slice(point));
+        for &point in first {
+            hnsw.insert_slice(point);
+        }
         let insert = || rest.par_iter().for_each(|&point| hnsw.insert_slice(point));
         match rayon::ThreadPoolBuilder::new().num_threads(threads.max(1)).build() {
             Ok(pool) => pool.install(insert),
-            Err(_) => rest.iter().for_each(|&point| hnsw.insert_slice(point)),
+            Err(_) => {
+                for &point in rest {
+                    hnsw.insert_slice(point);
+                }
+            }
         }
         Self(hnsw)
     }

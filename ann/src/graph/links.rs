@@ -55,7 +55,9 @@ impl NeighborGraph {
         for ((row, list), own) in bytes.chunks_exact_mut(stride).zip(lists).zip(0u32..) {
             let links = list.take(links_max).chain(std::iter::repeat(own));
             for (slot, link) in link_slots(row, narrow).zip(links) {
-                slot.iter_mut().zip(link.to_le_bytes()).for_each(|(byte, b)| *byte = b);
+                for (byte, b) in slot.iter_mut().zip(link.to_le_bytes()) {
+                    *byte = b;
+                }
             }
         }
         Ok(Self { bytes: bytes.into(), stride, nodes })
@@ -73,7 +75,7 @@ impl NeighborGraph {
     fn has_valid_links(&self) -> bool {
         let all = Neighbors { lines: self.bytes.as_chunks().0, narrow: self.is_narrow() };
         let mut last = 0;
-        all.for_each(|link| last = last.max(link));
+        all.visit_links(|link| last = last.max(link));
         self.nodes == 0 || (last as usize) < self.nodes
     }
 
@@ -149,7 +151,7 @@ impl Neighbors<'_> {
 
     /// Calls `visit` with each link.
     #[inline(always)]
-    pub(crate) fn for_each(self, mut visit: impl FnMut(u32)) {
+    pub(crate) fn visit_links(self, mut visit: impl FnMut(u32)) {
         for line in self.lines {
             if self.narrow {
                 // This reads one byte more than a link has. The last link ends a byte before its line. The compiler
@@ -161,7 +163,9 @@ impl Neighbors<'_> {
                 }
                 visit_links!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20);
             } else {
-                line.as_chunks().0.iter().for_each(|&four| visit(u32::from_le_bytes(four)));
+                for &four in line.as_chunks().0 {
+                    visit(u32::from_le_bytes(four));
+                }
             }
         }
     }
@@ -169,7 +173,7 @@ impl Neighbors<'_> {
     /// All links.
     pub(crate) fn to_vec(self) -> Vec<u32> {
         let mut links = Vec::with_capacity(self.len());
-        self.for_each(|link| links.push(link));
+        self.visit_links(|link| links.push(link));
         links
     }
 }

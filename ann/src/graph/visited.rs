@@ -59,7 +59,7 @@ impl VisitedSet {
     #[inline(always)]
     pub(crate) fn insert_all(&mut self, links: Neighbors<'_>) {
         let mut writer = self.writer(links.len());
-        links.for_each(
+        links.visit_links(
             #[inline(always)]
             |link| writer.insert(link),
         );

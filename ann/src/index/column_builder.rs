@@ -105,7 +105,9 @@ impl ColumnBuilders {
         for (name, column) in columns.iter() {
             let Some(builder) = self.columns.get_mut(name) else { continue };
             columns.for_each_value(column, &mut |slot, value| {
-                moved(slot).into_iter().for_each(|slot| builder.push_value(slot, value));
+                if let Some(slot) = moved(slot) {
+                    builder.push_value(slot, value);
+                }
             })?;
         }
         Ok(())

@@ -232,7 +232,9 @@ impl IndexSnapshot {
         let fresh = self.segment.live_entries(0, self.sequence);
         let matching = fresh
             .filter(|entry| accepts_attributes(predicate, entry.attributes.map(AsRef::as_ref)));
-        matching.for_each(|entry| rows.insert(entry.row));
+        for entry in matching {
+            rows.insert(entry.row);
+        }
         Ok(rows)
     }
 }

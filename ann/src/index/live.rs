@@ -327,7 +327,9 @@ impl LiveIndex {
         let schema = attributes.as_ref().map(|new| state.schema.extended_for(new)).transpose()?;
         let mut next =
             IndexSnapshot { sequence: state.sequence + 1, ..IndexSnapshot::clone(&state) };
-        schema.flatten().into_iter().for_each(|schema| next.schema = Arc::new(schema));
+        if let Some(schema) = schema.flatten() {
+            next.schema = Arc::new(schema);
+        }
         next.tombstone_previous(row, &mut writer);
         next.segment = state.segment.with_entry(row, &vector, attributes);
         next.live_len += 1;

@@ -288,7 +288,9 @@ impl SegmentChunk {
         copy.rows.extend_from_slice(&self.rows);
         copy.tombstones.extend_from_slice(&self.tombstones);
         copy.attributes.extend_from_slice(&self.attributes);
-        self.vectors.iter().for_each(|vector| copy.vectors.push(vector));
+        for vector in self.vectors.iter() {
+            copy.vectors.push(vector);
+        }
         copy.codes.extend_from_slice(&self.codes);
         copy.bounded_codes.extend_from_slice(&self.bounded_codes);
         copy.bounds = self.bounds;

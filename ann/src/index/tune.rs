@@ -96,7 +96,9 @@ impl LiveIndex {
             for _ in 0..VECTORS_PER_QUERY {
                 let row = rows.get(rng.next_index(rows.len())).copied();
                 let vector = row.and_then(|row| self.vector(row)).unwrap_or_default();
-                sum.iter_mut().zip(vector).for_each(|(s, v)| *s += v / VECTORS_PER_QUERY as f32);
+                for (s, v) in sum.iter_mut().zip(vector) {
+                    *s += v / VECTORS_PER_QUERY as f32;
+                }
             }
             sum
         };

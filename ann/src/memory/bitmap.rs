@@ -85,7 +85,9 @@ impl Bitmap {
 impl FromIterator<RowId> for Bitmap {
     fn from_iter<I: IntoIterator<Item = RowId>>(rows: I) -> Self {
         let mut set = Self::new();
-        rows.into_iter().for_each(|row| set.insert(row));
+        for row in rows {
+            set.insert(row);
+        }
         set
     }
 }

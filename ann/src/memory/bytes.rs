@@ -124,7 +124,9 @@ impl<R: Read> HashingReader<R> {
             let (head, tail) = slots.split_at_mut(now);
             let part = bytes.get_mut(..now * 4).unwrap_or_default();
             self.read_exact(part)?;
-            head.iter_mut().zip(part.as_chunks().0).for_each(|(slot, &b)| *slot = value(b));
+            for (slot, &b) in head.iter_mut().zip(part.as_chunks().0) {
+                *slot = value(b);
+            }
             slots = tail;
         }
         Ok(())

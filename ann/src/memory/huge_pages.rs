@@ -145,7 +145,9 @@ mod tests {
         for len in [0, 1, 15, 16, 17, 1000, PAGE / 4, PAGE / 4 + 3] {
             let mut table = HugePageBuf::<u32>::zeros(len).unwrap();
             assert!(table.iter().all(|&v| v == 0));
-            table.iter_mut().zip(0..).for_each(|(slot, v)| *slot = v);
+            for (slot, v) in table.iter_mut().zip(0..) {
+                *slot = v;
+            }
             assert!(table.iter().copied().eq(0..u32::try_from(len).unwrap()));
             let aligned = if len * 4 >= PAGE { PAGE } else { LINE };
             assert!(len == 0 || table.as_ptr().addr().is_multiple_of(aligned));

@@ -79,7 +79,9 @@ impl Matrix {
     /// Returns a matrix with copies of some rows.
     pub(crate) fn gather(from: &Self, rows: impl Iterator<Item = u32>) -> Self {
         let mut some = Self::with_capacity(from.width, rows.size_hint().0);
-        rows.for_each(|row| some.push(from.row(row as usize)));
+        for row in rows {
+            some.push(from.row(row as usize));
+        }
         some
     }
 

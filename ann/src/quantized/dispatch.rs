@@ -104,7 +104,9 @@ fn lanes(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     let mut width = LANES / 2;
     while width > 0 {
         let (low, high) = sums.split_at_mut(width);
-        low.iter_mut().zip(high).for_each(|(l, h)| *l += *h);
+        for (l, h) in low.iter_mut().zip(high) {
+            *l += *h;
+        }
         width /= 2;
     }
     sums[0]
@@ -146,7 +148,9 @@ fn sum_terms_avx2<const IS_DISTANCE: bool, const HAS_REST: bool>(a: &[f32], b: &
     };
     let (xs, x_rest) = a.as_chunks();
     let (ys, y_rest) = b.as_chunks();
-    xs.iter().zip(ys).for_each(|(x, y)| add_terms(x, y));
+    for (x, y) in xs.iter().zip(ys) {
+        add_terms(x, y);
+    }
     if HAS_REST {
         let pad =
             |rest: &[f32]| std::array::from_fn(|at| rest.get(at).copied().unwrap_or_default());

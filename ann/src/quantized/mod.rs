@@ -231,8 +231,12 @@ impl Quantizer {
         let parts = self.norm_correction.as_ref().map_or(0, |correction| correction.parts);
         let mut bytes = vec![0; self.cache_lines() * LINE];
         let (values, correction) = bytes.split_at_mut(query.len().min(self.width));
-        values.iter_mut().zip(query).for_each(|(slot, v)| *slot = quantize_signed(v * scale));
-        correction.iter_mut().take(parts).for_each(|slot| *slot = quantize_signed(weight * scale));
+        for (slot, v) in values.iter_mut().zip(query) {
+            *slot = quantize_signed(v * scale);
+        }
+        for slot in correction.iter_mut().take(parts) {
+            *slot = quantize_signed(weight * scale);
+        }
         let ideal_score = self.ideal_score(query, scale, &bytes);
         QuantizedQuery { bytes, ideal_score }
     }

@@ -25,7 +25,9 @@ fn insert_key_on(isa: Isa, blocks: &mut [KeyBlock], key: i64) -> usize {
             let at = keys.partition_point(|other| *other < key);
             if let Some(rest @ [_, ..]) = keys.get_mut(at..) {
                 rest.copy_within(..rest.len() - 1, 1);
-                rest.iter_mut().take(1).for_each(|slot| *slot = key);
+                for slot in rest.iter_mut().take(1) {
+                    *slot = key;
+                }
             }
             at
         }

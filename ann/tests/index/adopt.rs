@@ -100,7 +100,9 @@ proptest! {
         let here: BTreeMap<u32, RowId> = items.keys().rev().copied().zip(0..).collect();
         let held: BTreeMap<RowId, u32> = items.iter().map(|(name, of)| (here[name], *of)).collect();
         let mine = index();
-        held.iter().for_each(|(row, of)| mine.upsert(*row, &vector(*of)).unwrap());
+        for (row, of) in &held {
+            mine.upsert(*row, &vector(*of)).unwrap();
+        }
         let (file, rows) = opened(&path, &here, mapped);
         let report = mine.import_generation(file, &rows).unwrap();
         prop_assert_eq!(mine.unmerged_len(), held.len() - report.rows);
@@ -159,7 +161,9 @@ fn what_does_not_fit_or_brings_nothing_leaves_the_index_as_it_was() {
     built(&path, &items);
     let here: BTreeMap<u32, RowId> = items.keys().map(|name| (*name, *name)).collect();
     let mine = index();
-    items.iter().for_each(|(row, of)| mine.upsert(*row, &vector(*of)).unwrap());
+    for (row, of) in &items {
+        mine.upsert(*row, &vector(*of)).unwrap();
+    }
     let check = |rows: &dyn Fn(Vec<Option<RowId>>) -> Vec<Option<RowId>>, kind: ErrorKind| {
         let (file, mapping) = opened(&path, &here, false);
         assert_eq!(mine.import_generation(file, &rows(mapping)).unwrap_err().kind(), kind);

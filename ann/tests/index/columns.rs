@@ -224,12 +224,16 @@ fn many_matches_are_walked_to_and_few_listed() {
         let rare = Attributes::new().with_keyword("half", half).with_number("row", row.into());
         if row.is_multiple_of(300) { rare.with_keyword("rare", "yes") } else { rare }
     };
-    (0..MANY).for_each(|row| index.upsert_with_attributes(row, &at(row), &attrs(row)).unwrap());
+    for row in 0..MANY {
+        index.upsert_with_attributes(row, &at(row), &attrs(row)).unwrap();
+    }
     index.merge().unwrap();
-    (0..50).for_each(|row| _ = index.remove(row * 7));
-    (0..50).for_each(|row| {
-        index.upsert_with_attributes(MANY + row, &at(MANY + row), &attrs(row)).unwrap()
-    });
+    for row in 0..50 {
+        let _ = index.remove(row * 7);
+    }
+    for row in 0..50 {
+        index.upsert_with_attributes(MANY + row, &at(MANY + row), &attrs(row)).unwrap();
+    }
     let check = |predicate: Predicate, plan: SearchPlan| {
         let matching = index.matching_rows(&predicate).unwrap();
         let mut found = 0;
@@ -289,9 +293,9 @@ fn no_reader_sees_a_vector_with_other_attributes() {
     let attrs =
         |round: i64| Attributes::new().with_number("year", round).with_keyword("tag", "all");
     let write = |round: i64| {
-        (0..MANY).for_each(|row| {
-            index.upsert_with_attributes(row, &at(row, round), &attrs(round)).unwrap()
-        });
+        for row in 0..MANY {
+            index.upsert_with_attributes(row, &at(row, round), &attrs(round)).unwrap();
+        }
     };
     write(0);
     let done = AtomicBool::new(false);
@@ -328,7 +332,9 @@ fn saved(path: &Path) -> Vec<u8> {
         let colour = format!("c{}", row % 3);
         Attributes::new().with_keyword("colour", colour).with_number("year", (row % 5).into())
     };
-    (0..20).for_each(|row| index.upsert_with_attributes(row, &vector(row), &attrs(row)).unwrap());
+    for row in 0..20 {
+        index.upsert_with_attributes(row, &vector(row), &attrs(row)).unwrap();
+    }
     index.merge().unwrap();
     index.remove(3);
     index

@@ -20,7 +20,9 @@ fn point(row: RowId) -> [f32; 3] {
 
 fn filled(metric: Metric, rows: RowId) -> LiveIndex {
     let index = index(3, metric);
-    (0..rows).for_each(|row| index.upsert(row, &point(row)).unwrap());
+    for row in 0..rows {
+        index.upsert(row, &point(row)).unwrap();
+    }
     index.merge().unwrap();
     index
 }
@@ -49,7 +51,9 @@ fn nothing_is_found_where_nothing_is() {
         assert_eq!(count(&empty, 5, Filter::Rows(&Bitmap::new())), 0);
         for rows in [40, 3000] {
             let gone = filled(metric, rows);
-            (0..rows).for_each(|row| assert!(gone.remove(row)));
+            for row in 0..rows {
+                assert!(gone.remove(row));
+            }
             assert_eq!(count(&gone, 5, Filter::All), 0, "{metric:?} {rows}");
             gone.merge().unwrap();
             assert_eq!(count(&gone, 5, Filter::All), 0, "{metric:?} {rows}");
@@ -107,8 +111,12 @@ fn a_query_that_cannot_be_compared_is_refused_alone_and_in_company() {
 #[test]
 fn a_hundred_thousand_copies_of_one_vector_do_not_hide_the_rest() {
     let index = index(3, Metric::L2);
-    (0..100_000).for_each(|row| index.upsert(row, &[1.0, 2.0, 3.0]).unwrap());
-    (0..50).for_each(|row| index.upsert(200_000 + row, &point(row)).unwrap());
+    for row in 0..100_000 {
+        index.upsert(row, &[1.0, 2.0, 3.0]).unwrap();
+    }
+    for row in 0..50 {
+        index.upsert(200_000 + row, &point(row)).unwrap();
+    }
     index.merge().unwrap();
     let near = |query: &[f32], k| index.search(query, k, 10, Filter::All).unwrap();
     assert_eq!(near(&[1.0, 2.0, 3.0], 10).iter().filter(|hit| hit.score == 0.0).count(), 10);
@@ -128,8 +136,12 @@ fn a_million_equal_vectors_are_rows_like_others() {
     let space = VectorSpace::new("m1", 3, Metric::Cosine).unwrap();
     let options = IndexOptions { threads: 2, unmerged_max: 1 << 21, ..IndexOptions::default() };
     let index = LiveIndex::new(space, options).unwrap();
-    (0..EQUAL).for_each(|row| index.upsert(row, &[1.0, 0.0, 0.0]).unwrap());
-    (EQUAL..EQUAL + 500).for_each(|row| index.upsert(row, &point(row)).unwrap());
+    for row in 0..EQUAL {
+        index.upsert(row, &[1.0, 0.0, 0.0]).unwrap();
+    }
+    for row in EQUAL..EQUAL + 500 {
+        index.upsert(row, &point(row)).unwrap();
+    }
     index.merge().unwrap();
     assert_eq!(index.len(), EQUAL as usize + 500);
     let found = |query: &[f32], k: usize, filter: Filter<'_>| -> Vec<RowId> {
@@ -150,7 +162,9 @@ fn a_million_equal_vectors_are_rows_like_others() {
     assert_eq!(found(&equal, 10, Filter::Rows(&few)), [7, 70_000, 999_999]);
     let other = EQUAL + 123;
     assert!(found(&point(other), 3, Filter::All).contains(&other));
-    (0..EQUAL).filter(|row| row % 2 == 0).for_each(|row| assert!(index.remove(row)));
+    for row in (0..EQUAL).filter(|row| row % 2 == 0) {
+        assert!(index.remove(row));
+    }
     assert!(found(&equal, 1000, Filter::All).iter().all(|row| row % 2 == 1));
     index.merge().unwrap();
     let rows = found(&equal, 1000, Filter::All);

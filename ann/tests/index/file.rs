@@ -14,7 +14,9 @@ fn options() -> IndexOptions {
 
 fn saved(path: &Path) -> Vec<u8> {
     let index = LiveIndex::new(space(), options()).unwrap();
-    (0..9).for_each(|row| index.upsert(row, &[row as f32, 1.0, (row % 7) as f32]).unwrap());
+    for row in 0..9 {
+        index.upsert(row, &[row as f32, 1.0, (row % 7) as f32]).unwrap();
+    }
     index.merge().unwrap();
     index.remove(3);
     index.upsert(77, &[5.5, 1.0, 2.0]).unwrap();

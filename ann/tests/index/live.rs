@@ -22,13 +22,17 @@ fn at(row: RowId, of: RowId) -> [f32; 2] {
 fn a_reader_never_sees_a_gap_or_a_double_while_rows_are_replaced_and_merged() {
     const ROWS: RowId = 300;
     let index = index(2, Metric::Cosine);
-    (0..ROWS).for_each(|row| index.upsert(row, &at(row, ROWS)).unwrap());
+    for row in 0..ROWS {
+        index.upsert(row, &at(row, ROWS)).unwrap();
+    }
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for round in 0..12 {
                 // The vectors stay the same. Every reader must find each row exactly once at all times.
-                (0..ROWS).for_each(|row| index.upsert(row, &at(row, ROWS)).unwrap());
+                for row in 0..ROWS {
+                    index.upsert(row, &at(row, ROWS)).unwrap();
+                }
                 if round % 3 == 1 {
                     index.merge().unwrap();
                 }
@@ -50,7 +54,9 @@ fn a_reader_never_sees_a_gap_or_a_double_while_rows_are_replaced_and_merged() {
 fn what_is_written_during_a_merge_outlives_it() {
     const ROWS: RowId = 3000;
     let index = index(2, Metric::L2);
-    (0..ROWS).for_each(|row| index.upsert(row, &at(row, ROWS)).unwrap());
+    for row in 0..ROWS {
+        index.upsert(row, &at(row, ROWS)).unwrap();
+    }
     std::thread::scope(|scope| {
         let merge = scope.spawn(|| index.merge().unwrap());
         for row in 0..200 {
@@ -106,7 +112,9 @@ fn a_full_segment_refuses_until_it_is_merged() {
         IndexOptions { unmerged_max: 3, merge_rows_min: 2, ..IndexOptions::default() },
     );
     let index = index.unwrap();
-    (0..3).for_each(|row| index.upsert(row, &[1.0, row as f32]).unwrap());
+    for row in 0..3 {
+        index.upsert(row, &[1.0, row as f32]).unwrap();
+    }
     assert_eq!(index.upsert(3, &[1.0, 3.0]).unwrap_err().kind(), ErrorKind::Overloaded);
     assert!(index.needs_merge());
     index.merge().unwrap();
@@ -118,7 +126,9 @@ fn a_full_segment_refuses_until_it_is_merged() {
 #[test]
 fn many_copies_of_one_vector_are_all_found() {
     let index = index(4, Metric::Cosine);
-    (0..3000).for_each(|row| index.upsert(row, &[1.0, 2.0, 3.0, 4.0]).unwrap());
+    for row in 0..3000 {
+        index.upsert(row, &[1.0, 2.0, 3.0, 4.0]).unwrap();
+    }
     index.upsert(3000, &[1.0, 0.0, 0.0, 0.0]).unwrap();
     index.merge().unwrap();
     let hits = index.search(&[1.0, 2.0, 3.0, 4.0], 3000, 10, Filter::All).unwrap();

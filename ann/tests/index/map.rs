@@ -27,7 +27,9 @@ fn map(path: &Path) -> Result<LoadedIndex, AnnError> {
 /// An index file in which some rows have equal vectors, some are dead and some are fresh.
 fn saved(path: &Path) -> Vec<u8> {
     let index = LiveIndex::new(space(Metric::L2), options(VectorPrecision::Exact)).unwrap();
-    (0..70).for_each(|row| index.upsert(row, &vector(row)).unwrap());
+    for row in 0..70 {
+        index.upsert(row, &vector(row)).unwrap();
+    }
     index.merge().unwrap();
     index.remove(3);
     index.upsert(77, &[5.5, 1.0, 2.0]).unwrap();
@@ -213,7 +215,9 @@ proptest! {
         }
         index.merge().unwrap();
         index.tune_ef_on_samples(10, 0.9, 1).unwrap();
-        removed.iter().for_each(|row| _ = index.remove(row * spaced));
+        for row in &removed {
+            index.remove(row * spaced);
+        }
         let write = |index: &LiveIndex, by: usize| {
             for (row, at) in fresh.iter().zip(by..) {
                 index.upsert(*row, vectors[at]).unwrap();
@@ -240,7 +244,9 @@ proptest! {
         prop_assert_eq!(read.to_bytes(5).unwrap(), std::fs::read(&again).unwrap());
         for other in [&index, &read, &mapped] {
             write(other, 700);
-            removed.iter().for_each(|row| _ = other.remove(row * spaced + 1));
+            for row in &removed {
+                other.remove(row * spaced + 1);
+            }
         }
         alike(&read);
         alike(&mapped);
@@ -263,7 +269,9 @@ fn vectors_kept_in_one_way_are_opened_in_the_other() {
         .collect();
     let file = |precision: VectorPrecision| {
         let index = LiveIndex::new(space(Metric::L2), options(precision)).unwrap();
-        (0..).zip(&rows).for_each(|(row, vector)| index.upsert(row, vector).unwrap());
+        for (row, vector) in (0..).zip(&rows) {
+            index.upsert(row, vector).unwrap();
+        }
         index.merge().unwrap();
         let path = folder.path().join(format!("{precision:?}"));
         index.save(&path, 0).unwrap();

@@ -128,7 +128,9 @@ fn check(metric: Metric) {
     index.merge().unwrap();
     // Twice, some rows are removed, rows come in where there were none, and a merge follows.
     for round in 0..2_usize {
-        (0..200).for_each(|row| _ = index.remove(row * 7 + round as RowId));
+        for row in 0..200 {
+            let _ = index.remove(row * 7 + round as RowId);
+        }
         fill(&index, &all[..4500 + 750 * (round + 1)], 4500 + 750 * round);
         index.merge().unwrap();
     }

@@ -130,7 +130,9 @@ impl Story {
 
 fn check(metric: Metric, steps: Vec<Step>) {
     let mut story = Story::new(metric);
-    steps.into_iter().for_each(|step| story.play(step));
+    for step in steps {
+        story.play(step);
+    }
 }
 
 proptest! {

@@ -39,7 +39,9 @@ fn write_index(path: &Path) {
         let vector = [row as f32, 1.0, (row % 7) as f32];
         index.upsert_with_attributes(row, &vector, &attributes).expect("room");
     };
-    (0..9).for_each(put);
+    for row in 0..9 {
+        put(row);
+    }
     index.merge().expect("a generation");
     put(4);
     index.save(path, 12).expect("a file");

@@ -326,7 +326,9 @@ impl FaultInjector {
         let skew = self.dice.random_range(-most..most);
         cluster.trace.add_line(format_args!("  {name} by {skew} ms"));
         let set = |cluster: &SimCluster, skew| {
-            cluster.nodes.get(&name).into_iter().for_each(|node| node.set_clock_skew(skew));
+            if let Some(node) = cluster.nodes.get(&name) {
+                node.set_clock_skew(skew);
+            }
         };
         set(cluster, skew);
         self.wait_duration().await;

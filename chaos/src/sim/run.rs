@@ -132,9 +132,9 @@ async fn run_simulation(
     found.extend(shop.list_wrong_refusals().into_iter().chain(observer.violations()));
     let (frames, bytes, digest) = cluster.leak_detector.summarize_traffic();
     cluster.trace.add_line(format_args!("{frames} frames, {bytes} bytes, digest {digest}"));
-    found.iter().for_each(|(name, words)| {
+    for (name, words) in &found {
         cluster.trace.add_line(format_args!("VIOLATION {name}: {words}"));
-    });
+    }
     let outcome = SimOutcome {
         scenario: scenario.name().to_owned(),
         seed,

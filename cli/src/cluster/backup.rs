@@ -95,7 +95,9 @@ pub(crate) async fn restore_invited(
     match restore_node(&loaded, order).await {
         Err(BackupError::Living(why)) => tracing::info!("nothing is restored: {why}"),
         restored => {
-            restored?.iter().for_each(|line| tracing::info!("{line}"));
+            for line in &restored? {
+                tracing::info!("{line}");
+            }
             adopt_groups(config, &loaded, order)?;
         }
     }
@@ -131,7 +133,9 @@ impl BackupArgs {
             } else {
                 vec![reader.verify().await?]
             };
-            lines.into_iter().for_each(print_line);
+            for line in lines {
+                print_line(line);
+            }
             return Ok(());
         }
         for access in self.access.for_each_domain() {
@@ -177,7 +181,9 @@ impl RestoreArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
         let options = self.options.to_order(None);
         let loaded = load_config(&self.config)?;
-        restore_node(&loaded, options).await?.into_iter().for_each(print_line);
+        for line in restore_node(&loaded, options).await? {
+            print_line(line);
+        }
         adopt_groups(&self.config, &loaded, options)?;
         if let Some(count) = options.groups {
             print_line(format_args!(

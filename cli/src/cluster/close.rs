@@ -63,7 +63,9 @@ pub(super) async fn close_domain(
     }
     let losses =
         session.send(&survey.source, session.any_node(), Action::CloseDomain(order)).await?;
-    losses.into_iter().for_each(print_line);
+    for line in losses {
+        print_line(line);
+    }
     if !accepts_loss {
         return Err(OperationError::refused(
             "nothing was changed: let the users move or export, stop the domain's routers, then add --accept-loss",

@@ -75,7 +75,9 @@ impl OperatorSession {
                 "every group has a quorum without these nodes: use `bailiwick cluster remove`",
             ));
         }
-        plans.iter().map(describe_loss).for_each(print_line);
+        for line in plans.iter().map(describe_loss) {
+            print_line(line);
+        }
         // The groups that span domains come first, since the lost nodes are removed by a statement.
         let (global, pinned): (Vec<_>, Vec<_>) =
             plans.iter().partition(|plan| !plan.group.starts_with("users-"));

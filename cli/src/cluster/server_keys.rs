@@ -104,7 +104,9 @@ impl KeyArgs {
                 if keys.peek().is_none() {
                     print_line("There is no key. `bailiwick key create NAME` makes one.");
                 }
-                keys.map(describe_key).for_each(print_line);
+                for line in keys.map(describe_key) {
+                    print_line(line);
+                }
                 Ok(())
             }
             KeyCommand::Revoke { name } => revoke_key(&self.access, &name).await,
@@ -126,7 +128,9 @@ async fn fetch_keys(
 
 async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), OperationError> {
     let mut domains = fetch_keys(access).await?;
-    domains.iter_mut().for_each(|(_, keys)| keys.retain(|key| key.name == name.as_str()));
+    for (_, keys) in &mut domains {
+        keys.retain(|key| key.name == name.as_str());
+    }
     domains.retain(|(_, keys)| !keys.is_empty());
     let live = domains.iter().filter(|(_, keys)| keys.iter().any(|key| !key.is_revoked));
     let live: Vec<_> = live.map(|(session, _)| session).collect();

@@ -287,7 +287,11 @@ impl OperatorSession {
         node: &KnownNode,
         action: Action,
     ) -> Result<(), OperationError> {
-        self.send_to(node, action).await.map(|lines| lines.into_iter().for_each(print_line))
+        self.send_to(node, action).await.map(|lines| {
+            for line in lines {
+                print_line(line);
+            }
+        })
     }
 
     /// Gives one node an order. Orders carry keys, so no other node may answer at its address.
@@ -337,7 +341,9 @@ impl OperatorSession {
             match self.send(&source, self.any_node(), action.clone()).await {
                 Ok(_) if matches!(action, Action::RevokeName(_) | Action::RevokeKey(_)) => {
                     // That node knows of the revocation, even if the others don't yet.
-                    self.ask(source).await.iter().for_each(|survey| self.remember(survey));
+                    if let Ok(survey) = &self.ask(source).await {
+                        self.remember(survey);
+                    }
                     return Ok(());
                 }
                 Err(OperationError::Node {

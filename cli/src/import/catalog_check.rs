@@ -78,7 +78,9 @@ impl CatalogCheck {
                 missing.into_iter().partition(|row| {
                     row.kind == "purchase" && detector.is_fee(&row.item, row.title.as_deref())
                 });
-            fees.iter().for_each(|row| self.fees.add_row(row.line, FEE_REASON));
+            for row in &fees {
+                self.fees.add_row(row.line, FEE_REASON);
+            }
             for part in products.chunks(ItemSink::BATCH_ROWS) {
                 sink.send_batch(part.iter().map(|row| (row.line, event_to_item(row))).collect())
                     .await?;

@@ -53,9 +53,9 @@ impl BatchSink for ItemSink {
         for (report, errors) in
             [(&mut self.refused, answer.errors), (&mut self.warnings, answer.warnings)]
         {
-            errors
-                .iter()
-                .for_each(|own| report.add_rows(1, find_file_line(&rows, own.line), &own.error));
+            for own in &errors {
+                report.add_rows(1, find_file_line(&rows, own.line), &own.error);
+            }
         }
         self.progress.inc(rows.len() as u64);
         Ok(())

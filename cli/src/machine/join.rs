@@ -104,8 +104,9 @@ fn close_secrets(dir: &Path) {
         dir.join(PENDING_KEY_FILE),
     ];
     // A file that stays open is named by the start of the node.
-    keys.chain(others)
-        .for_each(|path| drop(fs::set_permissions(path, Permissions::from_mode(0o600))));
+    for path in keys.chain(others) {
+        drop(fs::set_permissions(path, Permissions::from_mode(0o600)));
+    }
 }
 
 impl JoinArgs {

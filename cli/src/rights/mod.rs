@@ -80,9 +80,13 @@ fn write_json(out: &mut impl Write, mut message: Value) -> io::Result<()> {
     fn drop_nulls(value: &mut Value) {
         if let Value::Object(fields) = value {
             fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(drop_nulls);
+            for inner in fields.values_mut() {
+                drop_nulls(inner);
+            }
         }
-        value.as_array_mut().into_iter().flatten().for_each(drop_nulls);
+        for inner in value.as_array_mut().into_iter().flatten() {
+            drop_nulls(inner);
+        }
     }
     drop_nulls(&mut message);
     writeln!(out, "{message}")

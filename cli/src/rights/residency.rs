@@ -235,7 +235,7 @@ fn write_verdict(
         nodes.len()
     )?;
     if !is_self_test {
-        for hit in hits.iter() {
+        for hit in hits {
             let v1::ResidencyHit { node, home, what, store, .. } = hit;
             writeln!(
                 out,

@@ -122,9 +122,13 @@ mod tests {
         );
         tracing::subscriber::with_default(Registry::default().with(vec![layer]), || {
             let warn = |cause: &str, term: u32| tracing::warn!(term, "{cause}");
-            (0..100).for_each(|term| warn("no vote", term));
+            for term in 0..100 {
+                warn("no vote", term);
+            }
             warn("a full disk", 0);
-            (0..3).for_each(|_| tracing::info!("an operator acts"));
+            for _ in 0..3 {
+                tracing::info!("an operator acts");
+            }
             repeats.log_summary();
             warn("no vote", 100);
             repeats.log_summary();

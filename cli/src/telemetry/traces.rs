@@ -105,7 +105,9 @@ mod tests {
 
     impl SpanExporter for Collector {
         async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-            batch.into_iter().for_each(|span| self.0.send(span).unwrap());
+            for span in batch {
+                self.0.send(span).unwrap();
+            }
             Ok(())
         }
     }

@@ -60,7 +60,9 @@ impl BlendTrial {
         }
         let start = self.currencies.len();
         for candidate in candidates {
-            self.columns.iter_mut().zip(candidate.scores).for_each(|(all, score)| all.push(score));
+            for (all, score) in self.columns.iter_mut().zip(candidate.scores) {
+                all.push(score);
+            }
             self.currencies.push(candidate.currency);
             self.scales.push(candidate.scales);
         }
@@ -129,15 +131,13 @@ impl BlendTrial {
             }
         };
         add_parts(&mut scores, true);
-        scores
-            .iter_mut()
-            .zip(&self.currencies)
-            .for_each(|(fit, now)| *fit *= blend.fit_factor(*now));
+        for (fit, now) in scores.iter_mut().zip(&self.currencies) {
+            *fit *= blend.fit_factor(*now);
+        }
         if blend.has_powers() {
-            scores
-                .iter_mut()
-                .zip(&self.scales)
-                .for_each(|(fit, own)| *fit *= blend.scale_factor(*own));
+            for (fit, own) in scores.iter_mut().zip(&self.scales) {
+                *fit *= blend.scale_factor(*own);
+            }
         }
         add_parts(&mut scores, false);
         scores

@@ -70,7 +70,9 @@ pub fn calibration_divergence(
     rows: &[RowId],
 ) -> f64 {
     let mut state = CalibrationState::new(target);
-    rows.iter().for_each(|row| state.add_item(&target.item_categories(catalog, *row)));
+    for row in rows {
+        state.add_item(&target.item_categories(catalog, *row));
+    }
     state.divergence()
 }
 

@@ -161,7 +161,9 @@ impl VectorSum {
         if self.0.len() < vector.len() {
             self.0.resize(vector.len(), 0.0);
         }
-        self.0.iter_mut().zip(vector).for_each(|(sum, x)| *sum += x);
+        for (sum, x) in self.0.iter_mut().zip(vector) {
+            *sum += x;
+        }
     }
 
     pub(super) fn dot(&self, vector: &[f32]) -> f32 {

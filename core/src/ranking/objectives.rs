@@ -264,7 +264,9 @@ impl<'a> ObjectiveScorer<'a> {
     /// Returns the number of items above the limits of their creators.
     fn creator_excess(&self, items: &[(RowId, f32)]) -> usize {
         let mut creators = CreatorCounts::default();
-        items.iter().for_each(|(row, _)| creators.add_creator(self.item_features(*row).creator));
+        for (row, _) in items {
+            creators.add_creator(self.item_features(*row).creator);
+        }
         let over = |items: &usize| items.saturating_sub(self.creator_items_max);
         creators.0.values().map(over).sum()
     }

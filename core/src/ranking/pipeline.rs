@@ -396,7 +396,9 @@ fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<
         let places = used.iter().filter(|name| **name == source).count();
         if places > 0 {
             let weight = places as f32 / result.items.len() as f32;
-            parameters.iter_mut().for_each(|other| other.weight *= 1.0 - weight);
+            for other in &mut parameters {
+                other.weight *= 1.0 - weight;
+            }
             parameters.push(RankingParameter { source, weight });
             parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         }

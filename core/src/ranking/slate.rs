@@ -133,10 +133,11 @@ impl SlateBuilder<'_> {
             let place = left.remove(at);
             let Some(&item) = self.ranked.get(place) else { break };
             if trade > 0.0 {
-                similarity_sums
-                    .iter_mut()
-                    .zip(&*self.similarity.dot_products_with(place))
-                    .for_each(|(sum, dot)| *sum += dot);
+                for (sum, dot) in
+                    similarity_sums.iter_mut().zip(&*self.similarity.dot_products_with(place))
+                {
+                    *sum += dot;
+                }
             }
             quota = quota.after_adding(self.shelf, item.0);
             partial_slate.add_row(item.0);

@@ -59,8 +59,12 @@ impl CensusCell {
         self.count += other.count;
         self.k_min = self.k_min.max(other.k_min);
         self.people.add_people(&other.people);
-        self.values.iter_mut().zip(&other.values).for_each(|(own, more)| own.add_all(more));
-        other.items.0.iter().for_each(|hash| self.items.add_item(*hash));
+        for (own, more) in self.values.iter_mut().zip(&other.values) {
+            own.add_all(more);
+        }
+        for hash in &other.items.0 {
+            self.items.add_item(*hash);
+        }
     }
 }
 
@@ -110,7 +114,9 @@ mod tests {
 
     fn cell_of(people: std::ops::Range<u64>) -> CensusCell {
         let mut cell = CensusCell { count: people.end - people.start, ..CensusCell::default() };
-        people.for_each(|person| cell.people.add_person(person));
+        for person in people {
+            cell.people.add_person(person);
+        }
         cell
     }
 
@@ -156,7 +162,9 @@ mod tests {
         for (items, error_max) in [(200, 0.0), (50_000, 0.15)] {
             let mut sketch = ItemSketch::default();
             let hashes = (0..2 * items).map(|item| CounterRng::new(1).draw_u64(item % items));
-            hashes.for_each(|hash| sketch.add_item(hash as u32));
+            for hash in hashes {
+                sketch.add_item(hash as u32);
+            }
             assert!((sketch.count_items() / items as f64 - 1.0).abs() <= error_max);
         }
     }

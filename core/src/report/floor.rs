@@ -19,12 +19,15 @@ pub fn fold_small_cells<const NAMES: usize, const ARMS: usize>(
 ) -> (NamedCells<NAMES, ARMS>, Option<[Tally; ARMS]>) {
     let is_small = |arms: &[Tally; ARMS]| arms.iter().any(|arm| arm.people.count_people() < k_min);
     for kept in (0..NAMES).rev() {
-        for (mut names, arms) in
-            cells.extract_if(.., |_, arms| is_small(arms)).into_iter().collect::<Vec<_>>()
+        for (mut names, arms) in cells.extract_if(.., |_, arms| is_small(arms)).collect::<Vec<_>>()
         {
-            names.iter_mut().skip(kept).for_each(|name| OTHER.clone_into(name));
+            for name in names.iter_mut().skip(kept) {
+                OTHER.clone_into(name);
+            }
             let sums = cells.entry(names).or_insert_with(|| [(); ARMS].map(|()| Tally::default()));
-            sums.iter_mut().zip(&arms).for_each(|(sum, arm)| sum.add_tally(arm));
+            for (sum, arm) in sums.iter_mut().zip(&arms) {
+                sum.add_tally(arm);
+            }
         }
     }
     let rest = cells.extract_if(.., |_, arms| is_small(arms)).next().map(|(_, arms)| arms);

@@ -74,7 +74,9 @@ impl MeanEstimate {
 
     /// Adds the values of another estimate.
     pub fn add_all(&mut self, other: &Self) {
-        self.0.iter_mut().zip(other.0).for_each(|(own, more)| *own += more);
+        for (own, more) in self.0.iter_mut().zip(other.0) {
+            *own += more;
+        }
     }
 
     /// Returns the mean, or `None` without values.
@@ -158,8 +160,9 @@ mod tests {
                 let groups = [(0, 0.3), (1, 0.3), (2, 0.3 * bias)].map(|(group, share)| {
                     let draws = CounterRng::new(3 * seed + group);
                     let mut all = MeanEstimate::default();
-                    (0..200)
-                        .for_each(|user| all.add_value(f64::from(draws.bernoulli(user, share))));
+                    for user in 0..200 {
+                        all.add_value(f64::from(draws.bernoulli(user, share)));
+                    }
                     (group, all, 200)
                 });
                 find_widest_gap(groups.into_iter()).unwrap().ratio_max < 0.8

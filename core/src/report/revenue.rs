@@ -47,7 +47,9 @@ impl RevenueTally {
 
     /// Adds the revenue of another cell.
     pub fn add_tally(&mut self, other: &Self) {
-        (0..).zip(&other.amounts).for_each(|(bucket, amount)| self.add_amount(bucket, *amount));
+        for (bucket, amount) in (0..).zip(&other.amounts) {
+            self.add_amount(bucket, *amount);
+        }
         self.purchases += other.purchases;
     }
 }

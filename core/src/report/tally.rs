@@ -50,7 +50,9 @@ impl PeopleSketch {
 
     /// Adds the people of another sketch.
     pub fn add_people(&mut self, other: &Self) {
-        self.0.iter_mut().zip(other.0).for_each(|(own, word)| *own |= word);
+        for (own, word) in self.0.iter_mut().zip(other.0) {
+            *own |= word;
+        }
     }
 
     /// Returns a number that is never above that of the people.
@@ -86,7 +88,9 @@ impl Tally {
             self.add_counts(bucket, counts);
         }
         self.people.add_people(&other.people);
-        other.revenue.iter().for_each(|(currency, revenue)| self.add_revenue(currency, revenue));
+        for (currency, revenue) in &other.revenue {
+            self.add_revenue(currency, revenue);
+        }
     }
 
     /// Adds revenue in one currency.

@@ -111,7 +111,9 @@ pub(super) async fn restore_domains(plan: &ClusterPlan, folder: &Path) -> Result
         let lines = restored.map_err(|error| {
             DevError::Config(format!("--restore: domain {}: {error}", node.domain))
         })?;
-        lines.iter().filter(|line| line.contains(" up to ")).for_each(|line| eprintln!("{line}"));
+        for line in lines.iter().filter(|line| line.contains(" up to ")) {
+            eprintln!("{line}");
+        }
     }
     Ok(())
 }

@@ -45,7 +45,9 @@ pub(super) fn print_banner(
     }
     if let Some(source) = summary.describe_source() {
         print_line(&format!("\ndata: {source}"));
-        summary.made_up.iter().for_each(|text| print_line(&format!("  {text}")));
+        for text in &summary.made_up {
+            print_line(&format!("  {text}"));
+        }
     }
     for (index, example) in summary.examples.iter().enumerate() {
         print_example(plan, tokens, example, index < CURL_EXAMPLES_MAX)?;

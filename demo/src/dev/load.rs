@@ -70,7 +70,9 @@ pub(super) fn read_dataset(
         eprintln!("the cluster keeps {}; --fresh starts over", held.list_names());
         return Ok(None);
     }
-    dataset.read_notes.iter().for_each(|note| eprintln!("{note}"));
+    for note in &dataset.read_notes {
+        eprintln!("{note}");
+    }
     let Dataset { name, items, users, events, .. } = &dataset;
     eprintln!("{name}: {} items, {} users, {} events", items.len(), users.len(), events.len());
     if users.len() > args.people {

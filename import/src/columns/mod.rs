@@ -158,7 +158,9 @@ impl ColumnMap {
 
     /// Makes a column the only one of a role, and takes its other role away.
     pub(crate) fn reassign_column(&mut self, column: usize, role: ColumnRole) {
-        self.0.values_mut().for_each(|columns| columns.retain(|own| *own != column));
+        for columns in self.0.values_mut() {
+            columns.retain(|own| *own != column);
+        }
         self.0.insert(role, vec![column]);
     }
 

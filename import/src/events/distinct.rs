@@ -34,7 +34,9 @@ mod tests {
     #[test]
     fn a_full_counter_estimates() {
         let mut counter = DistinctCounter::<4000>::default();
-        (0..100_000).for_each(|number| counter.add_text(&(number / 2).to_string()));
+        for number in 0..100_000 {
+            counter.add_text(&(number / 2).to_string());
+        }
         assert!(counter.hashes.len() <= 4000);
         assert!((46_000..54_000).contains(&counter.estimate_count()));
     }

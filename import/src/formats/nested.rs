@@ -193,7 +193,11 @@ fn walk_value<'a>(
     };
     match value {
         NestedValue::Text(_) => {}
-        NestedValue::List(list) => list.iter().for_each(|part| walk_field("", part)),
+        NestedValue::List(list) => {
+            for part in list {
+                walk_field("", part);
+            }
+        }
         NestedValue::Object(fields) => match fields.as_slice() {
             // Google Analytics writes `{"key": "item_id", "value": {"string_value": "a"}}`, and Metarank
             // the same with `name`.
@@ -202,9 +206,11 @@ fn walk_value<'a>(
             {
                 walk_field(name, field)
             }
-            _ => fields.iter().for_each(|(name, field)| {
-                walk_field(if is_type_tag(name) { "" } else { name }, field)
-            }),
+            _ => {
+                for (name, field) in fields {
+                    walk_field(if is_type_tag(name) { "" } else { name }, field);
+                }
+            }
         },
     }
 }

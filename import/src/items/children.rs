@@ -25,7 +25,9 @@ impl ChildIndex {
     pub(super) fn add_list(&mut self, parent: &str, list: &str) {
         for entry in list.split([LIST_SEPARATOR, '|']) {
             let Some((_, sku)) = split_settings(entry).find(|(name, _)| *name == "sku") else {
-                entry.split([',', ';']).for_each(|child| self.add_child(parent, child, Vec::new()));
+                for child in entry.split([',', ';']) {
+                    self.add_child(parent, child, Vec::new());
+                }
                 continue;
             };
             let options = split_settings(entry).filter(|(name, _)| !has_word(OTHER_SETTINGS, name));

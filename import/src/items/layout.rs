@@ -165,12 +165,16 @@ fn survey_rows(
         if let Ok(cells) = cells
             && let Ok(id) = ids.parse_id(columns.read_value(cells, Item))
         {
-            columns.read_cells(cells, Children).for_each(|list| children.add_list(id, list));
+            for list in columns.read_cells(cells, Children) {
+                children.add_list(id, list);
+            }
             let texts = [PublishedAt, ExpiresAt].map(|role| columns.read_value(cells, role));
             let times = texts.into_iter().flatten().filter_map(parse_time);
             // The order of day and month matters to a sale only if it decides whether the sale holds.
             let sale = list_sale_times(columns, cells).filter(|time| time.depends_on_order(now));
-            times.chain(sale).for_each(|time| dates.add_time(line, time));
+            for time in times.chain(sale) {
+                dates.add_time(line, time);
+            }
         }
         ControlFlow::Continue(())
     })?;

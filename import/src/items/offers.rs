@@ -120,9 +120,9 @@ impl ItemLayout {
         }
         // A variant without a SKU can't be in the catalog. The others then stand for the whole product.
         if !has_all_skus {
-            item.skus.values_mut().for_each(|sku| {
-                *sku = SkuRow { available: is_in_stock, attributes: BTreeMap::new() }
-            });
+            for sku in item.skus.values_mut() {
+                *sku = SkuRow { available: is_in_stock, attributes: BTreeMap::new() };
+            }
         }
         settle_own_sku(item, group, groups);
         self.apply_stock(item, is_in_stock, remarks);

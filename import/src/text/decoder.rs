@@ -138,7 +138,9 @@ impl TextReader {
             _ => {
                 self.is_legacy = true;
                 let lines = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
-                lines.for_each(|line| self.append_legacy_line(line));
+                for line in lines {
+                    self.append_legacy_line(line);
+                }
             }
         }
         Ok(amount > 0)

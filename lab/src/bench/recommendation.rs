@@ -231,10 +231,14 @@ fn row_to_item_id(row: RowId) -> ItemId {
 fn pool_vectors(vectors: &SyntheticVectors, taken: &BTreeSet<RowId>) -> Vec<f32> {
     let mut sum = vec![0.0_f32; vectors.space().dimensions];
     for (_, vector) in (0..).zip(vectors.rows()).filter(|(row, _)| taken.contains(row)) {
-        sum.iter_mut().zip(vector).for_each(|(sum, value)| *sum += value);
+        for (sum, value) in sum.iter_mut().zip(vector) {
+            *sum += value;
+        }
     }
     let length = sum.iter().map(|value| value * value).sum::<f32>().sqrt();
-    sum.iter_mut().for_each(|value| *value /= length.max(f32::MIN_POSITIVE));
+    for value in &mut sum {
+        *value /= length.max(f32::MIN_POSITIVE);
+    }
     sum
 }
 

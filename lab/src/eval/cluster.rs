@@ -188,7 +188,9 @@ impl SlateSource for ClusterVariant<'_> {
         let slates = stream::iter(slates).buffered(CONCURRENT_USERS_MAX).try_collect();
         let slates: Vec<(String, Vec<u32>)> = self.cluster.runtime.block_on(slates)?;
         let mut counts = self.slates_by_variant.lock();
-        slates.iter().for_each(|(of, _)| *counts.entry(of.clone()).or_default() += 1);
+        for (of, _) in &slates {
+            *counts.entry(of.clone()).or_default() += 1;
+        }
         Ok(slates.into_iter().map(|(_, items)| items).collect())
     }
 

@@ -14,7 +14,9 @@ use crate::eval::report::metrics::{ndcg, recall};
 
 fn write(directory: &Path, name: &str, rows: impl Iterator<Item = (u32, u32)>) {
     let mut text = "user\titem\n".to_owned();
-    rows.for_each(|(user, item)| writeln!(text, "{user}\t{item}").unwrap());
+    for (user, item) in rows {
+        writeln!(text, "{user}\t{item}").unwrap();
+    }
     let mut file = GzEncoder::new(Vec::new(), Compression::fast());
     std::io::Write::write_all(&mut file, text.as_bytes()).unwrap();
     std::fs::write(directory.join(name), file.finish().unwrap()).unwrap();

@@ -65,10 +65,9 @@ impl TrainTestSplit {
         let countries: Vec<Option<&str>> =
             self.users.iter().map(|user_split| user_split.country.as_deref()).collect();
         let homes = domain_assignment::assign_users(&countries, self.domain_count);
-        self.users
-            .iter_mut()
-            .zip(homes)
-            .for_each(|(user_split, home)| user_split.home_domain = home);
+        for (user_split, home) in self.users.iter_mut().zip(homes) {
+            user_split.home_domain = home;
+        }
         self
     }
 

@@ -45,7 +45,9 @@ impl PairMatrix {
                 }
             }
         }
-        rows.iter_mut().for_each(|row| row.sort_unstable_by_key(|partner| partner.item));
+        for row in &mut rows {
+            row.sort_unstable_by_key(|partner| partner.item);
+        }
         // Counts of earlier releases have no weights of single items.
         let weigh_item = |(row, own): (&Vec<Neighbor>, &f32)| {
             let heaviest = row.iter().map(|partner| partner.weight).reduce(f32::max);
@@ -72,7 +74,9 @@ impl PairMatrix {
         for (item, row) in (0..).zip(&self.rows) {
             let mut list = row.clone();
             keep_heaviest(&mut list, PAIR_LIST_LENGTH_MAX);
-            list.iter_mut().for_each(|it| it.weight /= self.weight_of(item) + self.mean_weight);
+            for it in &mut list {
+                it.weight /= self.weight_of(item) + self.mean_weight;
+            }
             lists.push_list(&list);
         }
         lists

@@ -61,6 +61,8 @@ pub(super) fn count_users(
             *count += 1;
         }
     }
-    counts.iter_mut().filter(|count| **count < users_min).for_each(|count| *count = 0);
+    for count in counts.iter_mut().filter(|count| **count < users_min) {
+        *count = 0;
+    }
     counts
 }

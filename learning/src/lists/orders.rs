@@ -97,8 +97,12 @@ impl OrderCounts {
         let mut sums = PartnerSums::<PairSum>::new(count);
         let mut supported = SupportedPairs::default();
         for (item, (linked, counted)) in (0..).zip(linked_by_item.iter().zip(&counted_by_item)) {
-            counted.iter().for_each(|pair| sums.set_counted(pair));
-            linked.iter().for_each(|order| sums.add_linked(item, order));
+            for pair in counted {
+                sums.set_counted(pair);
+            }
+            for order in linked {
+                sums.add_linked(item, order);
+            }
             supported
                 .pairs
                 .extend(sums.take_pairs(item).filter(|pair| pair.users >= floor.pair_min));
@@ -127,7 +131,9 @@ fn list_linked_orders(
     is_supported: impl Fn(u32) -> bool,
 ) -> Vec<LinkedOrder> {
     let mut customers = customers.to_vec();
-    customers.iter_mut().for_each(|own| own.retain(|line| is_supported(line.item)));
+    for own in &mut customers {
+        own.retain(|line| is_supported(line.item));
+    }
     let now = find_newest_time(&customers);
     let mut orders = Vec::new();
     for (customer, purchases) in customers.iter().enumerate() {

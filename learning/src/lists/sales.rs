@@ -88,10 +88,9 @@ impl DomainSales {
                 own.recent = pair.weight.min(pair.orders as f32);
             }
         }
-        items
-            .iter_mut()
-            .filter(|own| own.buyers < floor.item_min)
-            .for_each(|own| *own = ItemSales::default());
+        for own in items.iter_mut().filter(|own| own.buyers < floor.item_min) {
+            *own = ItemSales::default();
+        }
         if items.iter().all(|own| own.buyers == 0) {
             return Self::default();
         }

@@ -84,10 +84,13 @@ pub(super) fn build_lists(
         }
         let lists = sums.take_lists(item, pair_min).into_iter().zip(&mut all);
         for ((mut list, all), (by, by_item)) in lists.zip(options.iter().zip(&by_item)) {
-            list.iter_mut()
-                .for_each(|to| to.weight *= by_item.get(to.item as usize).unwrap_or(&0.0));
+            for to in &mut list {
+                to.weight *= by_item.get(to.item as usize).unwrap_or(&0.0);
+            }
             keep_heaviest(&mut list, by.length_max);
-            list.iter_mut().for_each(|to| to.weight = to.weight.powf(by.power));
+            for to in &mut list {
+                to.weight = to.weight.powf(by.power);
+            }
             normalize_list(&mut list);
             all.push_list(&list);
         }
@@ -142,7 +145,9 @@ fn add_history(
 /// Scales a list to length 1, so that a popular item of a session does not drown the others.
 fn normalize_list(list: &mut [Neighbor]) {
     let length = list.iter().map(|to| to.weight * to.weight).sum::<f32>().sqrt();
-    list.iter_mut().for_each(|to| to.weight /= length);
+    for to in list.iter_mut() {
+        to.weight /= length;
+    }
 }
 
 fn remove_shared_part(next: &ItemNeighbors, adjacent: &ItemNeighbors) -> ItemNeighbors {
@@ -166,7 +171,9 @@ fn remove_shared_part(next: &ItemNeighbors, adjacent: &ItemNeighbors) -> ItemNei
                 }
             }
         }
-        list.iter_mut().for_each(|to| to.weight -= shared.get(to.item as usize).unwrap_or(&0.0));
+        for to in &mut list {
+            to.weight -= shared.get(to.item as usize).unwrap_or(&0.0);
+        }
         list.retain(|to| to.weight > 0.0);
         keep_heaviest(&mut list, usize::MAX);
         normalize_list(&mut list);

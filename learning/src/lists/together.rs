@@ -66,14 +66,20 @@ pub fn build_neighbors<const N: usize>(
     for (item, its_users) in (0..).zip(&users_by_item) {
         for &user in its_users {
             let weights = weights.get(user as usize).copied().unwrap_or([0.0; N]);
-            users.row(user as usize).iter().for_each(|other| sums.add_user(*other, weights));
+            for other in users.row(user as usize) {
+                sums.add_user(*other, weights);
+            }
         }
         let lists = sums.take_lists(item, floor.pair_min).into_iter().zip(&mut all);
         for ((mut list, all), (by, norms)) in lists.zip(options.iter().zip(&norms)) {
             let norm = |item: u32| norms.get(item as usize).copied().unwrap_or(1.0);
-            list.iter_mut().for_each(|to| to.weight /= norm(item) * norm(to.item) + by.shrink);
+            for to in &mut list {
+                to.weight /= norm(item) * norm(to.item) + by.shrink;
+            }
             keep_heaviest(&mut list, by.length_max);
-            list.iter_mut().for_each(|to| to.weight = to.weight.powf(by.power));
+            for to in &mut list {
+                to.weight = to.weight.powf(by.power);
+            }
             all.push_list(&list);
         }
     }

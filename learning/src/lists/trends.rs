@@ -68,7 +68,9 @@ impl ItemTrends {
         let item_count = trends.iter().map(|trend| trend.item as usize + 1).max();
         let mut places = vec![u32::MAX; item_count.unwrap_or_default()];
         for (place, trend) in (0..).zip(&trends) {
-            places.get_mut(trend.item as usize).into_iter().for_each(|own| *own = place);
+            if let Some(own) = places.get_mut(trend.item as usize) {
+                *own = place;
+            }
         }
         let new = trends.iter().filter(|trend| trend.novelty > 0.0);
         let mut new_items: Vec<_> = new.map(|trend| (trend.item, trend.novelty)).collect();

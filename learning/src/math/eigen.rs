@@ -38,9 +38,13 @@ pub(crate) fn find_singular_vectors(tall: &Matrix) -> (Matrix, Vec<f32>) {
 fn decompose_gram(mut gram: DMatrix<f64>) -> Option<SymmetricEigen<f64, Dyn>> {
     let shift = Some(gram.iter().copied().fold(0.0, f64::max)).filter(|most| *most > 0.0)?;
     let size = gram.nrows();
-    gram.iter_mut().step_by(size + 1).for_each(|diagonal| *diagonal += shift);
+    for diagonal in gram.iter_mut().step_by(size + 1) {
+        *diagonal += shift;
+    }
     let mut eigen = SymmetricEigen::try_new(gram, f64::EPSILON, size * STEPS_PER_VALUE_MAX)?;
-    eigen.eigenvalues.iter_mut().for_each(|value| *value -= shift);
+    for value in eigen.eigenvalues.iter_mut() {
+        *value -= shift;
+    }
     let is_finite = eigen.eigenvalues.iter().chain(&eigen.eigenvectors).all(|v| v.is_finite());
     is_finite.then_some(eigen)
 }

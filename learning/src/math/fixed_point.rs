@@ -63,10 +63,9 @@ impl FixedPointMatrix {
     /// [`LearningError::ShapeMismatch`] if the other matrix has another shape. Then nothing is added.
     pub fn add(&mut self, other: &Self) -> Result<(), LearningError> {
         other.expect_shape(self.shape())?;
-        self.raw_values
-            .iter_mut()
-            .zip(&other.raw_values)
-            .for_each(|(sum, &step)| *sum = sum.wrapping_add(step));
+        for (sum, &step) in self.raw_values.iter_mut().zip(&other.raw_values) {
+            *sum = sum.wrapping_add(step);
+        }
         Ok(())
     }
 

@@ -52,7 +52,9 @@ impl PackedLhs {
             for strip in strips.steps.chunks_exact(rows) {
                 let mut four = [[0.0_f32; TILE_COLUMNS]; TILE_ROWS];
                 let found = strip.iter().skip(first);
-                four.iter_mut().zip(found).for_each(|(row, found)| *row = *found);
+                for (row, found) in four.iter_mut().zip(found) {
+                    *row = *found;
+                }
                 let [a, b, c, d] = four;
                 let columns = a.into_iter().zip(b).zip(c.into_iter().zip(d));
                 steps.extend(columns.map(|((a, b), (c, d))| [a, b, c, d]));
@@ -142,7 +144,9 @@ fn pack_columns<const W: usize>(values: &[f32], lines: usize) -> Vec<[f32; W]> {
     for start in (0..lines).step_by(W) {
         steps.extend(values.chunks_exact(lines).map(|step| {
             let mut packed = [0.0; W];
-            packed.iter_mut().zip(step.iter().skip(start)).for_each(|(p, &v)| *p = v);
+            for (p, &v) in packed.iter_mut().zip(step.iter().skip(start)) {
+                *p = v;
+            }
             packed
         }));
     }
@@ -168,5 +172,7 @@ fn add_tile(
 
 #[inline(always)]
 fn add_scaled_row(sums: &mut [f32; TILE_COLUMNS], factor: f32, values: &[f32; TILE_COLUMNS]) {
-    sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += factor * value);
+    for (sum, value) in sums.iter_mut().zip(values) {
+        *sum += factor * value;
+    }
 }

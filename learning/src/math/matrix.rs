@@ -95,14 +95,18 @@ impl Matrix {
     /// Copies a range of columns, which must lie inside the matrix.
     pub(crate) fn copy_columns(&self, range: std::ops::Range<usize>) -> Self {
         let mut values = Vec::with_capacity(self.rows.saturating_mul(range.len()));
-        self.rows().for_each(|row| values.extend(row.get(range.clone()).unwrap_or_default()));
+        for row in self.rows() {
+            values.extend(row.get(range.clone()).unwrap_or_default());
+        }
         Self { rows: self.rows, columns: range.len(), values }
     }
 
     /// Multiplies each row by its factor.
     pub(crate) fn scale_rows(mut self, factors: &[f32]) -> Self {
         for (row, factor) in self.rows_mut().zip(factors) {
-            row.iter_mut().for_each(|value| *value *= factor);
+            for value in row.iter_mut() {
+                *value *= factor;
+            }
         }
         self
     }
@@ -111,14 +115,18 @@ impl Matrix {
     pub(crate) fn scale_columns(mut self, factors: &[f32]) -> Self {
         for row in self.rows_mut() {
             let factors = factors.iter().copied().chain(std::iter::repeat(0.0));
-            row.iter_mut().zip(factors).for_each(|(value, factor)| *value *= factor);
+            for (value, factor) in row.iter_mut().zip(factors) {
+                *value *= factor;
+            }
         }
         self
     }
 
     /// Adds another matrix of the same shape.
     pub(crate) fn add(&mut self, other: &Self) {
-        self.values.iter_mut().zip(&other.values).for_each(|(sum, value)| *sum += value);
+        for (sum, value) in self.values.iter_mut().zip(&other.values) {
+            *sum += value;
+        }
     }
 
     pub(crate) fn expect_shape(&self, expected: (usize, usize)) -> Result<(), LearningError> {
@@ -131,7 +139,9 @@ impl Matrix {
 
     /// Multiplies every value by `factor`.
     pub(crate) fn scale_by(mut self, factor: f32) -> Self {
-        self.values.iter_mut().for_each(|v| *v *= factor);
+        for v in &mut self.values {
+            *v *= factor;
+        }
         self
     }
 

@@ -52,7 +52,9 @@ impl Matrix {
             let left = PackedLhs::from_transposed(block, columns);
             let right = PackedRhs::from_row_major(block, columns);
             let part = dispatch(ProductKernel(&left, &right)).to_matrix(columns, columns);
-            gram.iter_mut().zip(part.values()).for_each(|(sum, value)| *sum += f64::from(*value));
+            for (sum, value) in gram.iter_mut().zip(part.values()) {
+                *sum += f64::from(*value);
+            }
         }
         gram
     }
@@ -65,7 +67,9 @@ impl PackedRhs {
             matrix.rows_mut().map(|row| row.chunks_mut(super::matmul::TILE_COLUMNS)).collect();
         for strip in self.column_strips() {
             for (place, values) in places.iter_mut().filter_map(Iterator::next).zip(strip) {
-                place.iter_mut().zip(values).for_each(|(place, value)| *place = *value);
+                for (place, value) in place.iter_mut().zip(values) {
+                    *place = *value;
+                }
             }
         }
         matrix

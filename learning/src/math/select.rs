@@ -54,9 +54,9 @@ impl BestItems {
     /// Keeps the `most` best items.
     pub(crate) fn new(scores: impl Iterator<Item = (u32, f32)>, most: usize) -> Self {
         let mut keys = Vec::with_capacity(scores.size_hint().1.unwrap_or_default());
-        scores.for_each(|(item, score)| {
-            keys.push((u64::from(!score.to_bits()) << 32) | u64::from(item))
-        });
+        for (item, score) in scores {
+            keys.push((u64::from(!score.to_bits()) << 32) | u64::from(item));
+        }
         let has_all_items = keys.len() <= most;
         if !has_all_items {
             keys = keys.select_nth_unstable(most).0.to_vec();

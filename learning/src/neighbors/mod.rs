@@ -170,7 +170,9 @@ impl<const N: usize> PairSums<N> {
             self.touched.push(other);
         }
         *users += 1;
-        sums.iter_mut().zip(weights).for_each(|(sum, weight)| *sum += weight);
+        for (sum, weight) in sums.iter_mut().zip(weights) {
+            *sum += weight;
+        }
     }
 
     /// Returns the pairs of `item` with at least `users_min` users, and starts afresh.

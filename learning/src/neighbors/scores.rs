@@ -50,7 +50,9 @@ impl NeighborScores {
         self.slots = vec![0; if is_small { self.item_count } else { wanted }];
         for (place, entry) in (1..).zip(&self.entries) {
             let slot = self.find_slot(entry.item);
-            self.slots.get_mut(slot).into_iter().for_each(|slot| *slot = place);
+            if let Some(slot) = self.slots.get_mut(slot) {
+                *slot = place;
+            }
         }
     }
 
@@ -205,7 +207,9 @@ mod tests {
     fn the_size_of_the_catalog_changes_no_sum_and_a_large_one_takes_no_more_room() {
         let [small, growing, large] = [4000, 60_000, 10_000_000].map(|item_count| {
             let mut scores = NeighborScores::new(item_count);
-            (0..9000).for_each(|by| scores.add_share(by * 7 % 4000, (by % 11) as f32, by));
+            for by in 0..9000 {
+                scores.add_share(by * 7 % 4000, (by % 11) as f32, by);
+            }
             scores
         });
         let read = |scores: &NeighborScores| {

@@ -76,7 +76,9 @@ pub struct GroupComparison {
 pub fn compare_by_group(users: &[UserComparison], users_min: usize) -> Vec<GroupComparison> {
     let mut groups: BTreeMap<&str, Vec<&UserComparison>> = BTreeMap::new();
     for user in users {
-        user.groups.iter().for_each(|group| groups.entry(group).or_default().push(user));
+        for group in &user.groups {
+            groups.entry(group).or_default().push(user);
+        }
     }
     groups.retain(|_, members| members.len() + users_min <= users.len());
     let all = compare_group("all", &users.iter().collect::<Vec<_>>(), ERRORS_FOR_ALL);

@@ -23,6 +23,8 @@ impl TasteGroups<'_> {
 
 fn find_most_frequent<'a>(names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    names.for_each(|name| *counts.entry(name).or_default() += 1);
+    for name in names {
+        *counts.entry(name).or_default() += 1;
+    }
     counts.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name)
 }

@@ -91,7 +91,9 @@ impl<'a> CatalogScorer<'a> {
         let mut scores = vec![0.0; is_hidden.len()];
         if let Some((scorer, products)) = vectors {
             let factor = self.weights.embedding * scorer.score_factor();
-            scores.iter_mut().zip(products).for_each(|(s, product)| *s = factor * product.max(0.0));
+            for (s, product) in scores.iter_mut().zip(products) {
+                *s = factor * product.max(0.0);
+            }
             let listed = lists.iter().flat_map(|(together, texts)| {
                 [&together.top_items(RESCORED_ITEMS_MAX, shown), texts.top_items()].concat()
             });
@@ -116,7 +118,9 @@ impl<'a> CatalogScorer<'a> {
             }
         }
         let hidden = scores.iter_mut().zip(&is_hidden).filter(|(_, hidden)| **hidden);
-        hidden.for_each(|(score, _)| *score = f32::NEG_INFINITY);
+        for (score, _) in hidden {
+            *score = f32::NEG_INFINITY;
+        }
         scores
     }
 }

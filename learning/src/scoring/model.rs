@@ -175,7 +175,9 @@ impl EmbeddingModel {
     #[must_use]
     pub fn into_bf16(mut self) -> Self {
         for block in [&mut self.targets, &mut self.history] {
-            block.values_mut().iter_mut().for_each(|v| *v = bf16_to_f32(f32_to_bf16(*v)));
+            for v in block.values_mut().iter_mut() {
+                *v = bf16_to_f32(f32_to_bf16(*v));
+            }
         }
         self
     }
@@ -188,7 +190,9 @@ impl EmbeddingModel {
     pub(crate) fn without_items(mut self, is_excluded: impl Fn(u32) -> bool) -> Self {
         for block in [&mut self.targets, &mut self.history] {
             let forgotten = (0..).zip(block.rows_mut()).filter(|(item, _)| is_excluded(*item));
-            forgotten.for_each(|(_, row)| row.fill(0.0));
+            for (_, row) in forgotten {
+                row.fill(0.0);
+            }
         }
         self
     }

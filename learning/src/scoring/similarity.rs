@@ -75,7 +75,9 @@ impl<'a> SimilarityScorer<'a> {
             }
             SpectralScale::UnitLength => 1.0,
         };
-        second.iter_mut().for_each(|value| *value *= spectral / unit);
+        for value in second.iter_mut() {
+            *value *= spectral / unit;
+        }
         lengths[1] *= unit;
         let recent_items = RecentItems::from_history(model, taken);
         let pooled = Cow::Owned(PooledHistory { spectral, query_vector, lengths, recent_items });
@@ -171,7 +173,9 @@ pub(crate) fn mean_spectral_target(
         add_scaled(&mut mean, target.unwrap_or_default(), weight);
         total += weight.abs();
     }
-    mean.iter_mut().for_each(|value| *value /= total);
+    for value in &mut mean {
+        *value /= total;
+    }
     mean
 }
 

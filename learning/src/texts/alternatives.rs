@@ -90,7 +90,9 @@ impl TextIndex {
                 break;
             }
             let rarity = titles.rarity(items.len());
-            items.iter().for_each(|item| sums.add_share(*item, rarity, seed));
+            for item in items {
+                sums.add_share(*item, rarity, seed);
+            }
         }
         let scaled = sums.scores().map(|(item, sum)| (item, sum * titles.scale_of(item)));
         select_shown(scaled, wanted, shown).into_iter().map(|(item, _)| item).collect()

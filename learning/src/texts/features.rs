@@ -87,9 +87,15 @@ impl ItemFeatures {
         let list_texts = |name| item.find_attribute(name).into_iter().flat_map(|own| own.texts());
         let mut features = Vec::new();
         let mut add = |kind, text: &str| features.push(TextFeature::new(kind, text));
-        item.creator.iter().for_each(|name| add(Kind::Creator, &name.to_lowercase()));
-        item.category.iter().for_each(|name| add(Kind::Category, name));
-        list_texts(TYPE).for_each(|name| add(Kind::Type, &name.to_lowercase()));
+        if let Some(name) = &item.creator {
+            add(Kind::Creator, &name.to_lowercase());
+        }
+        for name in &item.category {
+            add(Kind::Category, name);
+        }
+        for name in list_texts(TYPE) {
+            add(Kind::Type, &name.to_lowercase());
+        }
         if let Some(day) = item.published.and_then(UnixMillis::utc_date) {
             add(Kind::Year, &day.year().to_string());
         }
@@ -97,11 +103,15 @@ impl ItemFeatures {
             add(if is_long(word) { Kind::TitleWord } else { Kind::ShortTitleWord }, word);
         }
         let head = find_head_word(&item.title);
-        head.iter().for_each(|word| add(Kind::HeadWord, &fold_word(word)));
+        if let Some(word) = &head {
+            add(Kind::HeadWord, &fold_word(word));
+        }
         for label in
             item.category.iter().chain(&item.creator).map(Into::into).chain(list_texts(TYPE))
         {
-            list_terms(&fold_text(&label)).for_each(|word| add(Kind::LabelWord, word));
+            for word in list_terms(&fold_text(&label)) {
+                add(Kind::LabelWord, word);
+            }
         }
         let tags = list_texts(TAGS).collect::<Vec<_>>().join(" ");
         let mut seen = HashSet::new();

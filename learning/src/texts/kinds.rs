@@ -83,7 +83,9 @@ impl TextIndex {
 
 fn scale_to_sum(mut shares: Vec<(TextFeature, f32)>, sum: f32) -> Vec<(TextFeature, f32)> {
     let total: f32 = shares.iter().map(|(_, share)| share).sum();
-    shares.iter_mut().for_each(|(_, share)| *share *= sum / total);
+    for (_, share) in &mut shares {
+        *share *= sum / total;
+    }
     shares
 }
 

@@ -59,7 +59,9 @@ impl TextIndex {
         mut self,
         items: impl IntoIterator<Item = Option<&'a ItemMetadata>>,
     ) -> Self {
-        items.into_iter().for_each(|item| self.set_item(self.items.len() as u32, item));
+        for item in items {
+            self.set_item(self.items.len() as u32, item);
+        }
         self
     }
 
@@ -80,7 +82,9 @@ impl TextIndex {
     fn set_features(&mut self, item: u32, new: ItemFeatures) {
         self.items.resize_with(self.items.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.items.len(), 0.0);
-        self.scales.get_mut(item as usize).into_iter().for_each(|scale| *scale = new.scale);
+        if let Some(scale) = self.scales.get_mut(item as usize) {
+            *scale = new.scale;
+        }
         self.masks.set_item(item, &new.features);
         let Some(old) = self.items.get_mut(item as usize) else { return };
         for feature in old.features.iter().filter(|feature| !new.has(**feature)) {

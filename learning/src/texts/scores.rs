@@ -85,7 +85,9 @@ impl TextIndex {
         let mut scores = TextScores { index: self, sums, unit: 1.0, best: Vec::new() };
         scores.best = scores.find_best(wanted, shown);
         scores.unit = scores.best.first().map_or(f32::INFINITY, |(_, best)| best.max(unit_min));
-        scores.best.iter_mut().for_each(|(_, score)| *score /= scores.unit);
+        for (_, score) in &mut scores.best {
+            *score /= scores.unit;
+        }
         scores
     }
 
@@ -229,10 +231,11 @@ impl TextScores<'_> {
             CommonLookup::Places(places) => {
                 let features =
                     self.index.items.get(item as usize).map_or(&[][..], |own| &own.features);
-                features
-                    .iter()
-                    .filter_map(|feature| places.find_share(common, *feature))
-                    .for_each(visit);
+                for feature in
+                    features.iter().filter_map(|feature| places.find_share(common, *feature))
+                {
+                    visit(feature);
+                }
             }
         }
     }
@@ -251,7 +254,9 @@ impl TextScores<'_> {
             found.sort_unstable_by_key(|(item, _)| *item);
             found.dedup_by_key(|(item, _)| *item);
         }
-        found.iter_mut().for_each(|(item, score)| *score = self.similarity(*item));
+        for (item, score) in &mut found {
+            *score = self.similarity(*item);
+        }
         found.retain(|(_, score)| *score > 0.0);
         select_best(found, wanted)
     }

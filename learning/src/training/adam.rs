@@ -61,7 +61,9 @@ impl AdamOptimizer {
         let (targets, history) = model.vectors_mut();
         let by_target = self.project_gradients(by_direction.to_scaled_matrix(part), targets);
         for (row, length) in targets.rows_mut().zip(&self.lengths) {
-            row.iter_mut().for_each(|v| *v *= length);
+            for v in row.iter_mut() {
+                *v *= length;
+            }
         }
         self.targets.apply_gradients(targets, &by_target, rate);
         for (row, length) in targets.rows_mut().zip(&mut self.lengths) {
@@ -77,7 +79,9 @@ impl AdamOptimizer {
         for ((gradient, direction), length) in rows.zip(&self.lengths) {
             let along = dot(gradient, direction);
             add_scaled(gradient, direction, -along);
-            gradient.iter_mut().for_each(|g| *g /= length);
+            for g in gradient.iter_mut() {
+                *g /= length;
+            }
         }
         gradients
     }

@@ -170,7 +170,9 @@ impl<'a> GroupGradientKernel<'a> {
         self.weigh_negatives(examples, &mut weights);
         let mut scale = vec![0.0_f32; examples.len()];
         for strip in weights.column_strips() {
-            scale.iter_mut().zip(strip).for_each(|(sum, row)| *sum += row.iter().sum::<f32>());
+            for (sum, row) in scale.iter_mut().zip(strip) {
+                *sum += row.iter().sum::<f32>();
+            }
         }
         let mut targets = Vec::with_capacity(examples.len());
         let mut loss = 0.0;
@@ -200,8 +202,12 @@ impl<'a> GroupGradientKernel<'a> {
             cosines.column_strips_mut().zip(self.negative_items.chunks(TILE_COLUMNS))
         {
             for row in strip {
-                row.iter_mut().for_each(|cosine| *cosine = self.softmax_weight(*cosine) * each);
-                row.iter_mut().skip(drawn.len()).for_each(|weight| *weight = 0.0);
+                for cosine in row.iter_mut() {
+                    *cosine = self.softmax_weight(*cosine) * each;
+                }
+                for weight in row.iter_mut().skip(drawn.len()) {
+                    *weight = 0.0;
+                }
             }
         }
         for (at, example) in examples.iter().enumerate() {
@@ -220,7 +226,9 @@ impl<'a> GroupGradientKernel<'a> {
         let dimensions = self.model.dimensions();
         let mut scaled = pooled.directions.clone();
         for (row, &scale) in scaled.chunks_exact_mut(dimensions).zip(&softmax.scale) {
-            row.iter_mut().for_each(|v| *v *= scale);
+            for v in row.iter_mut() {
+                *v *= scale;
+            }
         }
         // The weights have whole panels of rows. Rows behind the last example must count nothing.
         let rows = softmax.scale.len().next_multiple_of(TILE_ROWS);
@@ -230,7 +238,9 @@ impl<'a> GroupGradientKernel<'a> {
         for (items, strip) in self.negative_items.chunks(TILE_COLUMNS).zip(sums.column_strips()) {
             for (lane, &item) in items.iter().enumerate() {
                 let column = strip.iter().filter_map(|step| step.get(lane));
-                row.iter_mut().zip(column).for_each(|(r, &v)| *r = v);
+                for (r, &v) in row.iter_mut().zip(column) {
+                    *r = v;
+                }
                 self.update.add_target(item, &row, 1.0);
             }
         }
@@ -261,7 +271,9 @@ impl<'a> GroupGradientKernel<'a> {
             let unweighted = l2_norm(&gradient) / self.people.user_weight(example.user_index);
             let factor = self.clipping_factor(unweighted, kept.len(), norm);
             self.update.add_target(example.target, direction, target);
-            kept.iter().for_each(|&item| self.update.add_history(item, &gradient, factor));
+            for &item in kept {
+                self.update.add_history(item, &gradient, factor);
+            }
         }
     }
 

@@ -180,10 +180,14 @@ impl SimdKernel for UserContributionKernel<'_> {
             for &item in self.taken {
                 add_scaled(sum, half.row(item as usize).unwrap_or_default(), weight);
             }
-            sum.iter_mut().for_each(|v| *v = v.clamp(-VALUE_MAX, VALUE_MAX));
+            for v in sum.iter_mut() {
+                *v = v.clamp(-VALUE_MAX, VALUE_MAX);
+            }
         }
         let [first, mut second] = pooled;
-        second.last_mut().into_iter().for_each(|count| *count = self.user_weight);
+        if let Some(count) = second.last_mut() {
+            *count = self.user_weight;
+        }
         for &item in self.taken {
             self.update.add_target(item, &first, 1.0);
             self.update.add_history(item, &second, 1.0);

@@ -193,7 +193,9 @@ mod tests {
     fn total(people: usize, greatest: &[(usize, f32)]) -> DomainUpdate {
         let mut update = DomainUpdate::zeros(1, WeightGrid::POINT_COUNT);
         let mut metrics = vec![0.1; WeightGrid::POINT_COUNT];
-        greatest.iter().for_each(|(at, value)| metrics[*at] = *value);
+        for (at, value) in greatest {
+            metrics[*at] = *value;
+        }
         for _ in 0..people {
             update.add_target(0, &metrics, 1.0);
             update.add_history(0, &metrics, 1.0);

@@ -46,7 +46,9 @@ impl DomainBalancing {
         members: impl Iterator<Item = Option<&'a str>>,
     ) -> BTreeMap<&'a str, f64> {
         let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
-        members.flatten().for_each(|group| *sizes.entry(group).or_default() += 1);
+        for group in members.flatten() {
+            *sizes.entry(group).or_default() += 1;
+        }
         sizes.retain(|_, size| *size >= GROUP_USERS_MIN as u64);
         let total = sizes.values().sum();
         sizes

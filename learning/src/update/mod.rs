@@ -139,7 +139,9 @@ impl DomainUpdate {
             return;
         }
         let people = self.counts.integer_part(USERS_COLUMN).unwrap_or_default();
-        self.matrices_mut().into_iter().for_each(|block| block.scale_by(weight));
+        for block in self.matrices_mut() {
+            block.scale_by(weight);
+        }
         self.counts.clear_value(USERS_COLUMN);
         self.counts.add_integer(USERS_COLUMN, usize::try_from(people).unwrap_or(usize::MAX));
     }
@@ -147,7 +149,9 @@ impl DomainUpdate {
     /// Adds Gaussian noise of this deviation to every value. `normal` draws from the standard normal distribution.
     /// The loss is removed, since training does not need it.
     pub fn add_noise(&mut self, deviation: f64, normal: &mut dyn FnMut() -> f64) {
-        self.matrices_mut().into_iter().for_each(|block| block.add_noise(deviation, normal));
+        for block in self.matrices_mut() {
+            block.add_noise(deviation, normal);
+        }
         self.counts.clear_value(LOSS_COLUMN);
     }
 

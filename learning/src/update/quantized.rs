@@ -201,10 +201,14 @@ impl QuantizedUpdate {
             return Err(LearningError::ShapeMismatch { found: other.shape, expected: self.shape });
         }
         for (sums, words) in self.words.iter_mut().zip(&other.words) {
-            sums.iter_mut().zip(words).for_each(|(sum, word)| *sum = sum.wrapping_add(*word));
+            for (sum, word) in sums.iter_mut().zip(words) {
+                *sum = sum.wrapping_add(*word);
+            }
         }
         let numbers = self.counts_and_checksums.iter_mut().zip(other.counts_and_checksums);
-        numbers.for_each(|(sum, number)| *sum = sum.wrapping_add(number));
+        for (sum, number) in numbers {
+            *sum = sum.wrapping_add(number);
+        }
         Ok(())
     }
 
@@ -250,7 +254,9 @@ impl DomainUpdate {
         let numbers =
             counts.raw_values().iter().map(|count| count.cast_unsigned()).chain(checksums);
         let mut all = [0; COUNTS_AND_CHECKSUMS];
-        all.iter_mut().zip(numbers).for_each(|(place, number)| *place = number);
+        for (place, number) in all.iter_mut().zip(numbers) {
+            *place = number;
+        }
         QuantizedUpdate {
             shape: self.shape(),
             quantization_steps,

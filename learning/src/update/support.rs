@@ -30,10 +30,9 @@ impl ItemSupport {
     pub fn to_update(&self) -> Result<DomainUpdate, LearningError> {
         let zeros = || FixedPointMatrix::zeros(self.0.len(), 1);
         let mut counts = zeros();
-        self.0
-            .iter()
-            .enumerate()
-            .for_each(|(item, users)| counts.add_integer(item, *users as usize));
+        for (item, users) in self.0.iter().enumerate() {
+            counts.add_integer(item, *users as usize);
+        }
         DomainUpdate::new(counts, zeros(), FixedPointMatrix::zeros(1, 3))
     }
 
@@ -61,7 +60,9 @@ mod tests {
     fn three_users_here_and_two_there_reach_the_floor() {
         let count = |users: &[&[u32]]| {
             let mut matrix = InteractionMatrix::new(3);
-            users.iter().for_each(|taken| matrix.push(taken, 9).unwrap());
+            for taken in users {
+                matrix.push(taken, 9).unwrap();
+            }
             let update = ItemSupport::from_domains(&[matrix]).to_update().unwrap();
             update.quantize(ItemSupport::QUANTIZATION_STEPS)
         };

@@ -74,7 +74,9 @@ impl Ledger {
         let staff = self.staff.get_mut(domain)?;
         staff.keys.get_mut(key)?.is_revoked = true;
         let drafts = self.drafts.values_mut().filter(|draft| draft.domain == *domain);
-        drafts.for_each(|draft| draft.drop_revoked_approvals(staff));
+        for draft in drafts {
+            draft.drop_revoked_approvals(staff);
+        }
         Some(())
     }
 

@@ -203,11 +203,9 @@ fn the_entries_alone_give_the_same_state() {
     let id = cluster.draft_pack(&germany(4, "all")).unwrap();
     cluster.schedule(&id);
     let mut restarted = Ledger::default();
-    cluster
-        .ledger
-        .entries
-        .iter()
-        .for_each(|chained| restarted.record(chained.entry.clone()).unwrap());
+    for chained in &cluster.ledger.entries {
+        restarted.record(chained.entry.clone()).unwrap();
+    }
     let [before, after] =
         [&cluster.ledger, &restarted].map(|l| (l.head(), l.report_status(&eu(), cluster.now)));
     assert_eq!(before, after);

@@ -88,7 +88,9 @@ impl TestCluster {
 
     fn join(&mut self, domain: &str, files: &[&str]) {
         self.state(domain, signer_of(domain).joining_content()).unwrap();
-        files.iter().for_each(|file| self.supply(domain, file).unwrap());
+        for file in files {
+            self.supply(domain, file).unwrap();
+        }
     }
 
     fn appoint_staff(&mut self) {

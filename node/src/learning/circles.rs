@@ -137,8 +137,9 @@ impl CircleView {
     /// A domain's models without the forbidden ones.
     pub(crate) fn lawful_models(&self, domain: &DomainId) -> Models {
         let mut models = self.control.learning_of(domain).models.clone().unwrap_or_default();
-        self.list_forbidden_models(domain)
-            .for_each(|model| remove_model(&mut models, &model.sha256));
+        for model in self.list_forbidden_models(domain) {
+            remove_model(&mut models, &model.sha256);
+        }
         models
     }
 

@@ -86,7 +86,9 @@ fn words(share: &QuantizedUpdate) -> Vec<u32> {
 fn unevenness(share: &QuantizedUpdate) -> f64 {
     let mut counts = [0_u32; 256];
     let bytes: Vec<u8> = words(share).iter().flat_map(|word| word.to_le_bytes()).collect();
-    bytes.iter().for_each(|&byte| counts[usize::from(byte)] += 1);
+    for &byte in &bytes {
+        counts[usize::from(byte)] += 1;
+    }
     let even = bytes.len() as f64 / 256.0;
     counts.iter().map(|&count| (f64::from(count) - even).powi(2) / even).sum()
 }
@@ -134,7 +136,9 @@ fn no_part_of_the_shares_shows_the_rest() {
     let pairs = difference.words_mut().into_iter().zip(first.words()).zip(again.words());
     for ((out, a), b) in pairs {
         let places = out.iter_mut().zip(a).zip(b);
-        places.for_each(|((out, a), b)| *out = a.wrapping_sub(*b));
+        for ((out, a), b) in places {
+            *out = a.wrapping_sub(*b);
+        }
     }
     assert!(unevenness(&difference) < 440.0, "{}", unevenness(&difference));
     let mut two = first;

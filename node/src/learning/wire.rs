@@ -85,7 +85,9 @@ fn blocks_to_chunks<'a, T: Copy + 'a, const BYTES: usize>(
     parts.map(move |values| {
         let mut part = vec![0; values.len().saturating_mul(BYTES)];
         let (places, _) = part.as_chunks_mut::<BYTES>();
-        places.iter_mut().zip(values).for_each(|(place, value)| *place = bytes(*value));
+        for (place, value) in places.iter_mut().zip(values) {
+            *place = bytes(*value);
+        }
         part.into()
     })
 }

@@ -90,7 +90,9 @@ grpc_service!(
             let user = self.users.locate_confirmed_user(&caller).await?;
             let mut export = self.export_user_data(&caller, &user, &request).await?;
             // Only home vouches for a consent.
-            export.consent.iter_mut().for_each(|consent| consent.receipt = None);
+            if let Some(consent) = &mut export.consent {
+                consent.receipt = None;
+            }
             Ok(Response::new(export))
         }
 

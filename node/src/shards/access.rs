@@ -290,10 +290,9 @@ impl GroupAccess {
                 .holders
                 .fetch(request, if is_scan { SCAN_TIMEOUT } else { READ_TIMEOUT })
                 .await?;
-            ranges
-                .iter_mut()
-                .zip(&answer.ranges)
-                .for_each(|(wanted, got)| wanted.from.clone_from(&got.to));
+            for (wanted, got) in ranges.iter_mut().zip(&answer.ranges) {
+                wanted.from.clone_from(&got.to);
+            }
             ranges.retain(|range| range.from < range.to);
             reader.add_fetched(answer);
         }

@@ -142,7 +142,9 @@ impl HolderClient {
             calls.extend(holders.next().map(&ask));
             match timeout(silence_timeout, calls.next()).await {
                 Ok(Some(Some((turn, answer)))) => {
-                    listed.iter().take(turn).for_each(|slow| self.note_failure(slow.node.clone()));
+                    for slow in listed.iter().take(turn) {
+                        self.note_failure(slow.node.clone());
+                    }
                     return Some(answer);
                 }
                 Ok(None) => return None,

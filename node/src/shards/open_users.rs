@@ -183,7 +183,9 @@ impl UserCache for OpenUsers {
 
     fn forget_all(&self) {
         let mut state = self.state.lock();
-        state.change_counts.iter_mut().for_each(|count| *count += 1);
+        for count in &mut state.change_counts {
+            *count += 1;
+        }
         state.users.clear();
         state.bytes = 0;
     }

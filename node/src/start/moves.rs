@@ -87,7 +87,9 @@ impl GroupMover {
         let watching = escalate_raft_failure(group(), tasks.clone());
         tasks.spawn_cancellable(format!("watch {id}"), async move {
             watching.await;
-            running.iter().for_each(|task| task.abort());
+            for task in &running {
+                task.abort();
+            }
         });
     }
 

@@ -268,7 +268,10 @@ impl NodeRegistrar {
                 refused.extend(stated.err().map(|failure| (file, failure)));
             }
             if refused.len() == tried {
-                return refused.iter().for_each(|(file, failure)| warn_of_pack(file, failure));
+                for (file, failure) in &refused {
+                    warn_of_pack(file, failure);
+                }
+                return;
             }
             files = refused.into_iter().map(|(file, _)| file).collect();
         }

@@ -147,10 +147,14 @@ fn watch_markers(net: Arc<NetMetrics>, request: Request) -> Request {
     if !net.received_markers.is_watching() {
         return request;
     }
-    request.headers().values().for_each(|value| net.received_markers.observe(value.as_bytes()));
+    for value in request.headers().values() {
+        net.received_markers.observe(value.as_bytes());
+    }
     request.map(|body| {
         Body::new(body.map_frame(move |frame| {
-            frame.data_ref().into_iter().for_each(|data| net.received_markers.observe(data));
+            if let Some(data) = frame.data_ref() {
+                net.received_markers.observe(data);
+            }
             frame
         }))
     })

@@ -133,7 +133,9 @@ impl NodeCore {
             hello_builder: Arc::clone(&running.hello_builder),
             tasks: tasks.clone(),
         };
-        running.groups.iter().for_each(|group| mover.start_tasks(&group));
+        for group in running.groups.iter() {
+            mover.start_tasks(&group);
+        }
         tasks.spawn_cancellable("moves", mover.run());
     }
 

@@ -45,7 +45,9 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
     };
     until("three nodes vote", || world.alive().filter(is_voter).count() == 3).await;
     let mut voters: Vec<_> = world.alive().filter(is_voter).map(replica_at).collect();
-    voters.iter().for_each(|group| group.raft().runtime_config().elect(false));
+    for group in &voters {
+        group.raft().runtime_config().elect(false);
+    }
     voters.sort_by_key(|group| !group.is_leader());
     let leader = &*voters[0];
     let follower = &*voters[1];

@@ -217,7 +217,9 @@ async fn orders_without_a_customer_count_once_and_as_no_person() {
     let world = TestCluster::with_one_node().await;
     put_items(&world, 0..2).await;
     let mut file: Vec<_> = (0..6).flat_map(|customer| build_order(&world, customer, 1)).collect();
-    file.iter_mut().for_each(|row| row.person.clear());
+    for row in &mut file {
+        row.person.clear();
+    }
     assert_eq!(import(&world, &file).await, [0, 12, 0], "no consent links them");
     pass_days(&world, 1).await;
     assert_eq!(import(&world, &file).await, [0, 0, 12]);

@@ -197,7 +197,9 @@ async fn one_node_builds_and_the_others_fetch() {
 
     // The node also builds the index if no peer has the file.
     world.kill(node).await;
-    others.iter().for_each(|other| forget(&world, other));
+    for other in &others {
+        forget(&world, other);
+    }
     world.revive(node).await;
     until_merged(&world, node, &known).await;
     assert_eq!(did(&world, node), [1, 0, 0, 1]);

@@ -119,7 +119,9 @@ impl StateMachine for UsersMachine {
             (Some(cache), StateChange::Batch(rows)) => {
                 let find_user = |key| Some(UsersRowKind::from_key(key)?.read_user_part(key)?.0);
                 let users = rows.iter().filter_map(|(key, _)| find_user(key));
-                users.for_each(|user| cache.forget_user(&user));
+                for user in users {
+                    cache.forget_user(&user);
+                }
             }
             (Some(cache), StateChange::FullReload(_)) => cache.forget_all(),
             (None, _) => {}

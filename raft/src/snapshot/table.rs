@@ -66,9 +66,9 @@ impl SnapshotTable {
             let full_at = end + BLOCK_BYTES;
             while let Some(KeyValue { key, value }) = rows.next_if(|_| end < full_at).transpose()? {
                 found.replace_row(&key, None, Some(&value));
-                [&encode_length(&key)[..], &encode_length(&value), &key, &value]
-                    .into_iter()
-                    .for_each(|part| checksum.update(part));
+                for part in [&encode_length(&key)[..], &encode_length(&value), &key, &value] {
+                    checksum.update(part);
+                }
                 end += ROW_HEADER_BYTES + (key.len() + value.len()) as u64;
             }
             index.first_keys.push(first.key);

@@ -122,7 +122,9 @@ impl StateDatabase {
     ) -> Result<(), StoreError> {
         assert_foreground();
         let mut batch = sled::Batch::default();
-        rows.for_each(|(key, value)| batch.insert(key, value));
+        for (key, value) in rows {
+            batch.insert(key, value);
+        }
         self.0.apply_batch(batch).map_err(convert_sled_error("write"))
     }
 }

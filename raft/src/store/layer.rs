@@ -104,7 +104,9 @@ impl ChangeLayer {
         let mut rows = Vec::with_capacity(writes.len() + 2);
         for LayerWrite { key, before, after } in writes {
             let value = encode_value(after.as_ref());
-            before.iter().for_each(|before| hash.remove(key, &encode_value(before.as_ref())));
+            if let Some(before) = before {
+                hash.remove(key, &encode_value(before.as_ref()));
+            }
             hash.add(key, &value);
             rows.push((&key[..], value));
         }

@@ -174,7 +174,9 @@ impl SharedLog {
             self.record_failure(error);
         }
         let outcome = written.as_ref().map(|_| ()).map_err(LogError::to_poisoned);
-        writes.into_iter().filter_map(|write| write.done).for_each(|done| done(outcome.clone()));
+        for done in writes.into_iter().filter_map(|write| write.done) {
+            done(outcome.clone());
+        }
         if let Ok(removed) = written {
             self.clean_if_due(&mut writer, removed);
         }

@@ -112,7 +112,9 @@ impl SegmentWriter {
         let written = self.active.file.write_at(&buffer, self.length);
         written.map_err(LogError::io("write", &self.active.path))?;
         self.length += usize_to_u64(buffer.len());
-        records.iter().for_each(|record| track_hard_state(&mut self.hard_states, record));
+        for record in records {
+            track_hard_state(&mut self.hard_states, record);
+        }
         Ok(locations)
     }
 

@@ -162,7 +162,9 @@ fn what_a_queued_truncation_voids_is_kept_until_it_is_written() {
         let log = WriteAheadLog::open(Arc::new(disk.clone()), Path::new(DIR), ID, options).unwrap();
         let append = |group, from, to| {
             let entries = |index| vec![entry(1, index, 100)];
-            (from..=to).for_each(|i| heard(|done| log.append(group, entries(i), done)).unwrap());
+            for i in from..=to {
+                heard(|done| log.append(group, entries(i), done)).unwrap();
+            }
         };
         append(&slow, 1, 3);
         append(&fast, 1, 30);

@@ -184,7 +184,9 @@ async fn a_stop_answers_what_is_under_way() {
 #[tokio::test]
 async fn an_impatient_client_marks_no_node_down() {
     let rig = rig("eu", "EU-DE").await;
-    rig.nodes.values().for_each(|node| node.set(Script::Slow(Duration::from_millis(50))));
+    for node in rig.nodes.values() {
+        node.set(Script::Slow(Duration::from_millis(50)));
+    }
     for _ in 0..20 {
         rig.send("POST", "/v1/recommendations", &[("x-request-timeout-ms", "4")], "").await;
         let view = rig.router.state.cluster_view.current();

@@ -73,7 +73,9 @@ async fn a_leader_in_trouble_is_asked_last_and_a_far_one_gets_only_writes() {
         })
     };
     let set_latency = |at: usize, ms| {
-        (0..100).for_each(|_| _ = view.nodes[at].health.record_answer(Duration::from_millis(ms)));
+        for _ in 0..100 {
+            let _ = view.nodes[at].health.record_answer(Duration::from_millis(ms));
+        }
     };
     let leader = &view.nodes[1].health;
     set_latency(0, 1);

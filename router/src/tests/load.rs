@@ -43,7 +43,9 @@ async fn a_node_that_is_awake_is_called_before_a_faster_one() {
     let nodes: Vec<_> = view.nodes.iter().filter(|node| *node.domain() == target.domain).collect();
     tokio::time::pause();
     for (node, latency_ms) in nodes.iter().zip([2, 1, 1]) {
-        (0..100).for_each(|_| _ = node.health.record_answer(Duration::from_millis(latency_ms)));
+        for _ in 0..100 {
+            let _ = node.health.record_answer(Duration::from_millis(latency_ms));
+        }
     }
     drop(nodes[0].health.track_request());
     for _ in 0..20 {

@@ -12,13 +12,19 @@ const EVENTS: (&str, &str) = ("POST", "/v1/events");
 #[tokio::test]
 async fn an_old_node_is_asked_in_its_own_form_also_after_a_failure() {
     let rig = rig("eu", "EU-DE").await;
-    rig.domain("eu").for_each(|node| node.make_old());
+    for node in rig.domain("eu") {
+        node.make_old();
+    }
     for _ in 0..10 {
         let missing = Failure::new(ErrorKind::NotFound, "no such item");
-        rig.domain("eu").for_each(|node| node.set(Script::Fail(missing.clone())));
+        for node in rig.domain("eu") {
+            node.set(Script::Fail(missing.clone()));
+        }
         let (status, _, _) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
         assert_eq!(status, 404);
-        rig.domain("eu").for_each(|node| node.set(Script::Answer));
+        for node in rig.domain("eu") {
+            node.set(Script::Answer);
+        }
         let (status, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
         assert_eq!((status, &found["served_by"]["domain"]), (200, &json!("eu")), "{found}");
     }
@@ -46,7 +52,9 @@ async fn a_node_that_lacks_a_method_is_passed_over_and_counts_as_up() {
         assert_eq!(status, 200, "{found}");
     }
     assert!(rig.admin("/metrics").await.1.contains("bailiwick_router_nodes_up 4"));
-    rig.domain("eu").for_each(|node| node.set(Script::LackMethods));
+    for node in rig.domain("eu") {
+        node.set(Script::LackMethods);
+    }
     let (status, _, found) = rig.send_as("EU-DE", "events", EVENTS, EVENT).await;
     assert_eq!((status, &found["error"]["kind"]), (503, &json!("unavailable")), "{found}");
     rig.end().await;
@@ -56,7 +64,9 @@ async fn a_node_that_lacks_a_method_is_passed_over_and_counts_as_up() {
 #[tokio::test]
 async fn a_restriction_goes_only_to_nodes_that_know_it() {
     let rig = rig("eu", "EU-DE").await;
-    rig.nodes.iter().filter(|(name, _)| *name != "eu-2").for_each(|(_, node)| node.make_old());
+    for (_, node) in rig.nodes.iter().filter(|(name, _)| *name != "eu-2") {
+        node.make_old();
+    }
     let token = rig.token_of("EU-DE", "recommend events guardian cluster:admin", Some("kim"));
     let bearer = format!("Bearer {token}");
     let from = json!({ "from": "ab".repeat(32) }).to_string();
@@ -78,7 +88,9 @@ async fn a_restriction_goes_only_to_nodes_that_know_it() {
 #[tokio::test]
 async fn no_old_node_gets_a_purpose_or_a_sensitive_item() {
     let rig = rig("eu", "EU-DE").await;
-    rig.nodes.values().for_each(|node| node.make_old());
+    for node in rig.nodes.values() {
+        node.make_old();
+    }
     for (call, body, expected) in [
         (RECOMMEND, r#"{"purpose": "feed"}"#, 200),
         (RECOMMEND, r#"{"purpose": "advertising"}"#, 503),

@@ -58,7 +58,9 @@ async fn an_event_that_must_stay_is_stored_at_its_location() {
 #[tokio::test]
 async fn a_silent_home_costs_half_the_deadline_until_it_is_known_and_nothing_after() {
     let rig = rig("us", "US-NY").await;
-    rig.domain("eu").for_each(|node| node.set(Script::Hang));
+    for node in rig.domain("eu") {
+        node.set(Script::Hang);
+    }
     let bearer = format!("Bearer {}", rig.token("EU-DE", "recommend"));
     let headers = [("authorization", bearer.as_str()), ("x-request-timeout-ms", "3000")];
     let began = Instant::now();
@@ -90,7 +92,9 @@ async fn a_silent_home_costs_half_the_deadline_until_it_is_known_and_nothing_aft
     assert!(headers.contains_key("retry-after"));
     assert!(rig.seen("record_events").is_empty());
 
-    rig.domain("eu").for_each(|node| node.set(Script::Answer));
+    for node in rig.domain("eu") {
+        node.set(Script::Answer);
+    }
     rig.until_up("eu", true).await;
     let (_, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
     assert_eq!(found["served_by"]["domain"], "eu");
@@ -132,7 +136,9 @@ async fn a_write_is_never_sent_twice_while_its_outcome_is_unknown() {
 #[tokio::test]
 async fn without_a_lease_everything_is_strict_and_only_the_events_of_residents_pass() {
     let rig = rig("us", "US-NY").await;
-    rig.nodes.values().for_each(|node| node.set(Script::NoLease));
+    for node in rig.nodes.values() {
+        node.set(Script::NoLease);
+    }
     rig.until(|rig| rig.router.state.list_warnings().concat().contains("lease")).await;
     assert_eq!(rig.admin("/readyz").await.0, 200);
     let (status, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
@@ -150,7 +156,9 @@ async fn without_a_lease_everything_is_strict_and_only_the_events_of_residents_p
 #[tokio::test]
 async fn a_node_without_a_lease_does_not_keep_others_from_granting_one() {
     let rig = rig("eu", "EU-DE").await;
-    rig.domain("eu").for_each(|node| node.set(Script::NoLease));
+    for node in rig.domain("eu") {
+        node.set(Script::NoLease);
+    }
     let began = tokio::time::Instant::now();
     crate::upstream::lease::renew_lease(&rig.router.state).await;
     let view = rig.router.state.cluster_view.current();
@@ -195,7 +203,9 @@ async fn a_key_is_called_unknown_only_after_the_domain_has_answered() {
     let rig = rig("eu", "EU-DE").await;
     let headers = [("authorization", "Bearer bwk_eu_new")];
     assert_eq!(rig.send("POST", RECOMMEND.1, &headers, "{}").await.0, 401);
-    rig.domain("eu").for_each(|node| node.set(Script::NoLease));
+    for node in rig.domain("eu") {
+        node.set(Script::NoLease);
+    }
     assert_eq!(rig.send("POST", RECOMMEND.1, &headers, "{}").await.0, 503);
     rig.end().await;
 }

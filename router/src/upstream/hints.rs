@@ -111,7 +111,9 @@ mod tests {
 
     fn store_hints(cache: &HintCache, users: impl IntoIterator<Item = u64>) {
         let hint = HolderHint::from_names(&["eu-1".parse().unwrap()]);
-        users.into_iter().for_each(|user| cache.store_hint(HintKey(user), hint.clone()));
+        for user in users {
+            cache.store_hint(HintKey(user), hint.clone());
+        }
     }
 
     fn list_first_users(cache: &HintCache) -> Vec<u64> {

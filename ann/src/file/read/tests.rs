@@ -30,10 +30,16 @@ fn index(metric: Metric, precision: VectorPrecision) -> LiveIndex {
         attributes.with_keyword("colour", ["red", "green", "blue"][row as usize % 3])
     };
     let put = |row, of| index.upsert_with_attributes(row, &vector(of), &attributes(of)).unwrap();
-    (0..90).for_each(|row| put(row, row));
+    for row in 0..90 {
+        put(row, row);
+    }
     index.merge().unwrap();
-    (0..5).for_each(|row| _ = index.remove(row * 7));
-    (0..5).for_each(|row| put(row * 11, row + 200));
+    for row in 0..5 {
+        let _ = index.remove(row * 7);
+    }
+    for row in 0..5 {
+        put(row * 11, row + 200);
+    }
     index
 }
 
@@ -107,8 +113,12 @@ fn ask(index: &LiveIndex) {
     }
     _ = (0..200).map(|row| index.attributes(row)).collect::<Vec<_>>();
     _ = (0..200).map(|row| index.vector(row)).collect::<Vec<_>>();
-    (0..9).for_each(|row| index.upsert(row * 20, &query).unwrap());
-    (0..9).for_each(|row| _ = index.remove(row * 13));
+    for row in 0..9 {
+        index.upsert(row * 20, &query).unwrap();
+    }
+    for row in 0..9 {
+        let _ = index.remove(row * 13);
+    }
     index.to_bytes(0).unwrap();
 }
 

@@ -68,7 +68,9 @@ impl CodeTable<'_> {
             }
             len += keep.count_ones() as usize;
         }
-        next.for_each(|some| table.prefetch_codes(some, table.lines));
+        for some in next {
+            table.prefetch_codes(some, table.lines);
+        }
         found.len = len;
     }
 

@@ -63,11 +63,15 @@ impl CodeTable<'_> {
         let mut next = batch.next.chunks(4);
         for group in batch.ids.chunks(IDS_PER_GROUP) {
             let mut padded = [0_u32; IDS_PER_GROUP];
-            padded.iter_mut().zip(group).for_each(|(slot, id)| *slot = *id);
+            for (slot, id) in padded.iter_mut().zip(group) {
+                *slot = *id;
+            }
             let mut quarters = [_mm_setzero_si128(); 4];
             let used = group.len().div_ceil(4);
             for (four, sums) in padded.as_chunks::<4>().0.iter().zip(&mut quarters).take(used) {
-                next.next().into_iter().for_each(|some| self.prefetch_codes(some, lines));
+                if let Some(some) = next.next() {
+                    self.prefetch_codes(some, lines);
+                }
                 *sums = sum_lanes(dots(four.map(|id| self.code_ptr(id))));
             }
             let [a, b, c, d] = quarters;
@@ -80,7 +84,9 @@ impl CodeTable<'_> {
                 append_scored(found, keep, scores, &padded);
             }
         }
-        next.for_each(|some| self.prefetch_codes(some, lines));
+        for some in next {
+            self.prefetch_codes(some, lines);
+        }
     }
 }
 

@@ -180,7 +180,9 @@ impl CodeTable<'_> {
     fn prefetch_codes(&self, ids: &[u32], lines: usize) {
         for &id in ids {
             let at = id as usize * lines * LINE;
-            (0..lines).for_each(|line| prefetch_line(self.bytes, at + line * LINE));
+            for line in 0..lines {
+                prefetch_line(self.bytes, at + line * LINE);
+            }
         }
     }
 

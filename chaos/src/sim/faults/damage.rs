@@ -35,7 +35,9 @@ impl FaultInjector {
         let name = self.pick_node(cluster);
         let slow = self.dice.random_range(20..800);
         let set = |cluster: &SimCluster, slow| {
-            cluster.nodes.get(&name).into_iter().for_each(|node| node.set_disk_delay(slow));
+            if let Some(node) = cluster.nodes.get(&name) {
+                node.set_disk_delay(slow);
+            }
         };
         set(cluster, Duration::from_millis(slow));
         self.wait_duration().await;
@@ -46,11 +48,9 @@ impl FaultInjector {
     pub(super) async fn fill_disk(&mut self, cluster: &mut SimCluster) {
         let name = self.pick_node(cluster);
         let set = |cluster: &SimCluster, has_room| {
-            cluster
-                .nodes
-                .get(&name)
-                .into_iter()
-                .for_each(|node| node.set_room_for_snapshots(has_room));
+            if let Some(node) = cluster.nodes.get(&name) {
+                node.set_room_for_snapshots(has_room);
+            }
         };
         set(cluster, false);
         self.wait_duration().await;

@@ -73,7 +73,9 @@ impl FaultInjector {
         cluster.links.heal();
         let mut found: Vec<_> = recovers::check(cluster).await.err().into_iter().collect();
         found.extend(find_lost_days(cluster, domain, home).await?);
-        found.into_iter().for_each(|words| self.observer.record_violation(STANDS_ALONE, words));
+        for words in found {
+            self.observer.record_violation(STANDS_ALONE, words);
+        }
         Ok(())
     }
 }

@@ -27,7 +27,9 @@ pub(super) fn forge_snapshot(
         rows: rows.len() as u64,
         ..AppliedState::default()
     };
-    rows.iter().for_each(|(key, value)| state.hash.add(key, value));
+    for (key, value) in &rows {
+        state.hash.add(key, value);
+    }
     let mut writer = machine.create_snapshot_writer(&state)?;
     rows.into_iter().try_for_each(|(key, value)| writer.push(&KeyValue { key, value }))?;
     Ok(Snapshot { meta: state.snapshot_meta(), snapshot: writer.finish()? })

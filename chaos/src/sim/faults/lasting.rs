@@ -117,18 +117,28 @@ impl FaultInjector {
             LastingFault::SlowLinks => delay_links(name, &others, self.draw_ms(110..400)),
             LastingFault::VerySlowLinks => delay_links(name, &others, self.draw_ms(500..1800)),
             LastingFault::OneWay if self.dice.random() => {
-                others.iter().for_each(|other| links.cut(name, other))
+                for other in &others {
+                    links.cut(name, other);
+                }
             }
-            LastingFault::OneWay => others.iter().for_each(|other| links.cut(other, name)),
+            LastingFault::OneWay => {
+                for other in &others {
+                    links.cut(other, name);
+                }
+            }
             LastingFault::OnePeer => {
                 let peer = others.iter().find(|other| !domestic.contains(other));
-                others.iter().filter(|other| Some(*other) != peer).for_each(cut_both_ways);
+                for other in others.iter().filter(|other| Some(*other) != peer) {
+                    cut_both_ways(other);
+                }
             }
             LastingFault::SlowDisk => victim.set_disk_delay(self.draw_ms(500..5000)),
             LastingFault::Starved => loop {
                 let stall = self.draw_ms(300..1000);
                 victim.set_disk_delay(stall);
-                others.iter().for_each(cut_both_ways);
+                for other in &others {
+                    cut_both_ways(other);
+                }
                 sleep(stall).await;
                 links.heal();
                 sleep(Duration::from_millis(30)).await;
@@ -138,7 +148,9 @@ impl FaultInjector {
                 for round_trip in
                     [Duration::from_millis(450), self.draw_ms(110..300), self.draw_ms(110..300)]
                 {
-                    domestic.iter().for_each(|one| delay_links(one, &domestic, round_trip));
+                    for one in &domestic {
+                        delay_links(one, &domestic, round_trip);
+                    }
                     sleep(Duration::from_millis(1500)).await;
                 }
             },

@@ -34,7 +34,9 @@ impl FaultInjector {
         if self.dice.random() {
             let drift_ms = self.dice.random_range(DRIFT_MS);
             cluster.trace.add_line(format_args!("  {alone} drifts by {drift_ms} ms"));
-            cluster.nodes_in(&alone).for_each(|node| node.set_clock_skew(drift_ms));
+            for node in cluster.nodes_in(&alone) {
+                node.set_clock_skew(drift_ms);
+            }
         }
         if self.dice.random() {
             let number = self.spread_key(cluster, &alone).await?;
@@ -48,7 +50,9 @@ impl FaultInjector {
         cluster.links.heal();
         // The operator sets the clocks only once the nodes have met again.
         self.wait_duration().await;
-        cluster.nodes_in(&alone).for_each(|node| node.set_clock_skew(0));
+        for node in cluster.nodes_in(&alone) {
+            node.set_clock_skew(0);
+        }
         Ok(())
     }
 
@@ -95,7 +99,9 @@ impl FaultInjector {
                 found.extend(faults.into_iter().map(|fault| format!("{home} at {edge}: {fault}")));
             }
         }
-        found.into_iter().for_each(|words| self.observer.record_violation(STANDS_ALONE, words));
+        for words in found {
+            self.observer.record_violation(STANDS_ALONE, words);
+        }
         Ok(())
     }
 }

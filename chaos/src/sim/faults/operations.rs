@@ -125,7 +125,9 @@ impl FaultInjector {
         if nodes().any(|node| node.has_events_waiting()) {
             return Ok(false);
         }
-        nodes().for_each(|node| node.cut_all_io());
+        for node in nodes() {
+            node.cut_all_io();
+        }
         for name in names {
             self.cut_power(cluster, name, DataLoss::Everything).await?;
         }

@@ -74,7 +74,9 @@ impl CpuReport {
     /// The first request is the echo.
     pub(super) fn new(mut requests: Vec<RequestCost>, pgvector: Option<SearchCost>) -> Self {
         let echo_ms = requests.first().map_or(1.0, |echo| echo.cpu_ms);
-        requests.iter_mut().for_each(|cost| cost.times_echo = cost.cpu_ms / echo_ms);
+        for cost in &mut requests {
+            cost.times_echo = cost.cpu_ms / echo_ms;
+        }
         Self { requests, pgvector }
     }
 }

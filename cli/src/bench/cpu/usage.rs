@@ -32,14 +32,16 @@ impl CpuUsage {
         let samples = text.lines().filter_map(|line| {
             line.strip_prefix("bailiwick_list_cpu_seconds_total{stage=\"")?.split_once("\"} ")
         });
-        samples.for_each(|(stage, seconds)| {
-            self.add_stage(stage, seconds.parse().unwrap_or_default())
-        });
+        for (stage, seconds) in samples {
+            self.add_stage(stage, seconds.parse().unwrap_or_default());
+        }
     }
 
     pub(super) fn subtract_usage(mut self, before: &Self) -> Self {
         self.whole -= before.whole;
-        before.stages.iter().for_each(|(stage, seconds)| self.add_stage(stage, -seconds));
+        for (stage, seconds) in &before.stages {
+            self.add_stage(stage, -seconds);
+        }
         self
     }
 }
@@ -112,7 +114,9 @@ mod tests {
                 CpuUsage { whole: parse_process_time(stat).unwrap() * rank, stages: vec![] };
             let text =
                 format!("# HELP\nbailiwick_list_cpu_seconds_total{{stage=\"rank\"}} {rank}\n");
-            [&text, &text].into_iter().for_each(|text| usage.add_metrics(text));
+            for text in [&text, &text] {
+                usage.add_metrics(text);
+            }
             usage
         };
         assert_eq!(

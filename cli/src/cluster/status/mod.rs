@@ -230,9 +230,9 @@ impl OperatorSession {
             print_line(serde_json::json!(survey.status))
         } else {
             // Nodes of other domains have written some of the texts.
-            describe_cluster(&survey, &faults)
-                .iter()
-                .for_each(|line| print_line(reveal_controls(line)))
+            for line in &describe_cluster(&survey, &faults) {
+                print_line(reveal_controls(line));
+            }
         }
         match faults.len() {
             0 => Ok(()),

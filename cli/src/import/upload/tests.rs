@@ -142,7 +142,9 @@ fn a_part_of_many_blocks_returns_from_the_browser_unchanged() {
     };
     let bytes = (0..251_u8).collect::<Vec<_>>().repeat(15_000);
     let mut part = browser.create_part(1, 20);
-    bytes.chunks(1000).for_each(|chunk| part.write_all(chunk).unwrap());
+    for chunk in bytes.chunks(1000) {
+        part.write_all(chunk).unwrap();
+    }
     let mut returned = Vec::new();
     part.into_reader().unwrap().read_to_end(&mut returned).unwrap();
     assert!(returned == bytes);

@@ -36,9 +36,9 @@ pub(super) fn convert_packs(args: &ConvertArgs, report: &mut CommandReport) -> O
             translate_file(&file, neighbors.get_or_insert_with(|| load_neighbors(&path, &file)));
         let Some(text) = report.check_file(&path, translated) else { continue };
         let notes = list_notes(&file);
-        notes.iter().for_each(|note| {
-            report.add_remark(format_args!("warning: {}: {note}", path.display()))
-        });
+        for note in &notes {
+            report.add_remark(format_args!("warning: {}: {note}", path.display()));
+        }
         if let Some(out) = &args.out {
             let target = if out.is_dir() {
                 out.join(path.file_name().unwrap_or_default())

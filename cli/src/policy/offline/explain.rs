@@ -107,7 +107,9 @@ fn print_decision(decision: &Decision, report: &mut CommandReport) {
         report.set_field(name, value);
     }
     let packs: Vec<_> = decision.packs.iter().map(ToString::to_string).collect();
-    packs.iter().for_each(|pack| report.add_line(format_args!("  pack              {pack}")));
+    for pack in &packs {
+        report.add_line(format_args!("  pack              {pack}"));
+    }
     report.set_field("packs", packs);
     report.set_field("duties", decision.duties());
 }
@@ -117,7 +119,9 @@ fn print_steps(steps: &[DecisionStep], report: &mut CommandReport) {
     let mut printed: Vec<&LawSentence> = Vec::new();
     for (number, step) in (1..).zip(steps) {
         report.add_line(format_args!("\n{number} {}", step.title));
-        step.findings.iter().for_each(|finding| report.add_line(format_args!("  {finding}")));
+        for finding in &step.findings {
+            report.add_line(format_args!("  {finding}"));
+        }
         let mut repeated = Vec::new();
         for rule in &step.rules {
             let name = format!("{} line {}", rule.pack, rule.line);
@@ -145,6 +149,8 @@ fn print_limits(decision: &Decision, report: &mut CommandReport) {
         .chain(decision.epsilon_max().map(|epsilon| ("dp_epsilon_max", epsilon.into())))
         .collect();
     report.add_line("\nLimits");
-    limits.iter().for_each(|(name, number)| report.add_line(format_args!("  {name} = {number}")));
+    for (name, number) in &limits {
+        report.add_line(format_args!("  {name} = {number}"));
+    }
     report.set_field("limits", limits);
 }

@@ -83,11 +83,9 @@ impl PackLayout {
                         origin: start..start + 1,
                         ..OutputLine::default()
                     });
-                    entry
-                        .get_ref()
-                        .as_table()
-                        .into_iter()
-                        .for_each(|table| self.add_table(&inner, table));
+                    if let Some(table) = entry.get_ref().as_table() {
+                        self.add_table(&inner, table);
+                    }
                 }
             } else {
                 let known = self.values.len();

@@ -112,7 +112,9 @@ pub fn list_guarantees(packs: &PackSet) -> Vec<PolicyGuarantee> {
             }));
         }
     };
-    LEGAL_GUARANTEES.iter().for_each(&mut add_place);
+    for guarantee in LEGAL_GUARANTEES {
+        add_place(guarantee);
+    }
     let roots = packs.packs().filter(|file| file.parent().is_none());
     for root in roots.map(PackFile::pack).collect::<BTreeSet<_>>() {
         add_place(&PlaceGuarantees::new(

@@ -148,7 +148,7 @@ impl<'t> PackReader<'t> {
         let section = PackSection { path, display_path, table, byte_offset: span.start };
         let allowed = schema::allowed_field_names(self.fields, &section.path);
         if !allowed.contains(&"*") {
-            for (key, _) in section.table.iter() {
+            for (key, _) in section.table {
                 let name: &str = key.get_ref();
                 if !allowed.contains(&name) {
                     let message =
@@ -207,7 +207,7 @@ impl<'t> PackReader<'t> {
             return None;
         };
         let mut found = Vec::new();
-        for element in elements.iter() {
+        for element in elements {
             match read(element.get_ref()) {
                 Ok(read) => found.push(read),
                 Err(message) => {

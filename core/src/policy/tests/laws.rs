@@ -170,7 +170,9 @@ fn check_decision(packs: &PackSet, input: &DecisionInput) {
             || **band < facts.age_band && facts.age_band != AgeBand::Unknown
     });
     stricter.extend(younger.map(|band| RequestFacts { age_band: *band, ..facts }));
-    stricter.iter().for_each(|facts| assert_no_more(&decide_with(&law, facts), &full));
+    for facts in &stricter {
+        assert_no_more(&decide_with(&law, facts), &full);
+    }
 }
 
 #[test]
@@ -178,8 +180,12 @@ fn no_objection_and_no_doubt_adds_a_signal() {
     let defaults = default_packs();
     let places: Vec<_> = defaults.packs().map(|file| file.pack().as_str()).collect();
     for_each_seed(|generator, packs, inputs| {
-        inputs.iter().for_each(|input| check_decision(&packs, input));
-        generator.draw_inputs(&places).iter().for_each(|input| check_decision(&defaults, input));
+        for input in &inputs {
+            check_decision(&packs, input);
+        }
+        for input in &generator.draw_inputs(&places) {
+            check_decision(&defaults, input);
+        }
     });
 }
 
@@ -217,9 +223,9 @@ fn a_tightening_makes_no_answer_laxer() {
             let new = PackSet::compile(old.packs().cloned().chain([file])).unwrap();
             if compare_sets(&old, &new, TODAY) <= StrictnessChange::Tightening {
                 tightenings += 1;
-                inputs
-                    .iter()
-                    .for_each(|input| assert_no_more(&decide(&new, input), &decide(&old, input)));
+                for input in &inputs {
+                    assert_no_more(&decide(&new, input), &decide(&old, input));
+                }
             }
         }
     });

@@ -95,7 +95,9 @@ fn without_objectives(
                 }
             }
             let item = left.remove(best.unwrap().0);
-            catalog.embedding(item.0).into_iter().for_each(|vector| sum.add(vector));
+            if let Some(vector) = catalog.embedding(item.0) {
+                sum.add(vector);
+            }
             quota = quota.after_adding(catalog, item.0);
             chosen.push(item);
         }
@@ -165,7 +167,9 @@ proptest! {
             by_terms(&catalog, &history, &rows)
         ));
         let mut state = super::super::calibration::CalibrationState::new(&target);
-        rows.iter().for_each(|row| state.add_item(&target.item_categories(&catalog, *row)));
+        for row in &rows {
+            state.add_item(&target.item_categories(&catalog, *row));
+        }
         let gain = state.calibration_gain(&target.item_categories(&catalog, next));
         let nothing = by_terms(&catalog, &history, &with(40));
         let place = |at: usize| 1.0 / (2.0 + at as f64).log2();

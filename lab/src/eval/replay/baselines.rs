@@ -74,9 +74,9 @@ impl LiveBaselines {
         let Some(history) = self.histories.get_mut(event.user as usize) else { return };
         for ((earlier, _), steps) in history.iter().rev().zip(1..=RULE_STEPS_MAX) {
             let rules = self.rules.get_mut(*earlier as usize);
-            rules
-                .into_iter()
-                .for_each(|rules| *rules.entry(event.item).or_default() += 1.0 / steps as f32);
+            if let Some(rules) = rules {
+                *rules.entry(event.item).or_default() += 1.0 / steps as f32;
+            }
         }
         if let Some(users) = self.users_by_item.get_mut(event.item as usize) {
             users.push((event.user, history.len()));
@@ -94,11 +94,11 @@ impl LiveBaselines {
     /// Returns the place of `wanted` in the list of each baseline and setting, from 0. No list has a `known` item.
     pub(super) fn find_places(&self, known: &[u32], wanted: u32) -> Vec<usize> {
         let mut is_hidden: Vec<bool> = self.users_by_item.iter().map(Vec::is_empty).collect();
-        known.iter().for_each(|item| {
+        for item in known {
             if let Some(hidden) = is_hidden.get_mut(*item as usize) {
                 *hidden = true;
             }
-        });
+        }
         let place = |scores: &[f32], half_life: usize| {
             let key = |item: usize| {
                 (scores.get(item), self.popularity.get(item).and_then(|sums| sums.get(half_life)))

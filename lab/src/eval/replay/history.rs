@@ -70,7 +70,9 @@ impl ReplayHistory {
         let read = ReadOptions::default();
         let mut options = EventOptions { gives_unowned: true, ..EventOptions::default() };
         let items_file = items_file.map(|file| ItemFile::open(file, &read)).transpose()?;
-        items_file.iter().for_each(|file| file.update_variants(&mut options.variants));
+        if let Some(file) = &items_file {
+            file.update_variants(&mut options.variants);
+        }
         let wants_orders = choice == EventChoice::Purchases;
         let is_catalog_whole = wants_orders && items_file.is_some();
         let mut numbers = HashMap::new();
@@ -122,7 +124,9 @@ impl ReplayHistory {
         })?;
         say(&format!("{} rows gave {} events", file.row_count(), events.len()));
         left_out.add_report(summary.reported);
-        left_out.groups().iter().for_each(|group| say(&format!("left out: {group}")));
+        for group in left_out.groups() {
+            say(&format!("left out: {group}"));
+        }
         let ids: BTreeMap<_, _> = numbers.into_iter().map(|(id, number)| (number, id)).collect();
         let items = ids.values().map(|id| described.remove(id).unwrap_or_default()).collect();
         Ok(Self { items, user_count: users.len(), events, time_scale: 1.0 })

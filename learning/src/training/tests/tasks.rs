@@ -219,7 +219,9 @@ fn the_spectral_part_is_made_of_eigenvectors() {
         for (at, column) in answer.iter_mut().enumerate() {
             let of = |&item: &u32| scale(item) * f64::from(leading.row(item as usize).unwrap()[at]);
             let pooled: f64 = taken.iter().map(of).sum();
-            taken.iter().for_each(|&item| column[item as usize] += weight * scale(item) * pooled);
+            for &item in taken {
+                column[item as usize] += weight * scale(item) * pooled;
+            }
         }
     }
     // Three tastes give three eigenvalues far above the rest. A few rounds find them well.
@@ -256,7 +258,9 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
     let before = kept(&training);
     let valid = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
     let mut greater = valid.clone();
-    (0..ITEMS as u32).for_each(|item| greater.add_target(item, &[9000.0; 32], 1.0));
+    for item in 0..ITEMS as u32 {
+        greater.add_target(item, &[9000.0; 32], 1.0);
+    }
     assert!(matches!(training.apply_update(&greater), Err(LearningError::BoundExceeded { .. })));
     assert!(matches!(
         training.apply_update(&DomainUpdate::zeros(ITEMS, 16)),

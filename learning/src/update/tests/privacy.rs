@@ -27,7 +27,9 @@ fn taken(person: u32) -> Vec<u32> {
 
 fn people(count: u32) -> InteractionMatrix {
     let mut people = InteractionMatrix::new(ITEMS);
-    (0..count).for_each(|person| people.push_with_tag(person.into(), &taken(person), 100).unwrap());
+    for person in 0..count {
+        people.push_with_tag(person.into(), &taken(person), 100).unwrap();
+    }
     people
 }
 

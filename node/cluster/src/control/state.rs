@@ -232,7 +232,9 @@ impl ControlState {
             next.applied_index = applied;
             // Rows of the control group are never deleted, only replaced.
             let rows = changed.iter().filter_map(|(key, value)| decode_row(key, value.as_ref()?));
-            rows.for_each(|row| next.apply_row(row));
+            for row in rows {
+                next.apply_row(row);
+            }
             if !Arc::ptr_eq(&next.shared_ledger, ledger) {
                 next.adopt_ledger(Arc::clone(ledger));
             }

@@ -195,7 +195,9 @@ mod tests {
 
     fn measure(samples_ms: &[u32], peers_ms: &[Option<u32>]) -> RoundTrips {
         let mut trips = RoundTrips::default();
-        samples_ms.iter().for_each(|ms| trips.add_sample(*ms, peers_ms));
+        for ms in samples_ms {
+            trips.add_sample(*ms, peers_ms);
+        }
         trips
     }
 

@@ -22,7 +22,9 @@ impl<T: NumberedItems> RowBinding<T> {
         let number_by_row = vec![None; rows.len()];
         let mut binding = Self { value: Arc::clone(&value), row_by_number, number_by_row };
         for (number, item) in (0..).zip(value.numbering().item_ids()) {
-            rows.get(item).into_iter().for_each(|row| binding.bind(number, *row));
+            if let Some(row) = rows.get(item) {
+                binding.bind(number, *row);
+            }
         }
         binding
     }

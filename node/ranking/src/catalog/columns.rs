@@ -119,7 +119,9 @@ impl Column {
         if !condition.any.is_empty() {
             *rows &= self.find_any(condition, &condition.any);
         }
-        condition.all.chunks(1).for_each(|text| *rows &= self.find_any(condition, text));
+        for text in condition.all.chunks(1) {
+            *rows &= self.find_any(condition, text);
+        }
         *rows -= self.find_any(condition, &condition.not);
         if let Some(range) = condition.range
             && !rows.is_empty()

@@ -87,9 +87,9 @@ impl CatalogState {
     pub(super) fn apply_row(&mut self, key: &[u8], value: Option<&Bytes>) {
         match (CatalogKey::from_bytes(key), value) {
             (Some(CatalogKey::Space), Some(value)) => {
-                SpaceRow::decode(value.clone())
-                    .into_iter()
-                    .for_each(|row| self.open_vector_space(row));
+                if let Ok(row) = SpaceRow::decode(value.clone()) {
+                    self.open_vector_space(row);
+                }
             }
             (Some(CatalogKey::Generation), Some(value)) => {
                 self.published_generation =
@@ -206,8 +206,12 @@ impl CatalogState {
         if old.zip(new).is_some_and(|(old, new)| has_same_lookups(old, new)) {
             return;
         }
-        old.into_iter().for_each(|old| self.unindex_item(at, old));
-        new.into_iter().for_each(|new| self.index_item(at, new));
+        if let Some(old) = old {
+            self.unindex_item(at, old);
+        }
+        if let Some(new) = new {
+            self.index_item(at, new);
+        }
         let mask = AttributeMask::new(&self.private_attributes, AttributeAccess::Public);
         self.texts.set_item(at, new.map(|item| mask.mask_texts(item)).as_deref());
     }
@@ -227,7 +231,9 @@ impl CatalogState {
 
     fn forget_vector(&mut self, at: RowId, old: Option<CatalogEntry>) {
         self.idle_vectors.remove(&at);
-        old.and_then(|old| old.vector).iter().for_each(|vector| self.vector_sum.add(vector, -1.0));
+        if let Some(vector) = &old.and_then(|old| old.vector) {
+            self.vector_sum.add(vector, -1.0);
+        }
     }
 
     fn put_vector(&mut self, at: RowId, vector: &[f32]) -> Option<Box<[f32]>> {
@@ -262,8 +268,12 @@ impl CatalogState {
             RowId::try_from(self.entries.len() - 1).unwrap_or(RowId::MAX)
         });
         self.row_by_item.insert(item.clone(), row);
-        self.model.iter_mut().for_each(|model| model.add_row(item, row));
-        self.lists.iter_mut().for_each(|lists| lists.add_row(item, row));
+        if let Some(model) = &mut self.model {
+            model.add_row(item, row);
+        }
+        if let Some(lists) = &mut self.lists {
+            lists.add_row(item, row);
+        }
         row
     }
 
@@ -316,9 +326,15 @@ impl CatalogState {
         self.update_lookups(at, Some(&old.metadata), None);
         self.update_skus(at, &old.skus, &[]);
         self.forget_vector(at, Some(old));
-        self.item_index.iter().for_each(|index| _ = index.remove(at));
-        self.model.iter_mut().for_each(|model| model.remove_row(at));
-        self.lists.iter_mut().for_each(|lists| lists.remove_row(at));
+        if let Some(index) = &self.item_index {
+            let _ = index.remove(at);
+        }
+        if let Some(model) = &mut self.model {
+            model.remove_row(at);
+        }
+        if let Some(lists) = &mut self.lists {
+            lists.remove_row(at);
+        }
         self.free_rows.push(at);
     }
 }
@@ -336,7 +352,9 @@ fn has_same_lookups(old: &ItemMetadata, new: &ItemMetadata) -> bool {
 
 fn hash_vector(vector: &[f32]) -> u64 {
     let mut hasher = DefaultHasher::new();
-    vector.iter().for_each(|value| hasher.write_u32(value.to_bits()));
+    for value in vector {
+        hasher.write_u32(value.to_bits());
+    }
     hasher.finish()
 }
 
@@ -380,7 +398,9 @@ mod tests {
         );
         let index = state.item_index.unwrap();
         let last = RowId::try_from(most + 5).unwrap();
-        (0..last).for_each(|row| index.upsert(row, &[1.0, 0.5]).unwrap());
+        for row in 0..last {
+            index.upsert(row, &[1.0, 0.5]).unwrap();
+        }
         assert_eq!(index.len(), most + 5);
     }
 }

@@ -102,7 +102,9 @@ fn store_item(
     view.put(&CatalogKey::Item(&item.item).to_bytes(), item.encode_to_vec())
         .map_err(|refusal| refusal.to_string())?;
     if has_new_skus {
-        old_skus.iter().for_each(|own| view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes()));
+        for own in old_skus {
+            view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes());
+        }
         let owner = SkuOwnerRow { format: FORMAT, item: item.item.clone() }.encode_to_vec();
         for own in &item.skus {
             view.put(&CatalogKey::SkuOwner(&own.sku).to_bytes(), owner.clone())
@@ -247,18 +249,24 @@ fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
     for name in values.attributes.keys().chain(values.typed_attributes.keys()) {
         item.attributes.remove(name);
         item.typed_attributes.remove(name);
-        item.skus.iter_mut().for_each(|sku| _ = sku.attributes.remove(name));
+        for sku in &mut item.skus {
+            let _ = sku.attributes.remove(name);
+        }
     }
     item.attributes.append(&mut values.attributes);
     item.typed_attributes.append(&mut values.typed_attributes);
-    values.skus.into_iter().for_each(|sku| merge_sku(item, sku));
+    for sku in values.skus {
+        merge_sku(item, sku);
+    }
 }
 
 /// Hides or shows an item. To show one whose SKUs are all sold out puts them in stock.
 fn set_availability(item: &mut ItemRow, is_available: bool) {
     item.hidden = !is_available;
     if is_available && !item.skus.iter().any(is_in_stock) {
-        item.skus.iter_mut().for_each(|sku| sku.available = None);
+        for sku in &mut item.skus {
+            sku.available = None;
+        }
     }
 }
 
@@ -284,7 +292,9 @@ pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOut
 pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome {
     let is_deleted = if view.get(&CatalogKey::Item(id).to_bytes()).is_some() {
         let skus = read_item(id, view).unwrap_or_default().skus;
-        skus.iter().for_each(|own| view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes()));
+        for own in &skus {
+            view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes());
+        }
         view.delete(&CatalogKey::Item(id).to_bytes());
         true
     } else {

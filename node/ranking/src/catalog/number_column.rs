@@ -75,9 +75,9 @@ impl NumberColumn {
             *own = number;
         }
         let key = number_to_key(number);
-        (0..)
-            .zip(&mut block.key_bits)
-            .for_each(|(place, word)| set_bit(word, key >> place & 1 == 1));
+        for (place, word) in (0..).zip(&mut block.key_bits) {
+            set_bit(word, key >> place & 1 == 1);
+        }
     }
 
     /// Returns the rows whose number is within the bounds, both included.

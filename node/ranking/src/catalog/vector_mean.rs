@@ -14,7 +14,9 @@ impl VectorSum {
     /// Adds a vector `times` times. -1 removes it.
     pub(super) fn add(&mut self, vector: &[f32], times: f64) {
         self.sum.resize(vector.len(), 0.0);
-        self.sum.iter_mut().zip(vector).for_each(|(sum, value)| *sum += times * f64::from(*value));
+        for (sum, value) in self.sum.iter_mut().zip(vector) {
+            *sum += times * f64::from(*value);
+        }
         self.count += times;
     }
 

@@ -92,7 +92,9 @@ impl ItemCatalog {
             state.open_vector_space(rows::space_to_row(space));
         }
         let records = items.into_iter().filter_map(|item| validate_item(item).ok());
-        records.for_each(|record| state.put_item(rows::record_to_row(record)));
+        for record in records {
+            state.put_item(rows::record_to_row(record));
+        }
         Self { state: RwLock::new(state) }
     }
 
@@ -126,7 +128,9 @@ impl ItemCatalog {
                 let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
                 let Some(last) = page.last() else { break };
                 after = Some(last.key.clone());
-                page.iter().for_each(|row| fresh.apply_row(&row.key, Some(&row.value)));
+                for row in &page {
+                    fresh.apply_row(&row.key, Some(&row.value));
+                }
             }
         }
         fresh.applied_index = applied;

@@ -118,7 +118,9 @@ impl ModelFile {
             .values()
             .iter()
             .chain(self.model.history_vectors().values());
-        values.for_each(|value| out.extend(value.to_le_bytes()));
+        for value in values {
+            out.extend(value.to_le_bytes());
+        }
         write_count(&mut out, self.index.len());
         out.extend(&self.index);
         let checksum = crc32fast::hash(&out);

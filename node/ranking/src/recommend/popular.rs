@@ -72,7 +72,9 @@ impl PopularRows {
         ranked.retain(|(_, score)| *score > 0.0);
         ranked.sort_by(|a, b| b.1.total_cmp(&a.1));
         let best = ranked.first().map_or(1.0, |(_, score)| *score);
-        ranked.iter_mut().for_each(|(_, score)| *score /= best);
+        for (_, score) in &mut ranked {
+            *score /= best;
+        }
         Self { ranked, ..Self::default() }
     }
 
@@ -89,7 +91,9 @@ impl PopularRows {
                     by_category.entry(name.clone()).or_default().push(row);
                 }
             }
-            by_category.values_mut().for_each(Vec::dedup);
+            for rows in by_category.values_mut() {
+                rows.dedup();
+            }
             by_category
         });
         by_category.get(category).map_or(&[], Vec::as_slice)

@@ -126,7 +126,9 @@ impl SessionParties {
     /// Ends the session without an error.
     pub(super) fn finish(self) {
         if let Self::Masked { clients, .. } = self {
-            clients.into_iter().for_each(ParticipantClient::finish);
+            for client in clients {
+                client.finish();
+            }
         }
     }
 }

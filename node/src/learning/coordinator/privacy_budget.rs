@@ -76,7 +76,9 @@ mod tests {
         assert_eq!(tracker.unpaid(11), 11);
         tracker.record_payment(11);
         // The population and two rounds arrived, the third round did not.
-        (0..4).for_each(|_| tracker.record_request());
+        for _ in 0..4 {
+            tracker.record_request();
+        }
         assert_eq!(tracker.unpaid(8), 1);
         tracker.record_payment(1);
         assert_eq!((tracker.unpaid(8), tracker.unpaid(7)), (0, 0));

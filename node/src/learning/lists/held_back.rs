@@ -96,9 +96,9 @@ pub(super) fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory
 
 fn list_interactions(user: &UserHistory, numbering: &ItemNumbering) -> Vec<PastInteraction> {
     let mut times_by_item = BTreeMap::<u32, Vec<_>>::new();
-    user.purchases
-        .iter()
-        .for_each(|&Purchase { at, item }| times_by_item.entry(item).or_default().push(at));
+    for &Purchase { at, item } in &user.purchases {
+        times_by_item.entry(item).or_default().push(at);
+    }
     let to_interaction = |(item, at): (u32, UnixMillis)| {
         let id = numbering.item_ids().get(item as usize)?.clone();
         let purchase_times = times_by_item.remove(&item).unwrap_or_default();

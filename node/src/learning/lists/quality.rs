@@ -99,7 +99,9 @@ fn prepare_test(
     for last in 1..orders.len() {
         orders.swap(last, CounterRng::new(0).draw_below(last as u64, last as u64 + 1) as usize);
     }
-    counts.iter_mut().for_each(|group| group.drop_later_orders(cut));
+    for group in counts.iter_mut() {
+        group.drop_later_orders(cut);
+    }
     *release = CountRelease::new(items, &numbering, counts, users, floors);
     let sales = release.rewind_counters(&unlinked, users, cut);
     let mut popular: Vec<_> = numbering.item_ids().iter().cloned().zip(sales).collect();

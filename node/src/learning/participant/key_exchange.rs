@@ -103,7 +103,9 @@ fn derive_shared_secret(
     agreement::agree_ephemeral(private, &UnparsedPublicKey::new(&X25519, public), |raw| {
         // RFC 7748 asks to hash the agreed value before use.
         let mut bytes = [0; 32];
-        bytes.iter_mut().zip(raw).for_each(|(to, from)| *to = *from);
+        for (to, from) in bytes.iter_mut().zip(raw) {
+            *to = *from;
+        }
         let parts = [&b"mask"[..], &run.0, first.as_str().as_bytes(), second.as_str().as_bytes()];
         SecretKey::new(SecretKey::new(bytes).derive_key("learning").compute_mac(&parts))
     })

@@ -73,7 +73,9 @@ impl PairMasks {
         for (peer, secret) in &self.secrets {
             let mut stream = mask_stream(secret, attempt);
             let adds = self.own_domain < *peer;
-            update.words_mut().into_iter().for_each(|words| mask_words(words, &mut stream, adds));
+            for words in update.words_mut() {
+                mask_words(words, &mut stream, adds);
+            }
             mask_numbers(update.counts_and_checksums_mut(), &mut stream, adds);
         }
         Ok(MaskedUpdate::new(self.own_domain.clone(), attempt, update))

@@ -180,13 +180,17 @@ impl AuditService {
         let mut replayer = page.replayer.take();
         let check = move || {
             let replay = |record: bailiwick_node_users::decision_log::LoggedRecord<'_>| {
-                replayer.iter_mut().for_each(|replayer| replayer.replay(record));
+                if let Some(replayer) = &mut replayer {
+                    replayer.replay(record);
+                }
             };
             (check_file(&bytes, &heads, replay), replayer)
         };
         let checked;
         (checked, page.replayer) = self.scans.run_scan(check).await?;
-        page.replayer.iter_mut().for_each(|replayer| replayer.finish_file(path, &mut page.audit));
+        if let Some(replayer) = &mut page.replayer {
+            replayer.finish_file(path, &mut page.audit);
+        }
         let Ok(intact) = checked.map_err(|problem| page.add_finding(path, problem)) else {
             return Ok(None);
         };

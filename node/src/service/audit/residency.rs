@@ -130,9 +130,9 @@ impl AuditService {
 
     pub(super) fn watch_people(&self, people: &[MadeUpPerson]) {
         for (_, trace) in people.iter().flat_map(MadeUpPerson::list_traces) {
-            list_watches(&self.parts.mesh.metrics())
-                .iter()
-                .for_each(|(_, watch)| watch.watch_for(&trace));
+            for (_, watch) in &list_watches(&self.parts.mesh.metrics()) {
+                watch.watch_for(&trace);
+            }
         }
     }
 

@@ -243,7 +243,9 @@ impl ClusterService {
         }));
         let mut whole =
             v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.values().cloned()) };
-        whole.groups.iter_mut().for_each(|group| mark_empty_learners(group, &answers));
+        for group in &mut whole.groups {
+            mark_empty_learners(group, &answers);
+        }
         // A group whose holders are all silent must not vanish from the list.
         for group in view.users_groups(self.context.domain()).map(|id| id.to_string()) {
             if whole.groups.iter().all(|known| known.group != group) {

@@ -285,9 +285,9 @@ impl ClusterService {
             {
                 tracing::warn!(topic = problem.topic, "{}", problem.text);
             }
-            logged
-                .difference(&topics)
-                .for_each(|topic| tracing::info!(topic, "a problem has ended"));
+            for topic in logged.difference(&topics) {
+                tracing::info!(topic, "a problem has ended");
+            }
             logged = seen.intersection(&topics).copied().collect();
             seen = topics;
         }

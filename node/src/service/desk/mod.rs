@@ -193,14 +193,16 @@ impl UserService {
             let user = TokenUser { issuer, subject: &query.subject, home: &query.home };
             let mut caller =
                 self.context.caller_from_token(&self.context.mint_own_token(user, "person"))?;
-            caller.verified.iter_mut().for_each(|own| own.homes.clone_from(&token.homes));
+            if let Some(own) = &mut caller.verified {
+                own.homes.clone_from(&token.homes);
+            }
             caller.asked_at = staff.asked_at;
             caller.wants_receipt = false;
             Ok::<_, Failure>(caller)
         };
         let mut found = Vec::new();
         if issuers.len() > 1 {
-            for issuer in issuers.iter() {
+            for issuer in &issuers {
                 let caller = to_caller(issuer)?;
                 let user = self.users.locate_user(&caller).await?;
                 if self.is_known(&caller, &user).await?

@@ -135,7 +135,9 @@ impl EventService {
         }
         let states = group.read(|rows| read_line_states(rows, &lines)).await?;
         let lines = all.iter_mut().flat_map(BTreeMap::values_mut);
-        lines.zip(states).for_each(|(line, state)| line.set_state(state));
+        for (line, state) in lines.zip(states) {
+            line.set_state(state);
+        }
         Ok(all)
     }
 

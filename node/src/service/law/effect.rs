@@ -56,7 +56,9 @@ impl LawService {
             };
             effect.decisions += part.decisions;
             effect.incomplete_nodes.extend(part.incomplete_nodes);
-            part.groups.into_iter().for_each(|changed| counts.add(changed));
+            for changed in part.groups {
+                counts.add(changed);
+            }
         }
         Ok(v1::DraftEffect { days: request.days, changed_decisions: counts.into_rows(), ..effect })
     }

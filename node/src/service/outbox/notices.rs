@@ -234,7 +234,9 @@ impl UserAccess {
             .collect();
         if shard.has_outbox() && !rows.is_empty() {
             let log_index = self.queue_rows(shard, rows.clone()).await?;
-            rows.iter_mut().for_each(|row| row.log_index = log_index);
+            for row in &mut rows {
+                row.log_index = log_index;
+            }
         }
         Ok(rows)
     }

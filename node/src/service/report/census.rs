@@ -38,8 +38,12 @@ pub(in crate::service) struct MeasuredList {
 impl MeasuredList {
     pub(super) fn add_to_cell(&self, cell: &mut CensusCell) {
         let values = self.values.into_iter().flatten();
-        cell.values.iter_mut().zip(values).for_each(|(sum, value)| sum.add_value(value));
-        self.item_hashes.iter().for_each(|hash| cell.items.add_item(*hash));
+        for (sum, value) in cell.values.iter_mut().zip(values) {
+            sum.add_value(value);
+        }
+        for hash in &self.item_hashes {
+            cell.items.add_item(*hash);
+        }
     }
 }
 

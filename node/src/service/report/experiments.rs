@@ -68,7 +68,9 @@ pub(super) fn report_experiments(
 fn sum_arms(cells: &ArmCells, revenue: &StoredRevenue, row: &str, id: u32) -> [Tally; 2] {
     let mut sums = <[Tally; 2]>::default();
     for arms in cells.values() {
-        sums.iter_mut().zip(arms).for_each(|(sum, arm)| sum.add_tally(arm));
+        for (sum, arm) in sums.iter_mut().zip(arms) {
+            sum.add_tally(arm);
+        }
     }
     for (label, amounts) in revenue.iter().filter(|(it, _)| it.row == row && it.experiment == id) {
         let [main, control] = &mut sums;
@@ -83,12 +85,9 @@ fn compare_groups(
 ) -> Vec<v1::ExperimentResult> {
     let mut groups = BTreeMap::<_, [Tally; 2]>::new();
     for (names, arms) in cells {
-        groups
-            .entry(name_group(names))
-            .or_default()
-            .iter_mut()
-            .zip(arms)
-            .for_each(|(sum, arm)| sum.add_tally(arm));
+        for (sum, arm) in groups.entry(name_group(names)).or_default().iter_mut().zip(arms) {
+            sum.add_tally(arm);
+        }
     }
     groups.iter().map(|(group, arms)| compare_arms(Some(group), arms, groups.len())).collect()
 }

@@ -136,7 +136,9 @@ pub(super) fn simulate_shop(terms: &ReportTerms<'_>) -> (v1::Report, f64) {
     let arms = days.remove(&0).unwrap_or_default();
     let revenue: Vec<_> = cells.revenue.into_values().collect();
     let mut sums = DaySums::new(terms);
-    days.into_iter().for_each(|(day, stored)| sums.add_day(day, stored, &revenue));
+    for (day, stored) in days {
+        sums.add_day(day, stored, &revenue);
+    }
     let running = [((TESTED_ROW.to_owned(), EXPERIMENT_ID), [RowKind::ForYou, RowKind::Popular])];
     let experiments = report_experiments(arms, &revenue, &running.into(), terms);
     (v1::Report { experiments, is_made_up: true, ..sums.into_report() }, paid)

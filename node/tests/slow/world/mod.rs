@@ -387,7 +387,9 @@ pub async fn until(what: &str, mut done: impl FnMut() -> bool) {
 /// Chi-square of the bytes against an even spread, 255 degrees of freedom: 255 in the mean, deviation 23.
 pub fn unevenness(bytes: &[u8]) -> f64 {
     let mut counts = [0_u32; 256];
-    bytes.iter().for_each(|&byte| counts[usize::from(byte)] += 1);
+    for &byte in bytes {
+        counts[usize::from(byte)] += 1;
+    }
     let even = bytes.len() as f64 / 256.0;
     counts.iter().map(|&count| (f64::from(count) - even).powi(2) / even).sum()
 }

@@ -304,7 +304,9 @@ fn witness_hash(
 pub(super) fn delete_expired_hashes(batch: &mut CommandBatch<'_, '_>, day: u32) -> bool {
     let old =
         batch.stored_keys(&dedup_hash_key(0, &[]), &dedup_hash_key(day, &[]), EXPIRED_HASHES_MAX);
-    old.iter().for_each(|key| batch.delete(key.to_vec()));
+    for key in &old {
+        batch.delete(key.to_vec());
+    }
     old.len() == EXPIRED_HASHES_MAX
 }
 

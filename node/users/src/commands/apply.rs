@@ -301,7 +301,9 @@ fn put_consent(
     }
     if after.left_at.is_some() && before.left_at.is_none() {
         event_rows::uncount_events(batch, writer, usize::MAX)?;
-        writer.record.iter_mut().for_each(|record| record.counted_days.clear());
+        if let Some(record) = &mut writer.record {
+            record.counted_days.clear();
+        }
     }
     let is_back = before.left_at.is_some() && after.left_at.is_none();
     if is_back && batch.log_version() >= LogVersion::PERSONS {

@@ -199,7 +199,9 @@ fn find_repeats<'a>(
     for order in orders.filter(|order| order.contains(&new)) {
         repeats = 1 << earlier_lines.len();
         // A second line of the same kind is a companion.
-        order.splitn(2, |hash| *hash == new).for_each(|part| companions.extend_from_slice(part));
+        for part in order.splitn(2, |hash| *hash == new) {
+            companions.extend_from_slice(part);
+        }
     }
     for (position, hash) in earlier_lines.enumerate() {
         repeats |= u64::from(hash.is_some_and(|hash| companions.contains(&hash))) << position;

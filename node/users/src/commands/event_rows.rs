@@ -57,7 +57,9 @@ pub(super) fn convert_events(
     }
     let rows = list_event_rows(batch, writer, limit);
     let events = uncount_events(batch, writer, limit)?;
-    rows.iter().for_each(|row| batch.delete(row.key.to_vec()));
+    for row in &rows {
+        batch.delete(row.key.to_vec());
+    }
     for (event, day) in events.into_iter().skip(is_planted(Mutant::ConvertLosesEvents).into()) {
         writer.note_use(event.at);
         writer.add_event(batch, &event, day.map(|day| UnixMillis(i64::from(day) * DAY_MS)))?;
@@ -68,7 +70,9 @@ pub(super) fn convert_events(
     }
     if rows.len() < limit {
         batch.delete_prefix(&writer.row_key(UsersRowKind::ItemUser));
-        writer.record.iter_mut().for_each(|record| record.has_event_rows = false);
+        if let Some(record) = &mut writer.record {
+            record.has_event_rows = false;
+        }
     }
     Ok(rows.len())
 }
@@ -93,7 +97,9 @@ pub(super) fn uncount_events(
         let counted_key = Some(item_user_key(writer, event))
             .filter(|key| event.is_positive() && batch.contains_key(key));
         *counted_day = if counted_key.is_some() { counted_day.or(day_of(event.at)) } else { None };
-        counted_key.into_iter().for_each(|key| batch.delete(key));
+        if let Some(key) = counted_key {
+            batch.delete(key);
+        }
         counted_day.map_or(Ok(()), |day| uncount_user(batch, event.item.as_str(), day))?;
     }
     Ok(found)

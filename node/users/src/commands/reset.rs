@@ -99,6 +99,8 @@ fn forget_profile(
     let events = writer.select_events(batch, |event| {
         !event.kind.is_instruction() && later_items.contains(event.item.as_str())
     })?;
-    events.iter().for_each(|event| profile.add_event(event));
+    for event in &events {
+        profile.add_event(event);
+    }
     profile.into_row().map_or(Ok(()), |row| writer.put_profile(batch, row))
 }

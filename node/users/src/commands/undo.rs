@@ -202,10 +202,9 @@ impl<'a> UndoableEvents<'a> {
                 event.kind != EventKind::Block
                     && profile_section(event.kind) == profile_section(target.kind)
             };
-            left.iter()
-                .filter(is_in_entry)
-                .filter(holds)
-                .for_each(|event| profile.add_event(event));
+            for event in left.iter().filter(is_in_entry).filter(holds) {
+                profile.add_event(event);
+            }
         }
         if target.kind == EventKind::Follow
             && left.iter().all(|event| event.kind != EventKind::Follow)

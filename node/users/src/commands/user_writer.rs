@@ -223,7 +223,9 @@ impl UserWriter {
     }
 
     pub(super) fn put_role(&mut self, role: UserRole) {
-        self.record.iter_mut().for_each(|record| record.role = role);
+        if let Some(record) = &mut self.record {
+            record.role = role;
+        }
     }
 
     pub(super) fn read_consent(

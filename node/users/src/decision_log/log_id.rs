@@ -28,7 +28,9 @@ impl LogIdKey {
     /// Returns the id of a decision with this encoded label.
     pub fn derive_id(&self, nonce: [u8; 8], label: &[u8]) -> [u8; 16] {
         let mut id = self.0.compute_mac_128(&[b"id", &nonce, label]);
-        id.iter_mut().zip(nonce).for_each(|(own, byte)| *own = byte);
+        for (own, byte) in id.iter_mut().zip(nonce) {
+            *own = byte;
+        }
         id
     }
 

@@ -72,7 +72,9 @@ fn visit_erasures(
     let mut after = None::<bytes::Bytes>;
     loop {
         let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
-        page.iter().filter_map(|row| decode_row(&row.value).ok()).for_each(&mut visit);
+        for erasure in page.iter().filter_map(|row| decode_row(&row.value).ok()) {
+            visit(erasure);
+        }
         match page.get(ROWS_PER_PAGE - 1) {
             Some(last) => after = Some(last.key.clone()),
             None => return Ok(()),

@@ -164,7 +164,9 @@ impl<'a> EventReader<'a> {
         let mut next = Some(Vec::new());
         while let Some(after) = next {
             let page = self.scan_rows(&after)?;
-            page.events.into_iter().for_each(&mut visit);
+            for event in page.events {
+                visit(event);
+            }
             next = page.next;
         }
         Ok(())

@@ -128,7 +128,9 @@ impl RowReader {
     pub fn add_fetched(&self, answer: RowsAnswer) {
         let RowSource::Fetched(fetched) = self.source() else { return };
         let mut fetched = fetched.lock();
-        answer.ranges.into_iter().for_each(|range| fetched.add_range(range));
+        for range in answer.ranges {
+            fetched.add_range(range);
+        }
         let rows = answer.keys.into_iter().zip(answer.values);
         fetched.rows.extend(rows.map(|(key, value)| (key.into(), value.into())));
         // Later parts are at least as new as the first.

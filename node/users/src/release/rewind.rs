@@ -70,7 +70,9 @@ impl CountRelease {
                 *sum += decayed((moment.0 - at.0) / DAY_MS);
             }
         };
-        users.iter().flat_map(|user| &user.purchases).for_each(|line| add_sale(line.item, line.at));
+        for line in users.iter().flat_map(|user| &user.purchases) {
+            add_sale(line.item, line.at);
+        }
         for order in orders {
             for &item in &order.items {
                 add_sale(item, order.at);

@@ -87,7 +87,9 @@ fn pack(events: &[UserEvent]) -> BucketRow {
             .iter()
             .flat_map(|it| [it.kind.as_str(), it.event.as_ref().map_or("", EventId::as_str)]);
         let texts = [id.as_str(), item.as_str()].into_iter().chain(log_id.as_deref()).chain(target);
-        texts.for_each(|text| push_text(&mut row.texts, text));
+        for text in texts {
+            push_text(&mut row.texts, text);
+        }
         let flags = [
             value.map(|_| HAS_VALUE),
             position.map(|_| HAS_POSITION),

@@ -104,7 +104,9 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
 
     /// Deletes every stored row under a prefix.
     pub(crate) fn delete_prefix(&mut self, prefix: &[u8]) {
-        self.stored_rows(prefix).into_iter().for_each(|row| self.delete(row.key.to_vec()));
+        for row in self.stored_rows(prefix) {
+            self.delete(row.key.to_vec());
+        }
     }
 
     /// Sets a row.

@@ -182,7 +182,9 @@ fn add_user(row: &mut CounterRow, change: &CounterChange) {
             }
             row.day_people = row.day_people.saturating_add(1);
             row.day_best = row.day_best.max(row.day_people);
-            event_day.iter().for_each(|event_day| add_recent(row, *event_day));
+            if let Some(event_day) = event_day {
+                add_recent(row, *event_day);
+            }
         }
     }
     add_weight(row, change.weight, change.at);

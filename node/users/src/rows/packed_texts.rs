@@ -18,7 +18,9 @@ fn bytes_to_text(form: u64, bytes: &[u8]) -> Option<String> {
         HEX => Some(HEXLOWER.encode(bytes)),
         UUID if bytes.len() == 16 => {
             let mut text = HEXLOWER.encode(bytes);
-            [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
+            for at in [20, 16, 12, 8] {
+                text.insert(at, '-');
+            }
             Some(text)
         }
         BASE64 => Some(BASE64URL_NOPAD.encode(bytes)),
@@ -89,7 +91,9 @@ mod tests {
         #[test]
         fn any_text_comes_back(texts in prop::collection::vec(".{0,12}|[0-9a-fA]{8,12}|[a-f-]{36}|[a-zA-Z_-]{8,23}", 0..8)) {
             let mut column = Vec::new();
-            texts.iter().for_each(|text| push_text(&mut column, text));
+            for text in &texts {
+                push_text(&mut column, text);
+            }
             let mut rest = &column[..];
             prop_assert_eq!(std::iter::from_fn(|| take_text(&mut rest)).collect::<Vec<_>>(), texts);
         }

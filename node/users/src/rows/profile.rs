@@ -309,7 +309,9 @@ mod tests {
 
     fn after(events: &[UserEvent]) -> ProfileRow {
         let mut builder = ProfileBuilder::new(None);
-        events.iter().for_each(|e| builder.add_event(e));
+        for e in events {
+            builder.add_event(e);
+        }
         builder.into_row().unwrap_or_default()
     }
 
@@ -338,7 +340,9 @@ mod tests {
         for part in 0..100 {
             let mut builder = ProfileBuilder::new(Some(row));
             let events = part * 1000..(part + 1) * 1000;
-            events.for_each(|n| builder.add_event(&event(&format!("{n:08}"), EventKind::Like, n)));
+            for n in events {
+                builder.add_event(&event(&format!("{n:08}"), EventKind::Like, n));
+            }
             row = builder.into_row().unwrap();
             assert!(row.encoded_len() <= PROFILE_BYTES_MAX);
         }
@@ -360,7 +364,9 @@ mod tests {
     fn purchases_count_once_each_in_whatever_order_they_come_and_the_newest_stay() {
         let earlier = |version, times: &[i64]| {
             let mut builder = ProfileBuilder::new(None).with_log_version(version);
-            times.iter().for_each(|at| builder.add_event(&event("a", EventKind::Purchase, *at)));
+            for at in times {
+                builder.add_event(&event("a", EventKind::Purchase, *at));
+            }
             builder.add_event(&event("a", EventKind::View, 500));
             builder.into_row().unwrap().behaviour.remove(0).earlier_bought_ms
         };

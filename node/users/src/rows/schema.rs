@@ -212,7 +212,9 @@ impl UsersRowKind {
         let mut key = Vec::with_capacity(64);
         key.push(self as u8);
         key.extend(DEFAULT_TENANT.to_be_bytes());
-        parts.iter().for_each(|part| key.extend_from_slice(part));
+        for part in parts {
+            key.extend_from_slice(part);
+        }
         key
     }
 

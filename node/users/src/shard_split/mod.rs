@@ -157,7 +157,9 @@ impl<'a> ShardSplit<'a> {
             let key = UsersRowKind::Lineage.prefix();
             let row =
                 KeyValue { key: key.clone().into(), value: self.lineage.encode_to_vec().into() };
-            page.values_mut().for_each(|child_shard| child_shard.rows.push(row.clone()));
+            for child_shard in page.values_mut() {
+                child_shard.rows.push(row.clone());
+            }
             write_batch(parent, view, at, |batch| batch.put_plain(key, &self.lineage));
         }
         page
@@ -218,7 +220,9 @@ impl<'a> ShardSplit<'a> {
             }
             (RowFate::FollowsTombstone, _) => self.take_erasure(batch, row, page)?,
             (RowFate::Shared, _) => {
-                page.values_mut().for_each(|child_shard| child_shard.rows.push(row.clone()))
+                for child_shard in page.values_mut() {
+                    child_shard.rows.push(row.clone());
+                }
             }
             (RowFate::SetAside, _) => self.set_counter_aside(batch, &row)?,
             (RowFate::LeadsUser | RowFate::FollowsUser | RowFate::Untouched, _) => {}
@@ -241,7 +245,9 @@ impl<'a> ShardSplit<'a> {
         } else {
             let uncounted = ErasureRow { learning: ErasedLearning::No.into(), ..erasure };
             let copy = KeyValue { value: uncounted.encode_to_vec().into(), ..row };
-            page.values_mut().for_each(|child_shard| child_shard.rows.push(copy.clone()));
+            for child_shard in page.values_mut() {
+                child_shard.rows.push(copy.clone());
+            }
         }
         Ok(())
     }

@@ -96,7 +96,9 @@ fn an_upgrade_seals_all_counters_and_they_keep_their_counts_and_their_end() {
     let mut replica = UsersReplica::new();
     replica.group.log_version = LogVersion::SALES;
     let mut lines = order("1", &["stove", "tent", "pills"]);
-    lines.iter_mut().for_each(|line| line.item_kind = Some(7));
+    for line in &mut lines {
+        line.item_kind = Some(7);
+    }
     for name in ["ann", "bob"] {
         aggregate(&mut replica, name, &lines, NOW).unwrap();
     }
@@ -126,7 +128,9 @@ fn an_upgrade_seals_all_counters_and_they_keep_their_counts_and_their_end() {
 fn an_order_weighs_by_its_size_and_its_own_day() {
     let mut replica = UsersReplica::new();
     let mut old = order("1", &["gas", "tent"]);
-    old.iter_mut().for_each(|line| line.at = NOW.plus_ms(-30 * DAY_MS));
+    for line in &mut old {
+        line.at = NOW.plus_ms(-30 * DAY_MS);
+    }
     let lines = [old, order("2", &["gas", "tent", "map", "hat"]), order("3", &["gas"])].concat();
     aggregate(&mut replica, "ann", &lines, NOW).unwrap();
     let numbering = ItemNumbering::new(vec!["gas".parse().unwrap(), "tent".parse().unwrap()]);
@@ -178,7 +182,9 @@ fn a_buyer_with_endless_orders_is_never_refused_and_fills_a_bounded_number_of_ba
     let names: Vec<_> = names.iter().map(String::as_str).collect();
     for number in 0..160 {
         let mut lines = order(&number.to_string(), &names);
-        lines.iter_mut().for_each(|line| line.item_kind = Some(7));
+        for line in &mut lines {
+            line.item_kind = Some(7);
+        }
         assert_eq!(aggregate(&mut replica, "ann", &lines, NOW).unwrap().accepted, 50);
     }
     assert_eq!(kinds(&replica).iter().filter(|kind| **kind == UsersRowKind::Basket).count(), 149);

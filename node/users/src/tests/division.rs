@@ -197,7 +197,9 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
         aggregate(&mut parent, name, &buy("tent", "tent"), NOW).unwrap();
     }
     let mut groups = divide(parent);
-    groups.iter_mut().for_each(|it| it.group.log_version = LogVersion::DIVIDED_GROUPS);
+    for it in &mut groups {
+        it.group.log_version = LogVersion::DIVIDED_GROUPS;
+    }
     assert_eq!(list_popular(&groups, 20), [("tent".into(), 20.0)]);
     for name in &names {
         let replica = &mut groups[group_of(name)];
@@ -215,7 +217,9 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
 
 #[test]
 fn the_buyers_of_baskets_and_of_sealed_pairs_count_once_across_a_division() {
-    [LogVersion::SALES, LogVersion::NEWEST].into_iter().for_each(divide_buyers);
+    for version in [LogVersion::SALES, LogVersion::NEWEST] {
+        divide_buyers(version);
+    }
 }
 
 fn divide_buyers(first_version: LogVersion) {

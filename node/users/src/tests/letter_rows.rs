@@ -70,8 +70,11 @@ fn the_rows_of_a_snapshot_suffice_for_a_new_replica() {
     let rows = store_rows(UsersReplica::new(), "anna").all_rows();
     let mut copy = UsersReplica::new();
     copy.group.last_index = 100;
-    copy.group
-        .edit_rows(|view| rows.into_iter().for_each(|row| view.put(&row.key, row.value).unwrap()));
+    copy.group.edit_rows(|view| {
+        for row in rows {
+            view.put(&row.key, row.value).unwrap();
+        }
+    });
     assert!(has_shop(&copy));
     check_user_rows(&mut copy, "anna");
 }

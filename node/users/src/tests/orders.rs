@@ -54,9 +54,15 @@ fn an_import_proves_only_counts_that_have_both_sorts_of_buyers() {
     let joint = |linked: usize, counted: usize, both: usize| {
         let mut census = BuyerCensus::default();
         let tent = [test_event("1", "tent", "purchase")];
-        (0..linked).for_each(|_| census.add_user(&tent, &[]));
-        (0..counted).for_each(|_| census.add_user(&[], &tent));
-        (0..both).for_each(|_| census.add_user(&tent, &tent));
+        for _ in 0..linked {
+            census.add_user(&tent, &[]);
+        }
+        for _ in 0..counted {
+            census.add_user(&[], &tent);
+        }
+        for _ in 0..both {
+            census.add_user(&tent, &tent);
+        }
         census.into_joint_buyers().first().map(|buyers| buyers.people)
     };
     assert_eq!([joint(1, 2, 0), joint(3, 0, 0), joint(0, 1, 1)], [Some(3), None, None]);

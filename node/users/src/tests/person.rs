@@ -94,7 +94,9 @@ fn a_block_keeps_neither_a_consent_nor_an_age() {
 fn a_guest_expires_if_its_account_has_its_refusal() {
     let mut replica = UsersReplica::new();
     let guests = ["covered", "alone"];
-    guests.iter().for_each(|guest| replica.choose(guest, consent(Consent::Refused)));
+    for guest in &guests {
+        replica.choose(guest, consent(Consent::Refused));
+    }
     expire(&mut replica, &guests, ALL_UNUSED);
     assert_eq!(guests.map(|guest| replica.read_user(guest).is_some()), [false, true]);
 }

@@ -37,7 +37,9 @@ impl TentShop {
 
     fn sell(&mut self, buyers: Range<u32>, counting: CountingPolicy) {
         let mut lines = order("1", &ITEMS);
-        lines.iter_mut().zip(0..).for_each(|(line, kind)| line.item_kind = Some(kind));
+        for (line, kind) in lines.iter_mut().zip(0..) {
+            line.item_kind = Some(kind);
+        }
         for buyer in buyers {
             let command = build_command(&self.replica, &buyer.to_string(), &lines, counting);
             CommandOutcome::decode(&self.replica.apply_raw(&command)).unwrap();
@@ -123,7 +125,9 @@ fn guests_bring_no_buyer_to_light_below_k_min() {
 fn browsers_move_no_count_below_k_min() {
     let mut shops = [TentShop::new(), TentShop::new()];
     shops[0].sell(5..19, Unconfirmed);
-    shops.iter_mut().for_each(|shop| shop.sell(0..5, Counted));
+    for shop in &mut shops {
+        shop.sell(0..5, Counted);
+    }
     shops[0].assert_same_release(&shops[1]);
 }
 

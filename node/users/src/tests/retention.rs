@@ -127,7 +127,9 @@ fn an_unused_profile_goes_but_refusals_switches_and_blocks_stay() {
         replica.apply(command.unwrap()).unwrap();
     }
     replica.record_events("blocks", &[test_event("b", "13", "block")]);
-    people.iter().for_each(|who| record_a_year(&mut replica, who, 5));
+    for who in &people {
+        record_a_year(&mut replica, who, 5);
+    }
     let before = people.map(|who| replica.read_user(who).unwrap());
     expire(&mut replica, &people, RetentionLimits { unused_before_ms: NOW.0 + 1, ..KEEP_ALL });
     assert_eq!(replica.read_user("grants"), None);
@@ -161,7 +163,9 @@ fn twenty_events_with_uuids_take_at_most_120_bytes_each() {
 fn an_unreadable_user_stops_neither_the_scan_nor_the_expiry_of_others() {
     let mut replica = UsersReplica::new();
     let people = ["anna", "bert", "cleo"];
-    people.iter().for_each(|who| record_a_year(&mut replica, who, 5));
+    for who in &people {
+        record_a_year(&mut replica, who, 5);
+    }
     replica.group.put_rows([UsersRowKind::Key.user_row_key(&test_user_key("bert"))]);
     let reader = replica.reader();
     let cipher = Arc::clone(&replica.cipher);

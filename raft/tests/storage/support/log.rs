@@ -81,7 +81,9 @@ pub struct Expected(BTreeMap<String, GroupModel>);
 impl Expected {
     /// Drops the committed positions, which a power cut may lose.
     pub fn without_committed(mut self) -> Self {
-        self.0.values_mut().for_each(|group| group.committed = None);
+        for group in self.0.values_mut() {
+            group.committed = None;
+        }
         self
     }
 }

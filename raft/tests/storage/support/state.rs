@@ -58,12 +58,14 @@ impl StateMachine for Lines {
     fn on_applied(&self, change: StateChange<'_>, _: u64) -> Result<(), StoreError> {
         let mut reported = self.told.lock();
         match change {
-            StateChange::Batch(rows) => rows.iter().for_each(|(key, value)| {
-                match value {
-                    Some(value) => reported.insert(key.to_vec(), value.to_vec()),
-                    None => reported.remove(&key[..]),
-                };
-            }),
+            StateChange::Batch(rows) => {
+                for (key, value) in rows {
+                    match value {
+                        Some(value) => reported.insert(key.to_vec(), value.to_vec()),
+                        None => reported.remove(&key[..]),
+                    };
+                }
+            }
             StateChange::FullReload(reader) => *reported = rows(reader),
         }
         Ok(())

@@ -192,9 +192,15 @@ mod tests {
         match value {
             Value::Object(fields) => {
                 found.extend(fields.get("$ref").and_then(Value::as_str));
-                fields.values().for_each(|value| references(value, found));
+                for value in fields.values() {
+                    references(value, found);
+                }
             }
-            Value::Array(list) => list.iter().for_each(|value| references(value, found)),
+            Value::Array(list) => {
+                for value in list {
+                    references(value, found);
+                }
+            }
             _ => {}
         }
     }
@@ -244,7 +250,9 @@ mod tests {
         let document = build_document();
         let mut open = Vec::new();
         for path in document["paths"].as_object().unwrap().values() {
-            path.as_object().unwrap().values().for_each(|m| references(&m["responses"], &mut open));
+            for m in path.as_object().unwrap().values() {
+                references(&m["responses"], &mut open);
+            }
         }
         while let Some(reference) = open.pop() {
             let schema = document.pointer(&reference[1..]).unwrap();

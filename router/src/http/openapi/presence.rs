@@ -38,11 +38,13 @@ pub(super) fn mark_presence(mut schemas: Map<String, Value>) -> Value {
             match field.remove("default") {
                 Some(Value::Null) if is_answer => forbid_null(field),
                 Some(_) if is_answer => required.push(name.clone()),
-                _ => field
-                    .get_mut("type")
-                    .filter(|kind| takes_null && kind.is_string())
-                    .into_iter()
-                    .for_each(|kind| *kind = json!([kind.take(), "null"])),
+                _ => {
+                    if let Some(kind) =
+                        field.get_mut("type").filter(|kind| takes_null && kind.is_string())
+                    {
+                        *kind = json!([kind.take(), "null"]);
+                    }
+                }
             }
         }
         if let Some(schema) = schema.as_object_mut()

@@ -71,10 +71,14 @@ impl<'a> OrderBaselines<'a> {
                 self.add_shared_orders(&mut scores, case.given.iter().copied())
             }
             BaselineKind::PersonalFrequency => {
-                purchases.for_each(|(item, count)| add_score(&mut scores, item, count.into()));
+                for (item, count) in purchases {
+                    add_score(&mut scores, item, count.into());
+                }
             }
         }
-        case.barred.iter().for_each(|item| add_score(&mut scores, *item, f64::NEG_INFINITY));
+        for item in &case.barred {
+            add_score(&mut scores, *item, f64::NEG_INFINITY);
+        }
         let key = |item: u32| (scores.get(item as usize), self.popularity.get(item as usize));
         let mut slate: Vec<u32> = Vec::new();
         for (item, _) in (0_u32..).zip(&scores).filter(|(_, score)| **score >= 0.0) {
@@ -94,7 +98,9 @@ impl<'a> OrderBaselines<'a> {
         }
         for (order, count) in self.split.known.iter().zip(seed_counts) {
             if count > 0.0 {
-                order.items.iter().for_each(|item| add_score(scores, *item, count));
+                for item in &order.items {
+                    add_score(scores, *item, count);
+                }
             }
         }
     }

@@ -98,7 +98,9 @@ pub fn judge_orders(
     LiveCluster::run_task(&history, args, async |cluster| {
         say(&format!("importing {} orders, and learning", split.known.len()));
         cluster.add_catalog();
-        split.list_known_events().for_each(|event| cluster.add_event(&event));
+        for event in split.list_known_events() {
+            cluster.add_event(&event);
+        }
         say(&cluster.learn().await?);
         let mut rows = Vec::new();
         for (row, mut cases) in JUDGED_ROWS.into_iter().zip(cases) {
@@ -120,7 +122,9 @@ fn draw_all_cases(split: &OrderSplit, seed: u64) -> Result<Vec<Vec<OrderCase>>, 
     let all = JUDGED_ROWS.map(|row| {
         let mut cases = split.draw_cases(row.task, seed);
         if row.is_for_visitor {
-            cases.iter_mut().for_each(|case| case.customer = NO_CUSTOMER);
+            for case in &mut cases {
+                case.customer = NO_CUSTOMER;
+            }
         }
         cases
     });

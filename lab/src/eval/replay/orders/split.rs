@@ -68,14 +68,18 @@ impl OrderSplit {
         }
         let held_back_ms = HELD_BACK_MS_MAX.min((last.at - first.at) / 4);
         let shift_ms = cut_ms + held_back_ms - last.at;
-        known.iter_mut().for_each(|order| order.at += shift_ms);
+        for order in &mut known {
+            order.at += shift_ms;
+        }
         // Compressing time, as a replay does, would change how soon customers buy again.
         known.retain(|order| order.at >= cut_ms - SPAN_MAX_MS);
         let held_back = known.split_off(known.partition_point(|order| order.at <= cut_ms));
         let mut purchases = BTreeMap::<u32, BTreeMap<u32, u32>>::new();
         for order in known.iter().filter(|order| order.customer != NO_CUSTOMER) {
             let counts = purchases.entry(order.customer).or_default();
-            order.items.iter().for_each(|item| *counts.entry(*item).or_default() += 1);
+            for item in &order.items {
+                *counts.entry(*item).or_default() += 1;
+            }
         }
         Ok(Self { known, held_back, held_back_ms, purchases })
     }

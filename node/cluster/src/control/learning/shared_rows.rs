@@ -39,10 +39,9 @@ pub(super) fn read_shared_rows(
     add_row: fn(&mut DomainLearning, Row),
 ) -> DomainLearning {
     let mut state = DomainLearning::default();
-    SHARED_KEYS
-        .into_iter()
-        .filter_map(|key| read_row(view, key))
-        .for_each(|row| add_row(&mut state, row));
+    for row in SHARED_KEYS.into_iter().filter_map(|key| read_row(view, key)) {
+        add_row(&mut state, row);
+    }
     state
 }
 

@@ -173,7 +173,9 @@ impl MembershipKeeper {
             .nodes
             .values()
             .filter(|node| plan.is_some() && node.site.domain == self.own.domain);
-        domestic.for_each(|node| wanted.wait_for_upgrade(&self.describe_node(node, node.raft_id)));
+        for node in domestic {
+            wanted.wait_for_upgrade(&self.describe_node(node, node.raft_id));
+        }
         wanted
     }
 

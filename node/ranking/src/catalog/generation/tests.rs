@@ -23,7 +23,9 @@ fn id(number: u16) -> String {
 fn items(numbers: impl Iterator<Item = u16>) -> CatalogReplica {
     let mut replica = CatalogReplica::new();
     // The items are put one by one. In one batch, they would come in the order of their keys.
-    numbers.for_each(|number| replica.put_items([test_item(&id(number), &vector(number))]));
+    for number in numbers {
+        replica.put_items([test_item(&id(number), &vector(number))]);
+    }
     replica
 }
 

@@ -112,6 +112,8 @@ fn a_catalog_that_changes_nightly_uses_its_rows_again() {
         assert!(replica.catalog.view().iter_items().all(|(row, _)| row < 10));
         let found = replica.find_nearest(&[1.0, 0.0], 50);
         assert!(found.len() == 10 && found.iter().all(|(id, _)| ids.contains(&id.to_string())));
-        ids.iter().for_each(|id| replica.delete_item(id));
+        for id in &ids {
+            replica.delete_item(id);
+        }
     }
 }

@@ -46,7 +46,9 @@ impl<'a> CountedComplements<'a> {
             }
         }
         let most = shares.values().copied().reduce(f32::max)?;
-        shares.values_mut().for_each(|share| *share /= most);
+        for share in shares.values_mut() {
+            *share /= most;
+        }
         shares.retain(|_, share| *share >= KIND_SHARE_MIN);
         Some(Self { evidence, rough, shares, second_needs })
     }

@@ -34,7 +34,9 @@ fn taken(person: u32) -> Vec<u32> {
 
 fn people(numbers: impl Iterator<Item = u32>) -> InteractionMatrix {
     let mut people = InteractionMatrix::new(ITEMS);
-    numbers.for_each(|person| people.push_with_tag(person.into(), &taken(person), 100).unwrap());
+    for person in numbers {
+        people.push_with_tag(person.into(), &taken(person), 100).unwrap();
+    }
     people
 }
 
@@ -89,7 +91,9 @@ fn parties_paid(
 /// Sends an update in chunks and assembles it again.
 fn sent(from: &DomainId, masked: &MaskedUpdate, shape: (usize, usize)) -> MaskedUpdate {
     let mut assembler = UpdateAssembler::new(shape, masked.update().quantization_steps());
-    update_to_chunks(masked).for_each(|part| assembler.push_chunk(&part).unwrap());
+    for part in update_to_chunks(masked) {
+        assembler.push_chunk(&part).unwrap();
+    }
     assert!(!assembler.is_incomplete());
     assembler.finish(from, masked.attempt()).unwrap()
 }
@@ -97,7 +101,9 @@ fn sent(from: &DomainId, masked: &MaskedUpdate, shape: (usize, usize)) -> Masked
 fn received(model: &EmbeddingModel) -> EmbeddingModel {
     let shape = model.target_vectors().shape();
     let mut assembler = ModelAssembler::new(shape);
-    model_to_chunks(model).for_each(|part| assembler.push_chunk(&part).unwrap());
+    for part in model_to_chunks(model) {
+        assembler.push_chunk(&part).unwrap();
+    }
     assembler.finish().unwrap()
 }
 

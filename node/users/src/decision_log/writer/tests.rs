@@ -186,7 +186,9 @@ proptest! {
         let synced = ChainPrefix::read(&path, &bytes).unwrap().unwrap().synced_len;
         bytes.truncate(bytes.len().saturating_sub(cut).max(synced));
         let from = (synced + from).min(bytes.len());
-        bytes[from..].iter_mut().take(zeros).for_each(|byte| *byte = 0);
+        for byte in bytes[from..].iter_mut().take(zeros) {
+            *byte = 0;
+        }
         fs::write(&path, bytes).unwrap();
         write(dir.path(), [20..21, 21..21]);
         let kept = kept(dir.path()).concat();
