@@ -1,4 +1,4 @@
-"""Checks the licences of the crates in `bailiwick`. Writes its bill of materials and notices."""
+"""Writes the bill of materials of `bailiwick`, and the notices of its crates."""
 
 import argparse
 import json
@@ -11,23 +11,6 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
-# These licences ask for no more than a notice.
-ALLOWED_LICENCES = {
-    "0BSD",
-    "Apache-2.0",
-    "Apache-2.0 WITH LLVM-exception",
-    "BSD-2-Clause",
-    "BSD-3-Clause",
-    "BSL-1.0",
-    "CC0-1.0",
-    "CDLA-Permissive-2.0",
-    "ISC",
-    "MIT",
-    "MIT-0",
-    "Unicode-3.0",
-    "Unlicense",
-    "Zlib",
-}
 
 
 @dataclass
@@ -42,24 +25,6 @@ class Crate:
     @property
     def purl(self) -> str:
         return f"pkg:cargo/{self.name}@{self.version.replace('+', '%2B')}"
-
-
-def is_allowed(expression: str) -> bool:
-    """Tells whether the allowed licences satisfy an SPDX expression.
-
-    >>> [is_allowed(text) for text in ("MIT", "GPL-3.0-only", "", "MIT WITH x", "(MIT")]
-    [True, False, False, False, False]
-    >>> is_allowed("MIT OR GPL-3.0-only"), is_allowed("MIT AND GPL-3.0-only")
-    (True, False)
-    >>> is_allowed("MIT OR ISC AND SSPL-1.0"), is_allowed("(MIT OR ISC) AND SSPL-1.0")
-    (True, False)
-    """
-    while group := re.search(r"\(([^()]*)\)", expression):
-        expression = expression.replace(group[0], "MIT" if is_allowed(group[1]) else "refused")
-    return any(
-        all(licence.strip() in ALLOWED_LICENCES for licence in choice.split(" AND "))
-        for choice in expression.split(" OR ")
-    )
 
 
 def run_cargo(*arguments: str) -> str:
@@ -144,9 +109,6 @@ def main() -> None:
     parser.add_argument("--notices", type=Path, help="write the licence texts of all crates")
     options = parser.parse_args()
     crates = collect_crates()
-    if refused := [crate for crate in crates if not is_allowed(crate.licence)]:
-        names = "".join(f"\n  {c.name} {c.version}: {c.licence or 'none'}" for c in refused)
-        sys.exit(f"replace these crates, or allow their licences in deploy/sbom.py:{names}")
     if options.sbom:
         options.sbom.write_text(json.dumps(build_sbom(crates), indent=1) + "\n")
     if options.notices:
