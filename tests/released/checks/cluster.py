@@ -8,7 +8,7 @@ from checks.faults import Faults, compare_values, label_faults
 from checks.openapi import compare_documents
 from support.answers import fetch_export, fetch_from_all_nodes, fetch_list
 from support.edge import EdgeClient
-from support.program import Program
+from support.program import Program, wait_for
 from support.release import FIRST_RELEASE_WITH, Release
 from support.servers import DevCluster, start_dev
 
@@ -35,10 +35,16 @@ def check_shop(cluster: DevCluster, shop: Any) -> Faults:
     yield from check_answer(cluster.log_in_operator(), "/v1/shop", shop)
 
 
+def is_served_by_all_nodes(operator: EdgeClient, sha256: str) -> bool:
+    nodes = operator.get("/v1/learning")["nodes"]
+    return {node.get("sha256") for node in nodes} == {sha256}
+
+
 def check_model(cluster: DevCluster, sha256: str) -> Faults:
-    yield from check_answer(
-        cluster.log_in_operator(), "/v1/learning", {"active": {"sha256": sha256}}
-    )
+    """A model stays active even if no node can read its file, so the nodes are asked too."""
+    operator = cluster.log_in_operator()
+    yield from check_answer(operator, "/v1/learning", {"active": {"sha256": sha256}})
+    wait_for("all nodes to serve the model", lambda: is_served_by_all_nodes(operator, sha256))
 
 
 def check_law(cluster: DevCluster, variants: dict[str, str]) -> Faults:
