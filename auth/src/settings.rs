@@ -163,7 +163,7 @@ impl TokenSettings {
             .iter()
             .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
         let guests = if self.only_marked_guests { " only marked guests" } else { "" };
-        format!("{:?}{guests}", rules.into_iter().collect::<Vec<_>>())
+        format!("{:?}{guests}", rules.collect::<Vec<_>>())
     }
 }
 

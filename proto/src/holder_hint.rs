@@ -16,7 +16,7 @@ impl HolderHint {
     /// Takes as many of the names as a group has voters.
     pub fn from_names(names: &[NodeName]) -> Self {
         let names = names.iter().take(DOMAIN_VOTERS_MAX).map(NodeName::as_str);
-        Self(names.into_iter().collect::<Vec<_>>().join(",").into())
+        Self(names.collect::<Vec<_>>().join(",").into())
     }
 
     /// Reads the hint of an answer. A hint that is too long or no text counts as none.

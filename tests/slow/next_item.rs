@@ -183,7 +183,7 @@ impl Shop {
         let rows = (0..30).flat_map(|user| {
             views(&format!("fan-{user}"), &["part-28", "finale"].map(String::from), 0)
         });
-        self.import("us", "US-CA", &rows.into_iter().collect::<Vec<_>>()).await;
+        self.import("us", "US-CA", &rows.collect::<Vec<_>>()).await;
         eventually("the new item is a neighbor, and rises", FIVE_MINUTES, || async {
             let beside = self.ask("us", &viewing("part-28")).await;
             let guest = self.ask("us", &recommend_request(20)).await;

@@ -28,7 +28,7 @@ async fn a_batch_of_long_texts_is_answered_in_parts_or_refused_with_its_mend() {
     let batch = expect(&backend, BATCH, ask(100)).await;
     let lengths =
         batch["answers"].as_array().unwrap().iter().map(|it| it["items"].as_array().unwrap().len());
-    assert_eq!(lengths.into_iter().collect::<Vec<_>>(), [20; 100]);
+    assert_eq!(lengths.collect::<Vec<_>>(), [20; 100]);
     expect_refusal(&backend, BATCH, ask(200), 400, "send fewer requests").await;
     for item in &items {
         expect(&backend, &format!("DELETE /v1/items/{item}"), Value::Null).await;

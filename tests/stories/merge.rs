@@ -27,7 +27,7 @@ async fn describe(user: &TestUser<'_>) -> String {
     let kinds =
         export.events.iter().map(|event| event.kind.as_str()).filter(|kind| *kind != "block");
     let consent = export.consent.unwrap();
-    let kinds = kinds.into_iter().collect::<Vec<_>>().join(" ");
+    let kinds = kinds.collect::<Vec<_>>().join(" ");
     format!("{} {} [{kinds}] {}", consent.consent, consent.toggle, export.blocked.len())
 }
 

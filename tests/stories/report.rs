@@ -31,7 +31,7 @@ fn react(list: &Value, id: &str, kinds: &[&str]) -> Value {
     let events = kinds.iter().map(
         |kind| json!({"id": format!("{id}-{kind}"), "item": item, "kind": kind, "log_id": log_id}),
     );
-    json!({"events": events.into_iter().collect::<Vec<_>>()})
+    json!({"events": events.collect::<Vec<_>>()})
 }
 
 /// Waits until all nodes have handed in their lists.

@@ -11,7 +11,7 @@ const GUIDE: &str = include_str!("../../../docs/login.md");
 fn read_guide(provider: &str) -> String {
     let row = GUIDE.lines().find(|line| line.starts_with(&format!("| {provider} |"))).unwrap();
     let settings = row.split('|').nth(2).unwrap().split('`').skip(1).step_by(2);
-    settings.into_iter().collect::<Vec<_>>().join("\n")
+    settings.collect::<Vec<_>>().join("\n")
 }
 
 /// Signs a token with ES384, as Logto does. Returns how it is read, and the advice on it.

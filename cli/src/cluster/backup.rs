@@ -155,7 +155,6 @@ impl OperatorSession {
         let order = Action::Backup(BackupOrder::Ledger.into());
         let calls = self.own_nodes(&survey).map(|node| self.send_to(node, order.clone()));
         let is_copied = calls
-            .into_iter()
             .collect::<FuturesUnordered<_>>()
             .any(|answer| ready(answer.is_ok_and(|lines| !lines.is_empty())));
         if timeout(LEDGER_COPY_TIMEOUT, is_copied).await != Ok(true) {

@@ -128,7 +128,7 @@ mod tests {
         let lines = text
             .lines()
             .map(|line| line.strip_prefix("# ").filter(|line| is_wanted(line)).unwrap_or(line));
-        lines.into_iter().collect::<Vec<_>>().join("\n")
+        lines.collect::<Vec<_>>().join("\n")
     }
 
     #[test]

@@ -128,7 +128,7 @@ impl MachineLayout {
         let seeds = seeds
             .iter()
             .map(|node| table([("name", node.name.clone()), ("peers", node.peer_address.clone())]));
-        config.insert("seeds".into(), seeds.into_iter().collect::<Vec<_>>().into());
+        config.insert("seeds".into(), seeds.collect::<Vec<_>>().into());
         Ok(config)
     }
 
@@ -156,7 +156,7 @@ impl MachineLayout {
                 ("address", edge_address),
             ])
         });
-        config.insert("nodes".into(), nodes.into_iter().collect::<Vec<_>>().into());
+        config.insert("nodes".into(), nodes.collect::<Vec<_>>().into());
         Ok(config)
     }
 }

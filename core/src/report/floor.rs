@@ -54,7 +54,7 @@ mod tests {
         let lines = shown.iter().map(|([row, place], [tally])| {
             format!("{row} {place} {}", tally.sum_kind(TallyKind::List))
         });
-        (lines.into_iter().collect::<Vec<_>>().join(", "), rest.is_some())
+        (lines.collect::<Vec<_>>().join(", "), rest.is_some())
     }
 
     #[test]

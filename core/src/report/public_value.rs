@@ -111,7 +111,7 @@ pub fn find_widest_gap<G: Copy>(
 ) -> Option<WidestGap<G>> {
     let means =
         groups.filter_map(|(name, all, people)| Some((name, all.mean()?, all.margin(people))));
-    let mut means: Vec<_> = means.into_iter().collect();
+    let mut means: Vec<_> = means.collect();
     means.sort_by(|one, other| one.1.total_cmp(&other.1));
     let [(lower, low, below), .., (higher, high, above)] = *means.as_slice() else { return None };
     let ratio_max = (low + below) / (high - above).max(f64::MIN_POSITIVE);

@@ -120,7 +120,7 @@ impl FeedCategories {
             let parts = ["typeprefix", "vendor", "model"]
                 .into_iter()
                 .filter_map(|part| read_field(offer, part));
-            added.push(("name", parts.into_iter().collect::<Vec<_>>().join(" ")));
+            added.push(("name", parts.collect::<Vec<_>>().join(" ")));
         }
         if let NestedValue::Object(fields) = offer {
             added.retain(|(_, text)| !text.is_empty());

@@ -8,7 +8,7 @@ fn read_rows(file: &str, flags: &str) -> Vec<EventRow> {
 
 fn show_orders(file: &str, flags: &str) -> String {
     let orders = read_rows(file, flags).into_iter().map(|row| row.order.unwrap_or_default());
-    orders.into_iter().collect::<Vec<_>>().join(" ")
+    orders.collect::<Vec<_>>().join(" ")
 }
 
 fn show_notes(file: &str, options: EventOptions) -> String {
@@ -147,7 +147,7 @@ fn private_and_skipped_plays_are_left_out() {
         ("order,user,item,private\n1,a,p,yes", "", "a p purchase"),
     ]);
     let titles = read_rows(&file, "").into_iter().filter_map(|row| row.title);
-    assert_eq!(titles.into_iter().collect::<Vec<_>>(), ["Song", "Talk"]);
+    assert_eq!(titles.collect::<Vec<_>>(), ["Song", "Talk"]);
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub(super) fn show_offer(row: &ItemRow) -> String {
         "{}{} [{}] {attributes}",
         mark(row.available),
         row.item,
-        skus.into_iter().collect::<Vec<_>>().join(" ")
+        skus.collect::<Vec<_>>().join(" ")
     )
     .replace('"', "")
 }

@@ -131,7 +131,7 @@ impl DomainLists {
                     other.users >= pair_min
                         || !(items.contains(&item) || items.contains(&other.item))
                 });
-                kept.push_list(&entries.into_iter().collect::<Vec<_>>());
+                kept.push_list(&entries.collect::<Vec<_>>());
             }
             *lists = kept;
         }

@@ -154,7 +154,7 @@ fn only_a_division_changes_the_number_of_users_groups() {
     cluster.state("eu", settings(12, false)).unwrap();
     assert_refused(cluster.state("eu", settings(2, true)), "set it to 12");
     let former = cluster.ledger.list_former_groups(&eu()).iter().map(|former| former.count);
-    assert_eq!(former.into_iter().collect::<Vec<_>>(), [2]);
+    assert_eq!(former.collect::<Vec<_>>(), [2]);
 }
 
 #[test]

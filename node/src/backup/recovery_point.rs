@@ -86,8 +86,7 @@ impl RecoveryPoint {
             let keys = keys
                 .filter(|key| !key.is_revoked)
                 .map(|key| format!("{} of {}", key.name, key.domain));
-            let keys = Some(keys.into_iter().collect::<Vec<_>>().join(", "))
-                .filter(|keys| !keys.is_empty());
+            let keys = Some(keys.collect::<Vec<_>>().join(", ")).filter(|keys| !keys.is_empty());
             lines.push(format!(
                 "Revocations, suspensions and the law are back up to {}. Repeat the later ones. Server keys in force: {}.",
                 format_time(at),

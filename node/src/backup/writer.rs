@@ -295,7 +295,7 @@ impl BackupWriter {
             &manifest,
             cluster_id,
             &group.reader().applied_state(),
-            &living.into_iter().collect::<Vec<_>>(),
+            &living.collect::<Vec<_>>(),
         ) {
             return Err(BackupError::other(
                 "its place holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another place",

@@ -91,7 +91,7 @@ impl HolderClient {
         let Some(group) = self.groups.get_served(&self.group) else {
             let holders = self.list_holders(&self.group.to_string()).into_iter();
             let names = holders.filter(|it| it.is_healthy).map(|it| it.node.name);
-            return HolderHint::from_names(&names.into_iter().collect::<Vec<_>>());
+            return HolderHint::from_names(&names.collect::<Vec<_>>());
         };
         let metrics = group.raft().metrics();
         let now = metrics.borrow_watched();

@@ -95,7 +95,7 @@ pub(super) fn spell_out_signals(text: &str) -> String {
     let runs = runs.map(|run| {
         run.iter().map(|(word, name)| name.unwrap_or(word)).collect::<Vec<_>>().join(", ")
     });
-    runs.into_iter().collect::<Vec<_>>().join(" ")
+    runs.collect::<Vec<_>>().join(" ")
 }
 
 fn spell_out_code(word: &str) -> Option<String> {

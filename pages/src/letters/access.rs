@@ -184,8 +184,7 @@ impl AccessLetter {
         let texts = &head.texts;
         // After its colon, a citation has the pack's own remarks in English.
         let laws = facts.transfer_citations.iter().filter_map(|cite| cite.split(':').next());
-        let laws =
-            laws.into_iter().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join("; ");
+        let laws = laws.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join("; ");
         html! {
             h2 { (texts.find_text("letter.recipients_title")) }
             p { (texts.find_text("letter.recipients")) }

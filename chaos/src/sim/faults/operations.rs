@@ -51,7 +51,7 @@ fn count_places(node: &NodeCore, name: &NodeName) -> (usize, usize) {
         let (id, _) = members.membership().nodes().find(|(_, member)| member.name == *name)?;
         Some(members.membership().get_joint_config().iter().all(|voters| voters.contains(id)))
     });
-    let votes: Vec<_> = votes.into_iter().collect();
+    let votes: Vec<_> = votes.collect();
     (votes.len(), votes.iter().filter(|has_vote| **has_vote).count())
 }
 
@@ -65,7 +65,6 @@ impl FaultInjector {
             .nodes_in("eu")
             .filter_map(|node| Some((node.name().clone(), Arc::clone(node.core()?))));
         let mut nodes: [_; 3] = running
-            .into_iter()
             .collect::<Vec<_>>()
             .try_into()
             .map_err(|_| SimError::Component("a node of eu is down".into()))?;

@@ -52,7 +52,7 @@ impl ShopCaller {
         };
         let mut request = http::Request::builder()
             .method(route.method())
-            .uri(parts.into_iter().collect::<Vec<_>>().join("/"))
+            .uri(parts.collect::<Vec<_>>().join("/"))
             .header(header::AUTHORIZATION, format!("Bearer {}", self.bearer))
             .header(header::CONTENT_TYPE, kind)
             .header(header::CONTENT_LENGTH, text.len());

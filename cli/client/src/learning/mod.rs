@@ -202,7 +202,7 @@ async fn wait_until_served(
         let others = expected.iter().filter(|(node, model)| !served.contains(&(node, Some(model))));
         let missing =
             others.map(|(node, _)| node.as_str()).chain(list_nodes_with_old_lists(&status));
-        let missing: Vec<_> = missing.into_iter().collect::<BTreeSet<_>>().into_iter().collect();
+        let missing: Vec<_> = missing.collect::<BTreeSet<_>>().into_iter().collect();
         let mut nodes = status.domains.iter().flat_map(|domain| &domain.nodes);
         let awaits_answer = nodes.any(|node| node.lists_run.is_none())
             && began.elapsed() < SILENT_NODE_TIMEOUT.min(timeout);

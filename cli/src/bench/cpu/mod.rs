@@ -87,8 +87,7 @@ impl CpuBench {
             }
             Ok::<_, BenchError>(sent)
         });
-        let sent =
-            try_join_all(connections.into_iter().collect::<Vec<_>>()).await?.into_iter().sum();
+        let sent = try_join_all(connections.collect::<Vec<_>>()).await?.into_iter().sum();
         let usage = self.meter.read_usage().await?.subtract_usage(&before);
         Ok(RequestCost::new(mix.describe_request(), &usage, sent, self.round_time))
     }

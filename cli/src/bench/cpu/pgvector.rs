@@ -74,7 +74,7 @@ pub(super) fn measure_search(url: &str, layout: &StateLayout) -> Result<SearchCo
         run_script().map_err(|error| BenchError::Cpu(format!("psql does not start: {error}")))?;
     let printed = String::from_utf8_lossy(&output.stdout);
     let times = printed.lines().filter_map(|line| line.strip_prefix("ns ")?.parse::<f64>().ok());
-    let [before, after] = times.into_iter().collect::<Vec<_>>()[..] else {
+    let [before, after] = times.collect::<Vec<_>>()[..] else {
         return Err(BenchError::Cpu(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
     };
     let cpu_ms = (after - before) / 1e6 / f64::from(SEARCHES);

@@ -42,7 +42,7 @@ pub(super) fn name_groups(groups: &[&v1::GroupStatus]) -> String {
         Some(home) if names.len() > 2 => format!("{} users groups of {home}", names.len()),
         _ => names.join(", "),
     });
-    parts.into_iter().collect::<Vec<_>>().join(", ")
+    parts.collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the faults, each with its remedy. `own` is the operator's domain.

@@ -71,7 +71,7 @@ fn name_places(codes: &[Jurisdiction]) -> String {
         name_place_code(code.as_str())
             .map_or_else(|| code.to_string(), |name| format!("{name} ({code})"))
     });
-    let names = names.into_iter().collect::<Vec<_>>().join(", ");
+    let names = names.collect::<Vec<_>>().join(", ");
     match codes.len().saturating_sub(PLACES_NAMED_MAX) {
         0 => names,
         rest => format!("{names} and {rest} more"),

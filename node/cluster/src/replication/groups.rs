@@ -43,7 +43,7 @@ impl RaftGroups {
     /// The same without the groups that are moving to or from this node.
     pub fn iter_served(&self) -> impl Iterator<Item = Arc<RaftGroup>> + use<> {
         let served = self.iter().filter(|it| it.id().pinned_to().is_none() || it.is_served());
-        served.into_iter().collect::<Vec<_>>().into_iter()
+        served.collect::<Vec<_>>().into_iter()
     }
 
     /// The users groups that this node serves, by number.

@@ -28,7 +28,7 @@ pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)>
         let fallback = own.get(name).copied();
         let values = in_stock()
             .filter_map(|sku| sku.attributes.get(name).map_or(fallback, |own| own.borrowed()));
-        let mut values: Vec<_> = values.into_iter().collect();
+        let mut values: Vec<_> = values.collect();
         values.dedup();
         let value = match values.as_slice() {
             [] => normalize_value(fallback?),
@@ -48,7 +48,7 @@ pub(super) fn list_sku_attributes(row: &ItemRow) -> Vec<(String, Vec<Option<Attr
         let fallback = own.get(name).copied();
         let values =
             in_stock().map(|sku| sku.attributes.get(name).map_or(fallback, |own| own.borrowed()));
-        let values: Vec<_> = values.into_iter().collect();
+        let values: Vec<_> = values.collect();
         let varies = values.iter().any(|value| Some(value) != values.first())
             && !ItemMetadata::FIELD_NAMES.contains(&name.as_str());
         varies

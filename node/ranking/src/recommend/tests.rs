@@ -273,7 +273,7 @@ fn who_is_not_known_is_told_nothing_by_the_model() {
             .flat_map(|item| &item.contributions)
             .map(|(score, _)| score.source);
         assert_eq!(
-            (sources.into_iter().collect::<BTreeSet<_>>(), ranking.failures),
+            (sources.collect::<BTreeSet<_>>(), ranking.failures),
             (["catalog"].into(), vec![])
         );
     }

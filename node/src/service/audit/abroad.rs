@@ -134,7 +134,7 @@ impl AuditService {
         let calls = nodes
             .iter()
             .map(|node| self.parts.mesh.call::<rpc::ProbeSearch>(node, request, timeout));
-        let answers = join_all(calls.into_iter().collect::<Vec<_>>()).await;
+        let answers = join_all(calls.collect::<Vec<_>>()).await;
         let names = nodes.iter().map(|node| node.name.to_string());
         judge_answers(names.zip(answers.into_iter().map(Result::ok)).collect())
     }

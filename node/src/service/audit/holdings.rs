@@ -83,7 +83,7 @@ impl AuditService {
                     kind: kind.to_owned(),
                     is_personal: [USERS, DECISIONS, BACKUPS].contains(&kind),
                     domain: domain.to_string(),
-                    regions: regions.into_iter().collect::<BTreeSet<_>>().into_iter().collect(),
+                    regions: regions.collect::<BTreeSet<_>>().into_iter().collect(),
                     nodes: nodes.iter().map(|node| node.name.to_string()).collect(),
                 }
             })

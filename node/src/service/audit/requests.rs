@@ -25,7 +25,7 @@ pub(super) fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRow> {
 pub(super) fn count_cases(kind: CaseKind, cases: &[CaseRow], now_ms: i64) -> v1::CaseFigures {
     let cases: Vec<_> = cases.iter().filter(|case| case.kind == kind.as_str()).collect();
     let times = cases.iter().filter_map(|case| Some(case.answered_ms? - case.received_ms));
-    let mut times: Vec<_> = times.into_iter().collect();
+    let mut times: Vec<_> = times.collect();
     times.sort_unstable();
     let to_days = |ms: &i64| round_figure(*ms as f64 / DAY_MS as f64);
     let late = cases.iter().filter(|case| case.answered_ms.unwrap_or(now_ms) > case.due_ms);

@@ -122,7 +122,7 @@ impl AuditService {
         }
         let planted =
             people.iter().filter(|person| request.leaked_markers.contains(&person.marker));
-        self.plant_leaks(&planted.into_iter().collect::<Vec<_>>())?;
+        self.plant_leaks(&planted.collect::<Vec<_>>())?;
         let hits = self.find_hits(&people).await;
         self.plant_leaks(&[])?;
         Ok(v1::ResidencyFindings { hits: hits?, ..Default::default() })
@@ -202,9 +202,7 @@ impl AuditService {
         match people.is_empty() {
             true if !path.exists() => Ok(()),
             true => fs::remove_file(path).map_err(Failure::broken),
-            false => {
-                fs::write(path, traces.into_iter().collect::<Vec<_>>()).map_err(Failure::broken)
-            }
+            false => fs::write(path, traces.collect::<Vec<_>>()).map_err(Failure::broken),
         }
     }
 

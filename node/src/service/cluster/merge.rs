@@ -157,7 +157,7 @@ mod tests {
         let kept = drop_hearsay(&"us/a".parse().unwrap(), serde_json::from_value(told).unwrap());
         let logs = kept.groups.iter().flat_map(|group| &group.members).map(|it| it.last_index);
         assert_eq!(
-            (kept.groups[0].group.as_str(), logs.into_iter().collect::<Vec<_>>()),
+            (kept.groups[0].group.as_str(), logs.collect::<Vec<_>>()),
             ("control", vec![None, Some(9)])
         );
     }

@@ -28,7 +28,7 @@ pub(super) fn report_experiments(
 ) -> Vec<v1::ExperimentReport> {
     let ReportTerms { first, k_min, only_row, .. } = *terms;
     let unseen = running.keys().map(|name| (name.clone(), (BTreeSet::new(), ArmCells::new())));
-    let mut experiments: BTreeMap<_, _> = unseen.into_iter().collect();
+    let mut experiments: BTreeMap<_, _> = unseen.collect();
     for (label, StoredTally { days, tally }) in stored {
         let (all_days, cells) = experiments.entry((label.row, label.experiment)).or_default();
         let age = AgeBand::ALL.get(label.age_band as usize).map_or(OTHER, |band| band.as_str());

@@ -18,7 +18,7 @@ pub fn read_line_states(
     // All rows are asked for before the first error ends the read. So one fetch brings those of another node.
     let dedup_hashes =
         lines.iter().map(|line| reader.get(&UsersRowKind::OrderHash.named_key(&line.hash)));
-    let dedup_hashes: Vec<_> = dedup_hashes.into_iter().collect();
+    let dedup_hashes: Vec<_> = dedup_hashes.collect();
     let span = reader.get(&UsersRowKind::OrderSpan.prefix())?;
     let span: Option<OrderSpanRow> = span.map(|row| decode_row(&row)).transpose()?;
     let mut states = Vec::new();
@@ -41,7 +41,7 @@ pub fn read_former_states(
 ) -> Result<Vec<LineState>, UserReadError> {
     let rows = lines.iter().map(|line| reader.get(&UsersRowKind::OrderHash.named_key(&line.hash)));
     let mut states = Vec::new();
-    for row in rows.into_iter().collect::<Vec<_>>() {
+    for row in rows.collect::<Vec<_>>() {
         let row = row?.map(|row| decode_row::<OrderMarkRow>(&row)).transpose()?;
         let row = row.filter(|row| !row.is_renumbered && row.state() != LineState::Claimed);
         states.push(row.unwrap_or_default().state());

@@ -136,10 +136,7 @@ fn an_order_weighs_by_its_size_and_its_own_day() {
     let numbering = ItemNumbering::new(vec!["gas".parse().unwrap(), "tent".parse().unwrap()]);
     let pairs = WitnessedOrders::from_shop(&[read_group(&replica)]).sum_item_pairs(&numbering);
     let found = pairs.iter().map(|it| format!("{:?} {} {:.2}", it.items, it.users, it.weight));
-    assert_eq!(
-        found.into_iter().collect::<Vec<_>>(),
-        ["[0, 0] 1 2.09", "[0, 1] 1 1.09", "[1, 1] 1 1.09"]
-    );
+    assert_eq!(found.collect::<Vec<_>>(), ["[0, 0] 1 2.09", "[0, 1] 1 1.09", "[1, 1] 1 1.09"]);
 }
 
 #[test]

@@ -34,10 +34,7 @@ mod tests {
     fn an_impression_can_bring_each_reason_that_has_a_text() {
         let texts = TextCatalog::default().collect_sections(|section| section == "reason");
         let storable = ReasonKey::list_all().map(|key| format!("reason.{}", key.as_str()));
-        assert_eq!(
-            storable.into_iter().collect::<BTreeSet<_>>(),
-            texts.into_keys().collect::<BTreeSet<_>>()
-        );
+        assert_eq!(storable.collect::<BTreeSet<_>>(), texts.into_keys().collect::<BTreeSet<_>>());
     }
 
     #[test]

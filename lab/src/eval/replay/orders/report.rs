@@ -42,7 +42,7 @@ impl SlateFigures {
     fn new(name: &'static str, cases: &[OrderCase], slates: Vec<Vec<u32>>) -> Self {
         let ndcgs =
             cases.iter().zip(slates).map(|(case, slate)| ndcg_at(ROW_LEN, &slate, &case.wanted));
-        let ndcgs: Vec<_> = ndcgs.into_iter().collect();
+        let ndcgs: Vec<_> = ndcgs.collect();
         let hit_rate = mean(ndcgs.iter().map(|ndcg| f64::from(*ndcg > 0.0)));
         Self { name, hit_rate, ndcg: mean(ndcgs.into_iter()) }
     }

@@ -38,7 +38,7 @@ fn split_lines(lines: &[&str]) -> Result<OrderSplit, EvalError> {
 fn the_cluster_gets_no_return_no_fee_and_no_held_back_order() {
     let split = split_lines(&LINES).unwrap();
     let events = split.list_known_events().map(|event| (event.item, event.at / DAY_MS));
-    assert_eq!(events.into_iter().collect::<Vec<_>>(), [(0, -124), (1, -124), (1, -93), (2, -33)]);
+    assert_eq!(events.collect::<Vec<_>>(), [(0, -124), (1, -124), (1, -93), (2, -33)]);
     assert_eq!(split_lines(&LINES[..4]).unwrap().held_back_ms, 31 * DAY_MS / 4);
 }
 

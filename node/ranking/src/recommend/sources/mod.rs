@@ -85,7 +85,7 @@ fn rows_in_category<'a>(
     match filter.passing_rows() {
         Some(rows) => {
             let inside = rows.iter().copied().filter(|row| is_in_category(catalog, *row, category));
-            let mut rows: Vec<_> = inside.into_iter().collect();
+            let mut rows: Vec<_> = inside.collect();
             catalog.sort_newest_first(&mut rows);
             Box::new(rows.into_iter())
         }
