@@ -81,7 +81,6 @@ enum CliCommand {
 pub fn main() -> ExitCode {
     crate::allocator::configure_purge();
     crate::open_files::raise_limit();
-    bailiwick_router::install_importer(crate::import::import_upload);
     let Cli { command, log_format } = Cli::parse();
     let is_server =
         matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_))
@@ -103,7 +102,7 @@ pub fn main() -> ExitCode {
         CliCommand::Console(args) => block_on(console::print_link(args)),
         CliCommand::Doctor(args) => block_on(args.run()),
         CliCommand::Config(args) => result_to_exit_code(args.run()),
-        CliCommand::Dev(args) => block_on(dev::run(*args)),
+        CliCommand::Dev(args) => block_on(dev::run(*args, import::import_upload)),
         CliCommand::Import(command) => {
             result_to_exit_code(command.run(&mut stdout(), &mut stderr()))
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bailiwick_base::{TaskSupervisor, signal};
 use bailiwick_node::config as node;
 use bailiwick_node::start::{Node, explain_start_failure};
+use bailiwick_pages::console::render_audit_file;
 use bailiwick_router::{RawConfig, Router, RouterResources};
 use clap::Args;
 use clap::builder::FalseyValueParser;
@@ -133,7 +134,7 @@ pub(crate) async fn start_node(
 ) -> Result<Node, ServeError> {
     let config = node::RawConfig::load(file).and_then(node::NodeConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
-    match Node::start(config.clone(), tasks).await {
+    match Node::start(config.clone(), render_audit_file, tasks).await {
         Ok(node) => Ok(node),
         Err(error) => {
             if args.explain_failure_seconds > 0 {
@@ -172,7 +173,7 @@ pub async fn run_router(args: ServeArgs) -> Result<(), ServeError> {
 pub(crate) fn start_router(file: &Path, tasks: &TaskSupervisor) -> Result<Router, ServeError> {
     let config = RawConfig::read(file).and_then(bailiwick_router::RouterConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
-    Ok(Router::start(RouterResources::open(config)?, tasks)?)
+    Ok(Router::start(RouterResources::open(config, Some(crate::import::import_upload))?, tasks)?)
 }
 
 pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result<(), ServeError> {

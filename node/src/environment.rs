@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bailiwick_base::clock::Clock;
 use bailiwick_node_users::crypto::EntropySource;
+use bailiwick_proto::v1::AuditReport;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::log_reserve::LogReserve;
@@ -17,6 +18,9 @@ pub use bailiwick_base::clock::system_clock;
 
 /// Returns the time that the disk takes for the next batch of the log.
 pub type DiskLatency = Arc<dyn Fn() -> Duration + Send + Sync>;
+
+/// Turns a regulator's report into the file that the node signs. The program brings it, so the node knows no HTML.
+pub type ReportRenderer = fn(&AuditReport) -> String;
 
 /// The driver that writes the log.
 #[derive(Clone, Default)]

@@ -13,6 +13,7 @@ use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::TlsError;
 use tokio::net::{TcpListener, TcpSocket};
 
+use crate::FileImporter;
 use crate::certificates::{MutualTlsConnector, PublicCertificate, RouterCertificates};
 use crate::config::console::ConsoleConfig;
 use crate::config::{RouterConfig, RoutingConfig};
@@ -96,6 +97,8 @@ pub struct RouterResources {
     pub admin: TcpListener,
     /// The console on the admin port.
     pub console: Option<ConsoleConfig>,
+    /// Imports the files that staff upload in the console. Without it, an upload fails.
+    pub importer: Option<FileImporter>,
 }
 
 impl RouterResources {
@@ -103,7 +106,7 @@ impl RouterResources {
     ///
     /// # Errors
     /// [`StartError`] for a file or a port that can't be used.
-    pub fn open(config: RouterConfig) -> Result<Self, StartError> {
+    pub fn open(config: RouterConfig, importer: Option<FileImporter>) -> Result<Self, StartError> {
         let process = Arc::new(ProcessCertificates::load(&config.identity, &config.trust)?);
         let identity = process.credentials.identity().clone();
         if identity.role != ProcessRole::Router {
@@ -126,6 +129,7 @@ impl RouterResources {
             public,
             admin,
             console: config.console,
+            importer,
         })
     }
 }

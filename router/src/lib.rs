@@ -40,9 +40,7 @@ pub use certificates::RouterCertificates;
 pub use config::console::{ConsoleConfig, RawConsole};
 pub use config::network;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
-pub use console::upload::{
-    UploadHost, UploadOption, UploadProgress, UploadRequest, install_importer,
-};
+pub use console::upload::{FileImporter, UploadHost, UploadOption, UploadProgress, UploadRequest};
 pub use http::{openapi, pages};
 pub use state::RouterParts;
 pub use topology::{NodeConnector, NodesFile};
@@ -95,6 +93,7 @@ impl Router {
             public,
             admin,
             console,
+            importer,
         } = parts;
         let limits = routing.limits;
         let clock = Arc::new(system_clock);
@@ -144,8 +143,9 @@ impl Router {
             refused_connections: Counter::default(),
             ..public_config.clone()
         };
-        let console = console
-            .map(|config| console::build_routes(config, &state, own_url.unwrap_or_default()));
+        let console = console.map(|config| {
+            console::build_routes(config, &state, own_url.unwrap_or_default(), importer)
+        });
         let http = http::api::build_admin_routes(&state).merge(console.unwrap_or_default());
         let admin_routes = PortRoutes { http, grpc: None, early_refusal: None };
         let admin = serve::serve_port(admin, admin_routes, admin_config, &tasks)?;

@@ -176,6 +176,8 @@ fn plan_node(
 ) -> Result<NodePlan, SimError> {
     let members: Vec<_> = number_places(list_nodes(scenario)).collect();
     let mut plan = files.plan_node(place, &members).map_err(SimError::from_error)?;
+    // The observers of the twin worlds read the file that a regulator gets.
+    plan.render_report = bailiwick_pages::console::render_audit_file;
     let config = &mut plan.config;
     config.edge_url = Some(format!("http://{}.edge.sim", place.domain));
     // The shop starts short runs. An automatic one would have all rounds.

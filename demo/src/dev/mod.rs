@@ -31,6 +31,7 @@ use std::time::{Duration, Instant};
 
 use bailiwick_base::signal;
 use bailiwick_cli_client::dev::{DevTokenMinter, StaffMember, StateLayout};
+use bailiwick_router::FileImporter;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::dataset_summary::DatasetSummary;
@@ -45,7 +46,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 ///
 /// # Errors
 /// [`DevError`] with the way to fix it.
-pub async fn run(args: DevArgs) -> Result<(), DevError> {
+pub async fn run(args: DevArgs, importer: FileImporter) -> Result<(), DevError> {
     match args.command {
         Some(DevCommand::Token(token)) => {
             let layout = StateLayout::new(&token.dir);
@@ -57,7 +58,7 @@ pub async fn run(args: DevArgs) -> Result<(), DevError> {
             print_line(&staff::fetch_console_link(person, &StateLayout::new(&dir)).await?);
             Ok(())
         }
-        None => run_cluster(args.run).await,
+        None => run_cluster(args.run, importer).await,
     }
 }
 
@@ -66,7 +67,7 @@ fn print_line(line: &str) {
     println!("{line}");
 }
 
-async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
+async fn run_cluster(args: RunArgs, importer: FileImporter) -> Result<(), DevError> {
     let began = Instant::now();
     let stop = signal::shutdown_token()?;
     let layout = StateLayout::new(&args.dir);
@@ -91,7 +92,7 @@ async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
     args.backup.iter().try_for_each(|folder| backup::save_keys(&layout, folder))?;
     let shop = Shop::new(&layout, &plan)?;
     let progress = create_spinner("starting nodes and routers");
-    let running = RunningCluster::start(&plan, &args, &shop).await?;
+    let running = RunningCluster::start(&plan, &args, &shop, importer).await?;
     let serving = prepare_and_announce(&args, &layout, &plan, &shop, data, &progress, began);
     let served = tokio::select! {
         Err(error) = serving => Err(error),

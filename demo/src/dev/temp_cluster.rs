@@ -26,7 +26,7 @@ impl TempCluster {
     /// Starts the nodes and routers of `bailiwick dev`, and waits until they are ready.
     pub async fn start() -> Result<Self, DevError> {
         let start = async |plan: &ClusterPlan| {
-            in_process::start(plan, None).await.map(ClusterMembers::InProcess)
+            in_process::start(plan, None, None).await.map(ClusterMembers::InProcess)
         };
         Self::start_with(start).await
     }

@@ -27,7 +27,7 @@ use crate::blob_transfer::BlobTransfer;
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::domain_order::DomainOrder;
-use crate::environment::Environment;
+use crate::environment::{Environment, ReportRenderer};
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers};
@@ -47,6 +47,7 @@ impl NodeComponents {
         config: &NodeConfig,
         running: &RunningGroups,
         backup: Option<BackupStore>,
+        render_report: ReportRenderer,
     ) -> NodeServices {
         let offload = running.offload;
         let context = || Arc::clone(&self.context);
@@ -94,6 +95,7 @@ impl NodeComponents {
                 recommendations: Arc::clone(&recommendations),
                 cluster: Arc::clone(&cluster),
                 scans: ScanQueue::new(offload),
+                render_report,
             }),
             recommendations,
             imports: Arc::new(ImportService {

@@ -46,8 +46,8 @@ use bailiwick_node_users::crypto::{KeyRing as _, keys};
 use crate::backup::BackupRound;
 use crate::backup::{BackupSettings, BackupStore};
 use crate::config::NodeConfig;
-use crate::environment::Environment;
 pub use crate::environment::system_clock;
+use crate::environment::{Environment, ReportRenderer};
 use crate::join::join_all;
 use crate::keys::ReplaceableKeys;
 use crate::machine::{DiskHistory, LocalMachine, MachineKeys};
@@ -88,6 +88,8 @@ pub struct NodeParts<'a> {
     pub addresses: AdvertisedAddresses,
     /// The machine.
     pub environment: Environment,
+    /// Writes the file of a signed report.
+    pub render_report: ReportRenderer,
 }
 
 /// A node without its ports for routers and operators.
@@ -122,6 +124,7 @@ impl NodeCore {
             transport,
             addresses,
             environment,
+            render_report,
         } = parts;
         let mesh_config = MeshConfig { seed: environment.jitter_seed, ..MeshConfig::default() };
         let mesh = Arc::new(Mesh::new(identity.clone(), transport, &tasks, mesh_config));
@@ -175,7 +178,7 @@ impl NodeCore {
         let (components, running) =
             opening.open_groups(domain_keys.domain_secret, verifier).await?;
         let components = Arc::new(components);
-        let services = Arc::new(components.build_services(config, &running, backup));
+        let services = Arc::new(components.build_services(config, &running, backup, render_report));
         let peer_calls = PeerCallHandler::new(&components, &services);
         // Until here, peers that call get an answer to call again later.
         let _ = running.rpc_handler.services.set(Arc::new(peer_calls));
@@ -248,13 +251,15 @@ impl Node {
     #[inline(never)] // see `NodeCore::open`
     pub fn start(
         config: NodeConfig,
+        render_report: ReportRenderer,
         tasks: &TaskSupervisor,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
-        Box::pin(Self::open_and_serve(config, tasks))
+        Box::pin(Self::open_and_serve(config, render_report, tasks))
     }
 
     async fn open_and_serve(
         config: NodeConfig,
+        render_report: ReportRenderer,
         tasks: &TaskSupervisor,
     ) -> Result<Self, StartError> {
         let certificates =
@@ -290,6 +295,7 @@ impl Node {
             transport: Arc::new(transport),
             addresses,
             environment: Environment::from_system(),
+            render_report,
         };
         let body = NodeCore::open(parts, tasks).await?;
         // The port for routers opens with the revocations that the node has on disk.

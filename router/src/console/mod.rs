@@ -73,6 +73,7 @@ pub(crate) fn build_routes(
     config: ConsoleConfig,
     router: &Arc<RouterState>,
     own_url: String,
+    importer: Option<upload::FileImporter>,
 ) -> Router {
     let console = Arc::new(Console {
         config,
@@ -83,7 +84,7 @@ pub(crate) fn build_routes(
         links: SessionStore::new(links::LINK_LIFETIME),
         staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
         public_renderer: PageRenderer(Arc::new(Semaphore::new(1))),
-        upload: upload::UploadSlot::default(),
+        upload: upload::UploadSlot::new(importer),
     });
     let mut private = staff_pages::build_routes()
         .merge(upload::build_routes())

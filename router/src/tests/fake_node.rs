@@ -339,6 +339,7 @@ pub(super) async fn rig_with(
     let local = || TcpListener::bind("127.0.0.1:0");
     let parts = RouterResources {
         console: None,
+        importer: None,
         local_domain: local_domain.parse().unwrap(),
         routing,
         tokens: Arc::new(TokenVerifier::open(settings).unwrap()),

@@ -15,7 +15,7 @@ use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::config::NodeConfig;
-use bailiwick_node::environment::Environment;
+use bailiwick_node::environment::{Environment, ReportRenderer};
 use bailiwick_node::keys::vouch_for_seed;
 use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
 use bailiwick_node_cluster::replication::SeedPeer;
@@ -183,7 +183,8 @@ impl ClusterFiles {
             cluster: Default::default(),
             storage: Default::default(),
         };
-        Ok(NodePlan { identity, config, bundle: Arc::clone(&self.bundle) })
+        let bundle = Arc::clone(&self.bundle);
+        Ok(NodePlan { identity, config, bundle, render_report: |report| format!("{report:?}") })
     }
 }
 
@@ -203,6 +204,8 @@ pub struct NodePlan {
     pub config: NodeConfig,
     /// The domains that it trusts, with their keys.
     pub bundle: Arc<TrustBundle>,
+    /// Writes the file of a signed report. By default it has all the report's values, as plain text.
+    pub render_report: ReportRenderer,
 }
 
 impl NodePlan {
@@ -233,6 +236,7 @@ impl NodePlan {
             verifier: TokenVerifier::open(self.config.tokens.clone())?,
             addresses: AdvertisedAddresses { peers: listen_peers.into(), edge: listen_edge.into() },
             environment,
+            render_report: self.render_report,
         };
         Ok(NodeCore::open(parts, tasks.child("node")).await?)
     }

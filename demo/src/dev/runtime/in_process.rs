@@ -5,7 +5,8 @@ use std::time::Duration;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_node::config as node_config;
 use bailiwick_node::start::Node;
-use bailiwick_router::{Router, RouterResources};
+use bailiwick_pages::console::render_audit_file;
+use bailiwick_router::{FileImporter, Router, RouterResources};
 use futures::future::{join_all, try_join_all};
 
 use crate::dev::error::DevError;
@@ -20,10 +21,11 @@ pub(in crate::dev) struct InProcessCluster {
 pub(in crate::dev) async fn start(
     plan: &ClusterPlan,
     shop: Option<axum::Router>,
+    importer: Option<FileImporter>,
 ) -> Result<InProcessCluster, DevError> {
     let tasks = TaskSupervisor::new();
     let nodes = try_join_all(plan.nodes().map(|node| start_node(node, &tasks))).await?;
-    let routers = plan.routers().map(|router| start_router(router, shop.clone(), &tasks));
+    let routers = plan.routers().map(|router| start_router(router, shop.clone(), importer, &tasks));
     let routers = routers.collect::<Result<_, _>>()?;
     Ok(InProcessCluster { nodes, routers, tasks })
 }
@@ -32,20 +34,21 @@ async fn start_node(plan: &NodePlan, tasks: &TaskSupervisor) -> Result<Node, Dev
     let config = node_config::RawConfig::load(&plan.config)
         .and_then(node_config::NodeConfig::try_from)
         .map_err(|errors| DevError::Config(errors.to_string()))?;
-    let started = Node::start(config, tasks).await;
+    let started = Node::start(config, render_audit_file, tasks).await;
     started.map_err(|source| DevError::Node { name: plan.name.clone(), source: Box::new(source) })
 }
 
 fn start_router(
     plan: &RouterPlan,
     shop: Option<axum::Router>,
+    importer: Option<FileImporter>,
     tasks: &TaskSupervisor,
 ) -> Result<Router, DevError> {
     let config = bailiwick_router::RawConfig::read(&plan.config)
         .and_then(bailiwick_router::RouterConfig::try_from)
         .map_err(|errors| DevError::Config(errors.to_string()))?;
     let refused = |source| DevError::Router { name: plan.domain.clone(), source };
-    let resources = RouterResources::open(config).map_err(refused)?;
+    let resources = RouterResources::open(config, importer).map_err(refused)?;
     Router::start_with_shop(resources, shop, tasks).map_err(refused)
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
+use bailiwick_router::FileImporter;
 
 use super::shop::Shop;
 use super::{ClusterPlan, DevError, RunArgs};
@@ -29,6 +30,7 @@ impl RunningCluster {
         plan: &ClusterPlan,
         args: &RunArgs,
         shop: &Arc<Shop>,
+        importer: FileImporter,
     ) -> Result<Self, DevError> {
         let port_tasks = TaskSupervisor::new();
         let members = if args.processes {
@@ -38,7 +40,8 @@ impl RunningCluster {
             loopback::forward_ipv6(address, &port_tasks).await;
             ClusterMembers::ChildProcesses(processes::start(plan, args.no_restart)?)
         } else {
-            let cluster = in_process::start(plan, Some(shop.build_routes())).await?;
+            let cluster =
+                in_process::start(plan, Some(shop.build_routes()), Some(importer)).await?;
             ClusterMembers::InProcess(cluster)
         };
         for router in plan.routers() {

@@ -26,6 +26,7 @@ use self::replay::DecisionReplayer;
 use super::grpc::RpcResult;
 use super::{ClusterService, RecommendService, ScanQueue, ServiceContext, UserService};
 use crate::components::NodeComponents;
+use crate::environment::ReportRenderer;
 use crate::service::grpc_service::grpc_service;
 
 /// The results of audits that a node's metrics show.
@@ -49,6 +50,7 @@ pub struct AuditService {
     pub(crate) recommendations: Arc<RecommendService>,
     pub(crate) cluster: Arc<ClusterService>,
     pub(crate) scans: ScanQueue,
+    pub(crate) render_report: ReportRenderer,
 }
 
 impl AuditService {

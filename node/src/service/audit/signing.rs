@@ -5,7 +5,6 @@ use std::time::Duration;
 use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_pages::console::render_audit_file;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
 use futures::FutureExt as _;
@@ -41,7 +40,7 @@ impl AuditService {
                 .checks
                 .push(self.describe_check("guarantees", Err(CheckError::from_timeout()))),
         }
-        let mut file = render_audit_file(&report);
+        let mut file = (self.render_report)(&report);
         // Only a simulated node lacks certificates. Their dates follow the system's clock.
         if let Some(own) = &self.parts.machine.certificates {
             file = own.credentials.sign_document(&file, system_clock()).map_err(Failure::broken)?;

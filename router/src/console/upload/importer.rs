@@ -1,7 +1,7 @@
 //! The interface between the console and the import. The program joins both, so the router knows no file format.
 
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bailiwick_pages::console::upload::{UploadKind, UploadReport};
 use bytes::Bytes;
@@ -9,18 +9,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 /// A function that checks or stores a file. It blocks its thread.
-type FileImporter = fn(UploadKind, &UploadRequest, Arc<dyn UploadHost>) -> UploadReport;
-
-static IMPORTER: OnceLock<FileImporter> = OnceLock::new();
-
-/// Names the function that imports the uploads of all routers in this process.
-pub fn install_importer(importer: FileImporter) {
-    IMPORTER.get_or_init(|| importer);
-}
-
-pub(super) fn find_importer() -> Option<FileImporter> {
-    IMPORTER.get().copied()
-}
+pub type FileImporter = fn(UploadKind, &UploadRequest, Arc<dyn UploadHost>) -> UploadReport;
 
 /// A browser's request to check or store a file.
 #[derive(Deserialize)]

@@ -6,7 +6,7 @@
 mod browser;
 mod importer;
 
-pub use importer::{UploadHost, UploadOption, UploadProgress, UploadRequest, install_importer};
+pub use importer::{FileImporter, UploadHost, UploadOption, UploadProgress, UploadRequest};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,13 +34,14 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The one upload that a router runs at a time, which bounds its memory.
 pub(super) struct UploadSlot {
+    importer: Option<FileImporter>,
     turn: Arc<Semaphore>,
     link: Mutex<std::sync::Weak<BrowserLink>>,
 }
 
-impl Default for UploadSlot {
-    fn default() -> Self {
-        Self { turn: Arc::new(Semaphore::new(1)), link: Mutex::default() }
+impl UploadSlot {
+    pub(super) fn new(importer: Option<FileImporter>) -> Self {
+        Self { importer, turn: Arc::new(Semaphore::new(1)), link: Mutex::default() }
     }
 }
 
@@ -70,7 +71,7 @@ async fn start_upload(
     caller: LoggedIn,
     Json(request): Json<UploadRequest>,
 ) -> Result<Json<String>, ConsoleError> {
-    let import_file = importer::find_importer().ok_or(ConsoleError::Broken)?;
+    let import_file = caller.console.upload.importer.ok_or(ConsoleError::Broken)?;
     let kind =
         UploadKind::from_name(&request.kind).ok_or(ConsoleError::NotFound("kind of file"))?;
     if request.size_bytes > kind.size_bytes_max()
