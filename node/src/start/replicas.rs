@@ -115,12 +115,13 @@ impl ReplicaHost {
             self.machine.incarnations.last_incarnation(&id).number
         };
         let raft_id = incarnation_to_raft_id(self.store.data_dir().raft_id(), incarnation);
+        let silence = factory.leader_silence();
         let raft = factory.start_raft(raft_id, config, log, machine.clone()).await;
         let raft = raft.map_err(|error| raft_error(&id, &error))?;
         let mesh = Arc::clone(&self.mesh);
         let clock = Arc::clone(&self.environment.clock);
         let check = self.build_proposal_check(&id, machine.reader());
-        let group = Arc::new(RaftGroup::new(id, raft, machine, mesh, check, clock));
+        let group = Arc::new(RaftGroup::new(id, raft, machine, mesh, check, clock, silence));
         self.groups.insert(Arc::clone(&group));
         Ok(group)
     }

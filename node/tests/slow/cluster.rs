@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_node_cluster::replication::RaftGroup;
+use bailiwick_raft::types::TypeConfig;
 use bailiwick_testkit::network::LinkFaults;
 use futures::FutureExt as _;
-use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::{ChangeMembers, RaftMetrics};
 
 use crate::world::{TestCluster, until};
 
@@ -31,12 +32,13 @@ async fn a_node_that_slept_knows_that_its_state_is_old() {
     world.stop().await;
 }
 
-/// The leader's entry is still on its way when a follower stands for election. No timeout starts another election.
-#[tokio::test]
-async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
-    let world = TestCluster::start().await;
+fn metrics_of(group: &RaftGroup) -> RaftMetrics<TypeConfig> {
+    group.raft().metrics().borrow_watched().clone()
+}
+
+/// Returns the three voters of the catalog. The leader comes first.
+async fn wait_for_catalog_voters(world: &TestCluster) -> Vec<Arc<RaftGroup>> {
     let replica_at = |name| world.components(name).groups.get(&GroupId::Catalog(0)).unwrap();
-    let metrics_of = |group: &RaftGroup| group.raft().metrics().borrow_watched().clone();
     let is_voter = |name: &&'static str| {
         let metrics = metrics_of(&replica_at(name));
         let configs = metrics.committed_membership_config.membership().get_joint_config();
@@ -45,10 +47,18 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
     };
     until("three nodes vote", || world.alive().filter(is_voter).count() == 3).await;
     let mut voters: Vec<_> = world.alive().filter(is_voter).map(replica_at).collect();
+    voters.sort_by_key(|group| !group.is_leader());
+    voters
+}
+
+/// The leader's entry is still on its way when a follower stands for election. No timeout starts another election.
+#[tokio::test]
+async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
+    let world = TestCluster::start().await;
+    let voters = wait_for_catalog_voters(&world).await;
     for group in &voters {
         group.raft().runtime_config().elect(false);
     }
-    voters.sort_by_key(|group| !group.is_leader());
     let leader = &*voters[0];
     let follower = &*voters[1];
     let before = metrics_of(&voters[0]);
@@ -70,6 +80,22 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
         until("the group has a leader again", || voters.iter().any(leads_anew)).await;
     };
     let _ = tokio::join!(write, attempt);
+    world.stop().await;
+}
+
+/// One entry would keep the followers from voting for another lease.
+#[tokio::test]
+async fn a_silent_leader_sends_no_entry_and_is_replaced() {
+    let world = TestCluster::start().await;
+    let voters = wait_for_catalog_voters(&world).await;
+    let (leader, followers) = voters.split_first().unwrap();
+    leader.read_barrier(Duration::from_secs(10)).await.unwrap();
+    leader.silence.set(true);
+
+    let write = leader.raft().change_membership(ChangeMembers::AddNodes([].into()), true);
+    let election = until("a follower leads", || followers.iter().any(|group| group.is_leader()));
+    let (written, ()) = tokio::join!(write, election);
+    assert!(written.is_err(), "{written:?}");
     world.stop().await;
 }
 
@@ -96,11 +122,8 @@ async fn a_file_on_a_node_of_us_changes_the_law_of_us_and_no_other() {
     let own =
         include_str!("../../../deploy/policies/US.toml").replace("version = 2", "version = 99");
     let lines = own.lines().filter(|line| !line.starts_with("codes"));
-    let takeover = lines
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join("\n")
-        .replace("pack = \"US\"", "pack = \"EU-DE\"");
+    let takeover =
+        lines.collect::<Vec<_>>().join("\n").replace("pack = \"US\"", "pack = \"EU-DE\"");
     std::fs::write(dir.path().join("US.toml"), &own).unwrap();
     std::fs::write(dir.path().join("EU-DE.toml"), takeover).unwrap();
     world.kill("us-east-1").await;

@@ -1,7 +1,4 @@
 //! The openraft configuration of a group.
-//!
-//! A restarted leader always begins a new term. It sends entries before its own disk has them, so a power cut can
-//! lose some. In its old term it would give their positions to other entries, and replicas would differ for good.
 
 use bailiwick_core::ids::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
@@ -18,7 +15,7 @@ pub const KEPT_ENTRIES_DIVISOR: u64 = 5;
 /// # Errors
 /// [`ConfigError`] when openraft finds that the values contradict each other.
 pub fn build_raft_config(group: &GroupId, snapshot_every: u64) -> Result<Config, ConfigError> {
-    // openraft drops an answer that is later than `heartbeat_interval`. So a domain has nearly the longest one allowed.
+    // openraft takes its time limits from `heartbeat_interval`. So a domain has nearly the longest one allowed.
     let (heartbeat_interval, election_timeout_min, election_timeout_max) = match group.pinned_to() {
         Some(_) => (400, 500, 1000),
         None => (500, 1500, 3000),
@@ -29,7 +26,9 @@ pub fn build_raft_config(group: &GroupId, snapshot_every: u64) -> Result<Config,
         election_timeout_min,
         election_timeout_max,
         enable_pre_vote: Some(true),
-        // A restarted leader begins a new term: see the module's header.
+        // The node sends the heartbeats, those of all its groups at one moment.
+        enable_tick: false,
+        // Otherwise a restarted leader would raise the term without a pre-vote, and could depose its successor.
         enable_leader_restore: Some(is_planted(Mutant::ResumeTerm)),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
         // The node asks for each purge. Raft's own rule would take back a further one that waits for a follower.

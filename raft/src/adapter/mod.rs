@@ -8,6 +8,8 @@ mod rpc_codec;
 pub mod snapshot_builder;
 pub mod state_machine;
 
+pub use rpc_codec::VoteCall;
+
 /// The handle of one group's Raft.
 pub type Raft = openraft::Raft<crate::types::TypeConfig, state_machine::GroupStateMachine>;
 

@@ -1,9 +1,8 @@
 //! The encodings of the messages between the members of a group.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message;
 
@@ -71,50 +70,6 @@ pub(crate) struct EmptyForm {}
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(crate) enum AppendedForm {
     #[prost(message, tag = "1")]
-    Success(EmptyForm),
-    #[prost(message, tag = "2")]
-    Partial(OptionalLogIdForm),
-    #[prost(message, tag = "3")]
-    Conflict(EmptyForm),
-    #[prost(message, tag = "4")]
-    HigherVote(VoteForm),
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct AppendResponseForm {
-    #[prost(oneof = "AppendedForm", tags = "1, 2, 3, 4")]
-    appended: Option<AppendedForm>,
-}
-
-impl ProtoForm for AppendEntriesResponse<TypeConfig> {
-    type Message = AppendResponseForm;
-    const TYPE_NAME: &'static str = "append response";
-
-    fn to_form(&self) -> AppendResponseForm {
-        let appended = match self {
-            Self::Success => AppendedForm::Success(EmptyForm {}),
-            Self::PartialSuccess(m) => {
-                AppendedForm::Partial(OptionalLogIdForm { log_id: log_id_to_form(m.as_ref()) })
-            }
-            Self::Conflict => AppendedForm::Conflict(EmptyForm {}),
-            Self::HigherVote(vote) => AppendedForm::HigherVote(vote.to_form()),
-        };
-        AppendResponseForm { appended: Some(appended) }
-    }
-
-    fn from_form(form: AppendResponseForm) -> Result<Self, CodecError> {
-        Ok(match require_part(form.appended, Self::TYPE_NAME, "outcome")? {
-            AppendedForm::Success(_) => Self::Success,
-            AppendedForm::Partial(m) => Self::PartialSuccess(form_to_log_id(m.log_id)?),
-            AppendedForm::Conflict(_) => Self::Conflict,
-            AppendedForm::HigherVote(vote) => Self::HigherVote(Vote::from_form(vote)?),
-        })
-    }
-}
-
-#[derive(Clone, PartialEq, prost::Oneof)]
-pub(crate) enum StreamedForm {
-    #[prost(message, tag = "1")]
     Matched(OptionalLogIdForm),
     #[prost(message, tag = "2")]
     Conflict(LogIdForm),
@@ -123,35 +78,36 @@ pub(crate) enum StreamedForm {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct StreamResultForm {
-    #[prost(oneof = "StreamedForm", tags = "1, 2, 3")]
-    streamed: Option<StreamedForm>,
+pub(crate) struct AppendResultForm {
+    #[prost(oneof = "AppendedForm", tags = "1, 2, 3")]
+    appended: Option<AppendedForm>,
 }
 
-impl ProtoForm for StreamAppendResult<TypeConfig> {
-    type Message = StreamResultForm;
-    const TYPE_NAME: &'static str = "stream append result";
+impl ProtoForm for AppendResult<TypeConfig> {
+    type Message = AppendResultForm;
+    const TYPE_NAME: &'static str = "append result";
 
-    fn to_form(&self) -> StreamResultForm {
-        let streamed = match self {
+    fn to_form(&self) -> AppendResultForm {
+        let appended = match self {
             Ok(log_id) => {
-                StreamedForm::Matched(OptionalLogIdForm { log_id: log_id_to_form(log_id.as_ref()) })
+                AppendedForm::Matched(OptionalLogIdForm { log_id: log_id_to_form(log_id.as_ref()) })
             }
-            Err(StreamAppendError::Conflict(log_id)) => StreamedForm::Conflict(log_id.to_form()),
-            Err(StreamAppendError::HigherVote(vote)) => StreamedForm::HigherVote(vote.to_form()),
+            // Without the hint, a leader finds the follower's last good entry by a binary search.
+            Err(AppendError::Conflict { log_id, hint: _ }) => {
+                AppendedForm::Conflict(log_id.to_form())
+            }
+            Err(AppendError::HigherVote(vote)) => AppendedForm::HigherVote(vote.to_form()),
         };
-        StreamResultForm { streamed: Some(streamed) }
+        AppendResultForm { appended: Some(appended) }
     }
 
-    fn from_form(form: StreamResultForm) -> Result<Self, CodecError> {
-        Ok(match require_part(form.streamed, Self::TYPE_NAME, "outcome")? {
-            StreamedForm::Matched(m) => Ok(form_to_log_id(m.log_id)?),
-            StreamedForm::Conflict(log_id) => {
-                Err(StreamAppendError::Conflict(LogId::from_form(log_id)?))
+    fn from_form(form: AppendResultForm) -> Result<Self, CodecError> {
+        Ok(match require_part(form.appended, Self::TYPE_NAME, "outcome")? {
+            AppendedForm::Matched(m) => Ok(form_to_log_id(m.log_id)?),
+            AppendedForm::Conflict(log_id) => {
+                Err(AppendError::Conflict { log_id: LogId::from_form(log_id)?, hint: None })
             }
-            StreamedForm::HigherVote(vote) => {
-                Err(StreamAppendError::HigherVote(Vote::from_form(vote)?))
-            }
+            AppendedForm::HigherVote(vote) => Err(AppendError::HigherVote(Vote::from_form(vote)?)),
         })
     }
 }
@@ -167,7 +123,36 @@ pub(crate) struct VoteMessageForm {
     flag: bool,
 }
 
-impl ProtoForm for VoteRequest<TypeConfig> {
+/// A request for a vote, as all releases send it. It does not name the leader that has handed the group over.
+#[derive(Debug, Clone, PartialEq)]
+pub struct VoteCall {
+    pub vote: Vote,
+    last_log_id: Option<LogId>,
+    /// The leader of the term before has asked the candidate to stand.
+    pub is_transfer: bool,
+}
+
+impl VoteCall {
+    /// Returns the request for a voter that has `own_vote`. A term has one leader, so the term tells who has handed over.
+    pub fn into_request(self, own_vote: Option<Vote>) -> VoteRequest<TypeConfig> {
+        let term_before = self.vote.leader_id.term.checked_sub(1);
+        let leadership_transfer_from =
+            own_vote.filter(|own| self.is_transfer && Some(own.leader_id.term) == term_before);
+        VoteRequest { vote: self.vote, last_log_id: self.last_log_id, leadership_transfer_from }
+    }
+}
+
+impl From<VoteRequest<TypeConfig>> for VoteCall {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
+        Self {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            is_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl ProtoForm for VoteCall {
     type Message = VoteMessageForm;
     const TYPE_NAME: &'static str = "vote request";
 
@@ -175,15 +160,16 @@ impl ProtoForm for VoteRequest<TypeConfig> {
         VoteMessageForm {
             vote: Some(self.vote.to_form()),
             last_log_id: log_id_to_form(self.last_log_id.as_ref()),
-            flag: self.leadership_transfer,
+            flag: self.is_transfer,
         }
     }
 
     fn from_form(form: VoteMessageForm) -> Result<Self, CodecError> {
-        let mut request =
-            Self::new(require_vote(form.vote, Self::TYPE_NAME)?, form_to_log_id(form.last_log_id)?);
-        request.leadership_transfer = form.flag;
-        Ok(request)
+        Ok(Self {
+            vote: require_vote(form.vote, Self::TYPE_NAME)?,
+            last_log_id: form_to_log_id(form.last_log_id)?,
+            is_transfer: form.flag,
+        })
     }
 }
 
@@ -314,5 +300,30 @@ impl ProtoForm for TransferLeaderResponse<TypeConfig> {
                 actual: form_to_log_id(ids.actual)?,
             }),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::types::codec::Encode as _;
+
+    /// Node 1 leads in term 4 and hands over to node 2. Releases 0.1 to 0.5 send these bytes.
+    #[test]
+    fn a_handover_ends_only_the_lease_of_the_leader_before() {
+        let leader = Vote::new_committed(4, 1);
+        let mut request = VoteRequest::new(Vote::new(5, 2), None);
+        let plain = VoteCall::from(request.clone());
+        request.leadership_transfer_from = Some(leader);
+        let bytes = VoteCall::from(request.clone()).encode();
+        assert_eq!(bytes, Bytes::from_static(&[1, 0x0a, 4, 0x08, 5, 0x10, 2, 0x18, 1]));
+
+        let call = VoteCall::decode(bytes).unwrap();
+        assert_eq!(call.clone().into_request(Some(leader)), request);
+        let later_leader = Vote::new_committed(5, 3);
+        assert_eq!(call.into_request(Some(later_leader)).leadership_transfer_from, None);
+        assert_eq!(plain.into_request(Some(leader)).leadership_transfer_from, None);
     }
 }

@@ -18,7 +18,7 @@ use bailiwick_proto::store::{ControlRow, LedgerEntry};
 use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::{
-    EncodedCommand, Entry, GroupMember, LogId, LogVersion, TypeConfig, Vote,
+    EncodedCommand, Entry, GroupMember, LogId, LogVersion, Membership, TypeConfig, Vote,
 };
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -240,7 +240,7 @@ impl RogueAttack<'_> {
     async fn append_as_leader(
         &self,
         group: &GroupId,
-        payload: EntryPayload<EncodedCommand, u64, GroupMember>,
+        payload: EntryPayload<EncodedCommand, Membership>,
         step: u64,
     ) -> Result<(), SimError> {
         let leading = self.cluster.find_group(ROGUE, group)?;

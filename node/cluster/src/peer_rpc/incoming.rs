@@ -11,7 +11,7 @@ use bailiwick_net::{
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Hello, Propose, ProposeAnswer, ReadIndex, SnapshotHeader};
-use bailiwick_raft::adapter::message_target;
+use bailiwick_raft::adapter::{VoteCall, message_target};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::StoreError;
@@ -92,9 +92,15 @@ impl GroupEntrance {
         self.gate.check_vote(&self.groups, &self.group, &self.from, vote)
     }
 
-    fn read_vote_request(&self, body: Bytes) -> Result<VoteRequest<TypeConfig>, Failure> {
-        let request = VoteRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
-        self.check_vote(&request.vote).map(|()| request)
+    async fn read_vote_request(&self, body: Bytes) -> Result<VoteRequest<TypeConfig>, Failure> {
+        let call = VoteCall::decode(body).map_err(codec_failure)?;
+        self.check_vote(&call.vote)?;
+        if !call.is_transfer {
+            return Ok(call.into_request(None));
+        }
+        // The vote in Raft's metrics waits for the disk, so it may be the one before.
+        let own_vote = self.group.raft().with_raft_state(|state| *state.vote_ref()).await;
+        Ok(call.into_request(Some(own_vote.map_err(Failure::broken)?)))
     }
 
     fn read_append(&self, body: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Failure> {
@@ -151,17 +157,18 @@ impl PeerRpcHandler {
                 raft.append_entries(request).await.map_err(|e| broken(&e))?.encode()
             }
             RpcMethod::Vote => {
-                let request = entrance.read_vote_request(body)?;
+                let request = entrance.read_vote_request(body).await?;
                 let asked = request.vote;
                 let mut answer = raft.vote(request).await.map_err(|e| broken(&e))?;
-                if is_planted(Mutant::GrantTwice) {
+                let is_resumed = asked.leader_id == answer.vote.leader_id;
+                if is_planted(Mutant::GrantTwice) || is_resumed && is_planted(Mutant::ResumeTerm) {
                     answer.vote = asked;
                     answer.vote_granted = true;
                 }
                 answer.encode()
             }
             RpcMethod::PreVote => {
-                let request = entrance.read_vote_request(body)?;
+                let request = entrance.read_vote_request(body).await?;
                 raft.pre_vote(request).await.map_err(|e| broken(&e))?.encode()
             }
             RpcMethod::Transfer => {

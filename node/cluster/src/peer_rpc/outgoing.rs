@@ -1,45 +1,47 @@
 //! Raft's network over the mesh, with one long-lived append stream for each peer and group.
 //!
-//! The append stream opens only after openraft has handed over its first request. openraft backs off while it waits
-//! for that request. A stream that opened earlier would fail at once while the peer is down. The leader would then
-//! retry without a pause.
+//! The append stream opens only after openraft has handed over its first request. So an idle group does not dial a
+//! peer that is down.
 
-use std::future::Future;
+use std::future::{Future, ready};
 use std::io::Read as _;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{AnySender, CallError, FrameReceiver, Mesh, RpcMethod, StreamError};
 use bailiwick_proto::peer::SnapshotHeader;
-use bailiwick_raft::adapter::message_target;
+use bailiwick_raft::adapter::{VoteCall, message_target};
 use bailiwick_raft::snapshot::{SharedFileReader, Snapshot, SnapshotFile};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::codec::Encode;
 use bailiwick_raft::types::{GroupMember, RaftId, TypeConfig};
 use bytes::Bytes;
 use futures::Stream;
-use futures::stream::{self, StreamExt as _};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use openraft::OptionalSend;
 use openraft::alias::VoteOf;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message as _;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::retry_pause::RetryPause;
 use crate::authority::MessageGate;
-use crate::replication::wire;
 use crate::replication::wire::GroupFrame;
+use crate::replication::{LeaderSilence, SilentLeaderError, wire};
 
 /// The number of snapshot bytes in one frame.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
+/// The time limit of a heartbeat, in intervals. openraft sends the peer no further heartbeat until this one has ended.
+const HEARTBEAT_INTERVALS_MAX: u32 = 2;
 
 /// Creates the network clients of one group.
 #[derive(Clone)]
@@ -49,6 +51,7 @@ pub struct PeerNetworkFactory {
     offload: BlockingExecutor,
     gate: Arc<MessageGate>,
     signer: Arc<DomainSigner>,
+    silence: LeaderSilence,
 }
 
 impl PeerNetworkFactory {
@@ -60,7 +63,12 @@ impl PeerNetworkFactory {
         gate: Arc<MessageGate>,
         signer: Arc<DomainSigner>,
     ) -> Self {
-        Self { mesh, group, offload, gate, signer }
+        Self { mesh, group, offload, gate, signer, silence: LeaderSilence::default() }
+    }
+
+    /// Returns the switch that holds back all entries, heartbeats and snapshots of these clients.
+    pub fn leader_silence(&self) -> LeaderSilence {
+        self.silence.clone()
     }
 }
 
@@ -68,16 +76,16 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
     type Network = PeerNetworkClient;
 
     async fn new_client(&mut self, to: RaftId, node: &GroupMember) -> PeerNetworkClient {
-        let Self { mesh, group, offload, gate, signer } = self.clone();
+        let Self { mesh, group, offload, gate, signer, silence } = self.clone();
         PeerNetworkClient {
             mesh,
             group,
             offload,
             gate,
             signer,
+            silence,
             target_id: to,
             peer: node.node_id(),
-            stream_opened_at: None,
             retry_pause: RetryPause::default(),
         }
     }
@@ -90,10 +98,10 @@ pub struct PeerNetworkClient {
     offload: BlockingExecutor,
     gate: Arc<MessageGate>,
     signer: Arc<DomainSigner>,
+    silence: LeaderSilence,
     /// The member that this client was made for. Another member may have taken its place under the same name.
     target_id: RaftId,
     peer: NodeId,
-    stream_opened_at: Option<Instant>,
     retry_pause: RetryPause,
 }
 
@@ -112,20 +120,59 @@ impl PeerNetworkClient {
         self.gate.check_term(&self.group, &self.peer, vote).map_err(|why| unreachable_error(&why))
     }
 
-    fn check_append_result(&self, result: AppendResult) -> AppendResult {
-        if let Ok(Err(StreamAppendError::HigherVote(vote))) = &result {
+    fn check_append_answer(&self, answer: AppendAnswer) -> AppendAnswer {
+        if let Ok(Err(AppendError::HigherVote(vote))) = &answer {
             self.check_term(vote)?;
         }
-        result
+        answer
+    }
+
+    /// Sends `first` and then `rest` over a new stream, and returns the peer's answers.
+    async fn open_append_stream<S>(
+        &self,
+        first: AppendEntriesRequest<TypeConfig>,
+        rest: S,
+    ) -> Result<BoxStream<'_, AppendAnswer>, RPCError<TypeConfig>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        self.silence.check().map_err(|error| rpc_error(&error))?;
+        let opened =
+            wire::open_stream(&self.mesh, &self.peer, RpcMethod::Append, &self.group).await;
+        let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
+        let sending = self.send_appends(stream::iter([first]).chain(rest), sender);
+        let failure = stream::once(sending).filter_map(|sent| ready(sent.err().map(Err)));
+        let answers = receive_append_answers(receiver).map(|it| self.check_append_answer(it));
+        Ok(stream::select(Box::pin(failure), Box::pin(answers)).boxed())
+    }
+
+    async fn send_appends(
+        &self,
+        mut requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
+        mut sender: AnySender,
+    ) -> Result<(), RPCError<TypeConfig>> {
+        while let Some(request) = requests.next().await {
+            self.silence.check().map_err(|error| rpc_error(&error))?;
+            let body = message_target::add_target(self.target_id, &request.encode());
+            self.new_frame(body).send(&mut sender).await.map_err(|error| rpc_error(&error))?;
+        }
+        sender.finish();
+        Ok(())
+    }
+
+    async fn send_heartbeat(&self, request: AppendEntriesRequest<TypeConfig>) -> AppendAnswer {
+        let answer = self.open_append_stream(request, stream::empty()).await?.next().await;
+        answer.unwrap_or_else(|| Err(rpc_error(&"the peer ended the stream without an answer")))
     }
 
     async fn request_vote(
         &self,
         method: RpcMethod,
-        request: &VoteRequest<TypeConfig>,
+        request: VoteRequest<TypeConfig>,
         timeout: Duration,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer: VoteResponse<TypeConfig> = self.send_request(method, request, timeout).await?;
+        let call = VoteCall::from(request);
+        let answer: VoteResponse<TypeConfig> = self.send_request(method, &call, timeout).await?;
         self.check_term(&answer.vote)?;
         Ok(answer)
     }
@@ -147,6 +194,7 @@ impl PeerNetworkClient {
         vote: &VoteOf<TypeConfig>,
         snapshot: &Snapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, SnapshotSendError> {
+        self.silence.check()?;
         let (mut tx, mut rx) =
             wire::open_stream(&self.mesh, &self.peer, RpcMethod::Snapshot, &self.group).await?;
         self.new_frame(message_target::add_target(self.target_id, &vote.encode()))
@@ -161,6 +209,7 @@ impl PeerNetworkClient {
         let mut reader = file.reader();
         loop {
             let (chunk, rest) = self.offload.call(move || read_chunk(reader)).await??;
+            self.silence.check()?;
             if chunk.is_empty() {
                 break;
             }
@@ -195,45 +244,23 @@ enum SnapshotSendError {
     File(#[from] std::io::Error),
     #[error(transparent)]
     Codec(#[from] bailiwick_raft::types::codec::CodecError),
+    #[error(transparent)]
+    Silent(#[from] SilentLeaderError),
     #[error("reading the snapshot was aborted")]
     ReadAborted(#[from] tokio::task::JoinError),
     #[error("the peer ended the stream without an answer")]
     NoReply,
 }
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
-
-/// Sends the requests of `input` to the peer, and yields an item only if that fails.
-fn run_append_stream<S>(
-    group: GroupId,
-    to: RaftId,
-    input: S,
-    sender: AnySender,
-) -> impl Stream<Item = AppendResult>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
-{
-    let sending = async move {
-        let mut input = input;
-        let mut sender = sender;
-        while let Some(request) = input.next().await {
-            let body = message_target::add_target(to, &request.encode());
-            GroupFrame::new(&group, body).send(&mut sender).await?;
-        }
-        sender.finish();
-        Ok::<(), StreamError>(())
-    };
-    stream::once(sending)
-        .filter_map(|sent| async { sent.err().map(|error| Err(rpc_error(&error))) })
-}
+type AppendAnswer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Yields the peer's answers in their order.
-fn receive_append_results(receiver: FrameReceiver) -> impl Stream<Item = AppendResult> {
+fn receive_append_answers(receiver: FrameReceiver) -> impl Stream<Item = AppendAnswer> {
     stream::unfold(Some(receiver), |receiver| async {
         let mut receiver = receiver?;
         let answer = match receiver.recv().await {
             Ok(None) => return None,
-            Ok(Some(frame)) => StreamAppendResult::decode(frame).map_err(|error| rpc_error(&error)),
+            Ok(Some(frame)) => AppendResult::decode(frame).map_err(|error| rpc_error(&error)),
             Err(error) => Err(rpc_error(&error)),
         };
         let next = answer.is_ok().then_some(receiver);
@@ -248,36 +275,42 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer = self.send_request(RpcMethod::Append, &request, option.hard_ttl()).await?;
-        if let AppendEntriesResponse::HigherVote(vote) = &answer {
-            self.check_term(vote)?;
-        }
-        Ok(answer)
+    ) -> AppendAnswer {
+        let answer = self.send_request(RpcMethod::Append, &request, option.hard_ttl()).await;
+        self.check_append_answer(answer)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        _: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<TypeConfig>>>
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendAnswer>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        let client: &'s Self = self;
+        // Only a heartbeat comes as a stream of known length.
+        let is_heartbeat = input.size_hint().1 == Some(1);
         Box::pin(async move {
-            self.retry_pause.count_from(self.stream_opened_at);
             // The stream opens only after the first request: see the module's header.
             let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
-            self.stream_opened_at = Some(Instant::now());
-            let opened =
-                wire::open_stream(&self.mesh, &self.peer, RpcMethod::Append, &self.group).await;
-            let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
-            let requests = stream::iter([first]).chain(input);
-            let sending = run_append_stream(self.group.clone(), self.target_id, requests, sender);
-            let results =
-                receive_append_results(receiver).map(move |r| self.check_append_result(r));
-            let both = stream::select(Box::pin(sending), Box::pin(results));
-            Ok(Box::pin(both) as BoxStream<'s, AppendResult>)
+            if is_heartbeat {
+                let limit = option.hard_ttl() * HEARTBEAT_INTERVALS_MAX;
+                let answer = timeout(limit, client.send_heartbeat(first)).await;
+                return Ok(stream::iter([answer.map_err(|error| rpc_error(&error))?]).boxed());
+            }
+            let tried_at = Instant::now();
+            let opened = client.open_append_stream(first, input).await;
+            let answers = opened.inspect_err(|_| client.retry_pause.count_from(tried_at))?;
+            // The stream that fails is dropped. One that ends may have made no progress either.
+            let end = stream::poll_fn(move |_| {
+                client.retry_pause.count_from(tried_at);
+                Poll::Ready(None)
+            });
+            Ok(answers
+                .inspect_err(move |_| client.retry_pause.count_from(tried_at))
+                .chain(end)
+                .boxed())
         })
     }
 
@@ -286,7 +319,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(RpcMethod::Vote, &request, option.hard_ttl()).await
+        self.request_vote(RpcMethod::Vote, request, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -294,7 +327,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(RpcMethod::PreVote, &request, option.hard_ttl()).await
+        self.request_vote(RpcMethod::PreVote, request, option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -306,7 +339,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         tokio::select! {
             sent = self.send_snapshot(&vote, &snapshot) => {
-                self.retry_pause.count_from(Some(Instant::now()));
+                self.retry_pause.count_from(Instant::now());
                 let answer = sent.map_err(|error| unreachable_error(&error))?;
                 self.check_term(&answer.vote)?;
                 Ok(answer)

@@ -17,9 +17,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct RetryPause(Arc<Mutex<Option<Instant>>>);
 
 impl RetryPause {
-    /// Lets the pause begin at the last try, if there was one.
-    pub(super) fn count_from(&self, tried_at: Option<Instant>) {
-        *self.0.lock() = tried_at.map(|at| at + RETRY_INTERVAL);
+    /// Lets the pause begin at the try that has failed.
+    pub(super) fn count_from(&self, tried_at: Instant) {
+        *self.0.lock() = Some(tried_at + RETRY_INTERVAL);
     }
 
     /// Returns the delays that openraft keeps after a failure: each time, what is left of the pause.
@@ -40,7 +40,7 @@ mod tests {
     async fn a_failure_delays_the_next_try_and_not_a_much_later_one() {
         let pause = RetryPause::default();
         let mut delays = pause.to_backoff();
-        pause.count_from(Some(Instant::now()));
+        pause.count_from(Instant::now());
         assert_eq!(delays.next(), Some(RETRY_INTERVAL));
         tokio::time::advance(Duration::from_secs(8)).await;
         assert_eq!(delays.next(), Some(Duration::ZERO));

@@ -7,7 +7,8 @@ use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::state_machine::GroupStateMachine;
 use bailiwick_raft::types::{RaftId, TypeConfig};
 use futures::future::BoxFuture;
-use openraft::errors::Fatal;
+use openraft::ConfigError;
+use openraft::errors::RaftError;
 
 use super::PeerNetworkFactory;
 
@@ -20,7 +21,7 @@ impl PeerNetworkFactory {
         config: openraft::Config,
         log: GroupLog,
         machine: GroupStateMachine,
-    ) -> BoxFuture<'static, Result<Raft, Fatal<TypeConfig>>> {
+    ) -> BoxFuture<'static, Result<Raft, RaftError<TypeConfig, ConfigError>>> {
         Box::pin(Raft::new(id, Arc::new(config), self, log, machine))
     }
 }

@@ -4,7 +4,6 @@
 //! a scalar field counts. So the leader never decodes the sealed command.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
@@ -28,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::freshness::Freshness;
 use super::heartbeat::{HEALTHY_AGE_MAX, heartbeat_interval};
 use super::lag::LagNotes;
-use super::wire;
+use super::{LeaderSilence, wire};
 
 /// The version of the messages between members.
 pub(super) const FORMAT: u32 = 1;
@@ -105,8 +104,8 @@ pub struct RaftGroup {
     clock: Clock,
     pub(super) freshness: Freshness,
     pub(super) lag: LagNotes,
-    /// True while this leader makes way for an election.
-    pub(super) is_silent: AtomicBool,
+    /// On while this leader makes way for an election.
+    pub silence: LeaderSilence,
 }
 
 impl RaftGroup {
@@ -119,6 +118,7 @@ impl RaftGroup {
         mesh: Arc<Mesh>,
         proposal_check: ProposalCheck,
         clock: Clock,
+        silence: LeaderSilence,
     ) -> Self {
         let reader = state_machine.reader();
         let freshness = Freshness::new(Arc::clone(&clock));
@@ -132,7 +132,7 @@ impl RaftGroup {
             clock,
             freshness,
             lag: LagNotes::default(),
-            is_silent: AtomicBool::new(false),
+            silence,
         }
     }
 

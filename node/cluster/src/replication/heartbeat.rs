@@ -1,9 +1,7 @@
 //! The heartbeat of a group: the little that its replicas do while all is well.
 //!
-//! openraft wakes each replica five times a heartbeat, only to look at its timers. So its ticks stay off while the
-//! leader is heard. Instead the leader asks its quorum for a confirmation at a fixed interval, which is the heartbeat.
-//! Followers learn their age from that confirmation, without another round. Ticks resume long before an election is
-//! due, so elections take as long as they would with ticks.
+//! The leader asks its quorum for a confirmation at a fixed interval, which is the heartbeat. Followers learn their age
+//! from that confirmation, without another round. openraft's own timer for heartbeats is off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +32,7 @@ pub(super) fn heartbeat_interval(group: &GroupId) -> Duration {
     if group.pinned_to().is_some() { USERS_HEARTBEAT_INTERVAL } else { GLOBAL_HEARTBEAT_INTERVAL }
 }
 
-/// Keeps a replica confirmed, and its ticks off while the leader is heard. Runs until it is cancelled.
+/// Keeps a replica confirmed. Runs until it is cancelled.
 pub async fn run_heartbeat(
     group: Arc<RaftGroup>,
     statuses: Arc<PeerStatuses>,
@@ -50,31 +48,29 @@ pub async fn run_heartbeat(
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
         beats
     };
-    // A confirmation can wait for a dead leader. That must not hold up the election.
     tokio::join!(
-        switch_ticks(&group, beats()),
         confirm_state(&group, &statuses.own_speed, beats()),
         watch_syncs(&group, &statuses.own_speed, beats()),
-        inform_learners(&group, beats())
+        send_further_heartbeats(&group, beats())
     );
 }
 
-/// Tells learners what is committed. Confirmations reach only voters, and a learner can forget its last commit in a
-/// power cut. In an idle group it would stay behind until the next write.
-async fn inform_learners(group: &RaftGroup, mut beats: Interval) {
-    let has_learners = || {
-        let metrics = group.raft().metrics();
-        let members = Arc::clone(&metrics.borrow_watched().membership_config);
-        members.membership().learner_ids().next().is_some()
-    };
-    loop {
-        for _ in 0..LEARNER_BEATS {
-            beats.tick().await;
-        }
-        if has_learners() && group.is_leader() {
-            group.send_heartbeat().await;
+/// Sends the heartbeats that no confirmation brings.
+///
+/// A confirmation also waits for the leader's state machine, and a slow one must cause no election. And confirmations
+/// reach only voters. A learner can forget its last commit in a power cut, and would stay behind until the next write.
+async fn send_further_heartbeats(group: &RaftGroup, mut beats: Interval) {
+    for beat in (0..LEARNER_BEATS).rev().cycle() {
+        beats.tick().await;
+        if group.is_leader() && (!group.has_live_leader() || beat == 0 && has_learners(group)) {
+            let _ = group.raft().trigger().heartbeat().await;
         }
     }
+}
+
+fn has_learners(group: &RaftGroup) -> bool {
+    let members = Arc::clone(&group.raft().metrics().borrow_watched().membership_config);
+    members.membership().non_write_voter_ids().next().is_some()
 }
 
 /// Notes each beat at which the disk still lacks an entry of the beat before.
@@ -92,13 +88,6 @@ async fn watch_syncs(group: &RaftGroup, speed: &OwnSpeed, mut beats: Interval) {
         if had_time && synced.is_some_and(|id| Some(id.index) < appended) {
             speed.note_late_sync(Instant::now());
         }
-    }
-}
-
-async fn switch_ticks(group: &RaftGroup, mut beats: Interval) {
-    loop {
-        beats.tick().await;
-        group.raft().runtime_config().tick(!group.has_live_leader());
     }
 }
 

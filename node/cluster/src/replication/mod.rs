@@ -34,6 +34,8 @@ pub use membership::holders::HolderPlanner;
 pub use membership::incarnations::IncarnationStore;
 pub use membership::seeds::{SeedList, SeedPeer};
 pub use membership::upgrade_hold::UpgradeHold;
+pub use quorum_loss::LeaderSilence;
+pub(crate) use quorum_loss::SilentLeaderError;
 pub use recovery::TERM_JUMP;
 pub use recovery::{GroupRecovery, RecoveryRefusal, plan_recovery};
 pub use slowness::{OwnSpeed, watch_own_speed};

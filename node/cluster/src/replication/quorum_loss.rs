@@ -3,7 +3,8 @@
 //! openraft's `quorum_loss_probe_interval` does so as soon as the lease ends. Each stall of 600 ms would then cost an
 //! election, and a quorum that returns would wait for the end of the silence.
 
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -18,8 +19,30 @@ pub(super) const FAILED_CONFIRMATIONS_MAX: u32 = 3;
 const SILENT_TIMEOUTS: u64 = 3;
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The switch that silences a leader. Its group and the group's network share it, because each heartbeat, entry and
+/// snapshot that reaches a follower keeps that follower from voting.
+#[derive(Debug, Clone, Default)]
+pub struct LeaderSilence(Arc<AtomicBool>);
+
+/// A message was held back.
+#[derive(Debug, thiserror::Error)]
+#[error("this leader is silent, since no quorum answers")]
+pub(crate) struct SilentLeaderError;
+
+impl LeaderSilence {
+    /// Turns the silence on or off.
+    pub fn set(&self, is_silent: bool) {
+        self.0.store(is_silent, Ordering::Relaxed);
+    }
+
+    /// Fails while the leader is silent.
+    pub(crate) fn check(&self) -> Result<(), SilentLeaderError> {
+        if self.0.load(Ordering::Relaxed) { Err(SilentLeaderError) } else { Ok(()) }
+    }
+}
+
 impl RaftGroup {
-    /// Sends no heartbeat until another node leads, a voter returns, or the others had their time to elect.
+    /// Sends nothing until another node leads, a voter returns, or the others had their time to elect.
     pub(super) async fn make_way_for_election(&self) {
         let linked_voters = self.count_linked_voters();
         if linked_voters == 0 || is_planted(Mutant::KeepSlowLeader) {
@@ -28,34 +51,19 @@ impl RaftGroup {
         tracing::debug!(group = %self.id(), "falls silent, since no quorum answers");
         let silence_ms = self.raft().config().election_timeout_max * SILENT_TIMEOUTS;
         let until = Instant::now() + Duration::from_millis(silence_ms);
-        self.set_silent(true);
+        self.silence.set(true);
         while Instant::now() < until
             && self.is_leader()
             && (1..=linked_voters).contains(&self.count_linked_voters())
         {
             sleep(LOOK_INTERVAL).await;
         }
-        self.set_silent(false);
+        self.silence.set(false);
     }
 
-    /// Fails while this leader is silent. A read or a write would renew the followers' lease.
+    /// Fails while this leader is silent. A read or a write would wait in vain.
     pub(super) fn refuse_if_silent(&self) -> Result<(), GroupError> {
-        if self.is_silent.load(Ordering::Relaxed) {
-            return Err(GroupError::NoLeader { group: self.id().clone() });
-        }
-        Ok(())
-    }
-
-    /// Sends a heartbeat now, unless this leader is silent.
-    pub(super) async fn send_heartbeat(&self) {
-        if self.refuse_if_silent().is_ok() {
-            let _ = self.raft().trigger().heartbeat().await;
-        }
-    }
-
-    fn set_silent(&self, is_silent: bool) {
-        self.is_silent.store(is_silent, Ordering::Relaxed);
-        self.raft().runtime_config().heartbeat(!is_silent);
+        self.silence.check().map_err(|_| GroupError::NoLeader { group: self.id().clone() })
     }
 
     fn count_linked_voters(&self) -> usize {

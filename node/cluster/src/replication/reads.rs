@@ -25,11 +25,11 @@ impl RaftGroup {
         self.refuse_if_silent()?;
         // Without a time of its own, the read would fail after one lease.
         let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(within);
-        // openraft sends one heartbeat for a read, which may be lost or answered too late.
+        // openraft sends one heartbeat for a read, which may be lost.
         let repeat_heartbeat = async {
             loop {
                 sleep(heartbeat_interval(self.id()) / 3).await;
-                self.send_heartbeat().await;
+                let _ = self.raft().trigger().heartbeat().await;
             }
         };
         let asked = tokio::select! {

@@ -104,11 +104,11 @@ impl RaftGroup {
         tracing::warn!(group = %self.id(), kept = log_id.index, "taking over without a quorum");
         let request =
             AppendEntriesRequest { vote, prev_log_id: last, entries, leader_commit: None };
-        match raft.append_entries(request).await {
-            Ok(answer) if answer.is_success() => raft.runtime_config().tick(true),
-            _ => return Err(refused("its log has changed meanwhile; try again".into())),
+        if !matches!(raft.append_entries(request).await, Ok(Ok(_))) {
+            return Err(refused("its log has changed meanwhile; try again".into()));
         }
-        // The only voter elects itself at its next tick.
+        // The only voter need not wait for the lease of a leader that does not exist.
+        raft.trigger().elect(false).await.map_err(Failure::broken)?;
         let waiting = raft.wait(Some(HEALTHY_AGE_MAX));
         let led = waiting
             .applied_index_at_least(Some(log_id.index + 1), "the first entry of the new term")
