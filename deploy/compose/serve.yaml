@@ -3,7 +3,7 @@ name: bailiwick-serve
 
 services:
   serve:
-    image: ${BAILIWICK_IMAGE:-bailiwick:0.5.0}
+    image: ${BAILIWICK_IMAGE:-bailiwick:0.6.0}
     # Further flags go here, such as --host-places, --edge and --backup.
     command: [serve, --location, "${BAILIWICK_LOCATION:?name the place of this machine, such as DE}", --host, 127.0.0.1]
     environment: [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT]
