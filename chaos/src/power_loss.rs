@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bailiwick_core::placement::DOMAIN_VOTERS_MAX;
 use bailiwick_tests::catalog;
-use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::cluster::{Cluster, ClusterMode, ClusterStartError};
 use bailiwick_tests::wait::eventually;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -83,13 +83,12 @@ pub(crate) async fn run_with_env(
     if args.moves {
         settings.extend(MOVE_SETTINGS);
     }
-    let start =
-        || Cluster::start_with_state(&binary, ClusterMode::SingleProcess, &state, &settings);
+    let mode = ClusterMode::SingleProcess;
     let history = Arc::new(WriteHistory::default());
     let users = user_names(USER_COUNT);
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed);
     let mut run = ScenarioReport::new("power", args.seed);
-    let mut cluster = start();
+    let mut cluster = Cluster::start_with_state(&binary, mode, &state, &settings);
     catalog::load(&cluster).await;
     grant_consent(&cluster, &users).await;
     for round in 0..args.cuts {
@@ -118,9 +117,18 @@ pub(crate) async fn run_with_env(
         drop(cluster);
         disk.restore(cut?)?;
         let began = Instant::now();
-        cluster = start();
-        run.record_heal_time(began.elapsed());
         let entries = history.lock_entries().clone();
+        cluster = match Cluster::try_start_with_state(&binary, mode, &state, &settings) {
+            Ok(cluster) => cluster,
+            // A node refuses to start if its log lacks what it had synced.
+            Err(ClusterStartError(log)) => {
+                let cause = log.lines().last().unwrap_or_default();
+                let found = vec![format!("no start after the power cut: {cause}")];
+                run.record_fault(round, entries.operation_count(), found);
+                return Ok(run);
+            }
+        };
+        run.record_heal_time(began.elapsed());
         let found = invariants::check(&cluster, &entries).await;
         run.record_fault(round, entries.operation_count(), found);
         if run.violation_count() > 0 {

@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bailiwick_cli_client::ClientError;
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::Cluster;
 use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
 use futures::future::{join, join_all};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::invariants::{consent_is_fresh, policy_respected};
@@ -95,8 +96,13 @@ impl Workload {
                         self.ledger.mark_acknowledged(name, &id, &stored);
                         break;
                     }
-                    _ => sleep(PAUSE).await,
+                    Ok(raw) => {
+                        let answer = bailiwick_cli_client::parse_response::<Value>(&raw);
+                        check_failure(&self.ledger, &answer);
+                    }
+                    Err(_) => {}
                 }
+                sleep(PAUSE).await;
             }
             number += 1;
             if number % EVENTS_PER_RESEND == 0 {
@@ -119,7 +125,8 @@ impl Workload {
             next
         };
         let body = json!({ "categories": [format!("c-{next}")] });
-        let put = user.client_at("eu").put::<_, serde_json::Value>("/v1/me/interests", &body).await;
+        let put = user.client_at("eu").put::<_, Value>("/v1/me/interests", &body).await;
+        check_failure(&self.ledger, &put);
         if put.is_ok() {
             let mut entries = self.ledger.lock_entries();
             entries.users.entry(name.to_owned()).or_default().interest_acknowledged = Some(next);
@@ -133,17 +140,21 @@ impl Workload {
         for choice in ["granted", "refused"].into_iter().cycle() {
             let body = json!({ "consent": choice });
             let client = user.client_at("eu");
-            let put = || client.put::<_, v1::Consent>("/v1/me/consent", &body);
-            while self.is_running() && put().await.is_err() {
+            while self.is_running() {
+                let put = client.put::<_, v1::Consent>("/v1/me/consent", &body).await;
+                check_failure(&self.ledger, &put);
+                if put.is_ok() {
+                    break;
+                }
                 sleep(PAUSE).await;
             }
             if !self.is_running() {
                 return;
             }
             sleep(CONSENT_AGE_MAX).await;
-            if let Ok(answer) =
-                user.client_at("eu").post("/v1/recommendations", &recommend_request(5)).await
-            {
+            let answer = client.post("/v1/recommendations", &recommend_request(5)).await;
+            check_failure(&self.ledger, &answer);
+            if let Ok(answer) = answer {
                 let mut entries = self.ledger.lock_entries();
                 entries.answers += 1;
                 entries.violations.extend(consent_is_fresh::check(choice, &answer));
@@ -161,6 +172,7 @@ impl Workload {
                 v1::Item { item: item.clone(), title: number.to_string(), ..v1::Item::default() };
             while self.is_running() {
                 let answer = operator.put_items(std::slice::from_ref(&put)).await;
+                check_failure(&self.ledger, &answer);
                 if let Ok(answer) = answer {
                     let mut entries = self.ledger.lock_entries();
                     entries.items.insert(item.clone(), number);
@@ -192,6 +204,17 @@ impl Workload {
     }
 }
 
+/// Records a failure as a violation, unless the answer was only late or refused for now.
+fn check_failure<T>(history: &WriteHistory, answer: &Result<T, ClientError>) {
+    let Err(error) = answer else { return };
+    if !matches!(
+        error.kind(),
+        ErrorKind::Overloaded | ErrorKind::Unavailable | ErrorKind::Uncertain
+    ) {
+        history.lock_entries().violations.push(format!("a wrong answer: {error}"));
+    }
+}
+
 /// Returns whether an answer says that the user's home could not be reached.
 pub fn is_without_home(answer: &v1::RecommendResponse) -> bool {
     let codes = answer.decision.iter().flat_map(|decision| &decision.reason_codes);
@@ -204,6 +227,7 @@ pub fn record_answer(
     at: &str,
     answer: &Result<v1::RecommendResponse, ClientError>,
 ) {
+    check_failure(history, answer);
     let mut entries = history.lock_entries();
     match answer {
         Ok(answer) => {

@@ -1,5 +1,6 @@
 //! A test cluster: `bailiwick dev` on free ports, in its own folder.
 
+use std::fmt;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -50,6 +51,16 @@ pub enum ClusterMode {
     ManyProcesses,
 }
 
+/// A cluster did not become ready. The text ends with the cluster's log.
+pub struct ClusterStartError(pub String);
+
+/// Keeps the lines of the log apart in the message of a panic.
+impl fmt::Debug for ClusterStartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 /// A running cluster.
 #[derive(Debug)]
 pub struct Cluster {
@@ -81,7 +92,7 @@ impl Cluster {
     pub fn start_with_settings(binary: &str, mode: ClusterMode, settings: &[(&str, &str)]) -> Self {
         let dir = create_scratch_dir();
         let state = dir.join("state");
-        Self::spawn_cluster(Path::new(binary), mode, dir, state, settings, Vec::new(), &[])
+        Self::spawn_cluster(Path::new(binary), mode, dir, state, settings, Vec::new(), &[]).unwrap()
     }
 
     /// As [`Cluster::start`] in one process, with further flags of `dev`.
@@ -98,6 +109,7 @@ impl Cluster {
             Vec::new(),
             flags,
         )
+        .unwrap()
     }
 
     /// Stops the cluster, and waits until it has ended.
@@ -120,6 +132,19 @@ impl Cluster {
         state: &Path,
         settings: &[(&str, &str)],
     ) -> Self {
+        Self::try_start_with_state(binary, mode, state, settings).unwrap()
+    }
+
+    /// As [`Cluster::start_with_state`].
+    ///
+    /// # Errors
+    /// [`ClusterStartError`] if the cluster ends, or is not ready in time.
+    pub fn try_start_with_state(
+        binary: &Path,
+        mode: ClusterMode,
+        state: &Path,
+        settings: &[(&str, &str)],
+    ) -> Result<Self, ClusterStartError> {
         Self::spawn_cluster(
             binary,
             mode,
@@ -151,6 +176,7 @@ impl Cluster {
             namespaces,
             &[],
         )
+        .unwrap()
     }
 
     fn spawn_cluster(
@@ -161,7 +187,7 @@ impl Cluster {
         settings: &[(&str, &str)],
         namespaces: Vec<Netns>,
         flags: &[&str],
-    ) -> Self {
+    ) -> Result<Self, ClusterStartError> {
         // A restore brings its own keys.
         if !flags.contains(&"--restore") {
             create_seeded_keys(&StateLayout::new(&state));
@@ -181,8 +207,12 @@ impl Cluster {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut keeper = command.spawn().unwrap();
         let lines = read_stdout_lines(&mut keeper);
-        await_ready(&lines, &dir);
-        Self {
+        if let Err(error) = await_ready(&lines, &dir) {
+            // The wait closes the keeper's standard input. No process then holds the state's disk.
+            keeper.wait().unwrap();
+            return Err(error);
+        }
+        Ok(Self {
             binary: binary.into(),
             dir,
             state,
@@ -193,7 +223,7 @@ impl Cluster {
                 .collect(),
             keeper,
             restarted_stdins: Mutex::default(),
-        }
+        })
     }
 
     /// Returns the folder of the cluster's state.
@@ -424,12 +454,12 @@ fn read_stdout_lines(process: &mut Child) -> Receiver<String> {
     lines
 }
 
-fn await_ready(lines: &Receiver<String>, dir: &Path) {
+fn await_ready(lines: &Receiver<String>, dir: &Path) -> Result<(), ClusterStartError> {
     loop {
         match lines.recv_timeout(START_TIMEOUT) {
             Ok(line) if line.starts_with("ready after") => {
                 println!("cluster: {line}");
-                return;
+                return Ok(());
             }
             Ok(_) => {}
             Err(end) => {
@@ -438,7 +468,7 @@ fn await_ready(lines: &Receiver<String>, dir: &Path) {
                     RecvTimeoutError::Disconnected => "ended",
                 };
                 let said = fs::read_to_string(dir.join("err.txt")).unwrap_or_default();
-                panic!("the cluster {why}: {said}");
+                return Err(ClusterStartError(format!("the cluster {why}: {said}")));
             }
         }
     }

@@ -130,6 +130,7 @@ async fn run_simulation(
         CheckResult { found: vec![("comes to its end", words)], ..CheckResult::default() }
     });
     found.extend(shop.list_wrong_refusals().into_iter().chain(observer.violations()));
+    found.extend(cluster.routers.values().filter_map(|router| router.find_internal_error()));
     let (frames, bytes, digest) = cluster.leak_detector.summarize_traffic();
     cluster.trace.add_line(format_args!("{frames} frames, {bytes} bytes, digest {digest}"));
     for (name, words) in &found {

@@ -24,5 +24,7 @@ pub const SURVIVOR_SERVES: &str = "a survivor serves";
 pub const REBORN_EQUAL: &str = "a reborn node equals its peers";
 /// The promise that a domain serves in full again within 15 seconds, while one of its three nodes stays slow.
 pub const MAJORITY_SERVES: &str = "a healthy majority serves";
+/// The promise that no fault of the network, a disk or a clock makes a router answer 500.
+pub const NO_INTERNAL_ERROR: &str = "no answer is a 500";
 /// The promise that leaders stay where all nodes are equally slow.
 pub const LEADERS_STAY: &str = "leaders stay without a better one";

@@ -102,9 +102,11 @@ async fn play_script(
     if let Err(error) = play_steps(&script, &mut world, &mut observers, person).await {
         world.record_violation("comes to its end", &error.to_string());
     }
+    let mut violations = world.groups.violations();
+    violations.extend(world.cluster.routers.values().filter_map(|it| it.find_internal_error()));
     Ok(WorldRecord {
         observations: observers.observations,
-        violations: world.groups.violations(),
+        violations,
         trace: world.cluster.trace.text(),
         virtual_s: world.cluster.began.elapsed().as_secs_f64(),
         bytes: world.cluster.leak_detector.summarize_traffic().1,
