@@ -3,6 +3,17 @@
 //! Each node holds a [`LiveIndex`]: a graph that `hnsw_rs` starts and that is frozen for reading, and a small mutable
 //! part. The next search finds every earlier upsert. It never returns a removed row. Readers never wait. A merge in
 //! the background puts the fresh vectors into a new frozen generation and swaps it in atomically.
+//!
+//! | module | job |
+//! |---|---|
+//! | `index` | the live index: upserts, merges, and the tuning of the beam |
+//! | `generation` | one frozen part. `planner` chooses between a scan and the graph, and `search` runs it |
+//! | `graph` | the construction of the graph, its pruning, and the beam search |
+//! | `quantized` | vectors of one byte a value, with a kernel for each instruction set |
+//! | `columns`, `memory` | attributes for filters, in memory or in a mapped file |
+//! | `file` | the format of an index on disk |
+//! | `options`, `space` | the defaults, such as `ef` and links; dimensions and metrics |
+//! | `bench` | recall against speed |
 #![warn(missing_docs)]
 
 pub mod bench;

@@ -1,6 +1,16 @@
 //! Bearer tokens, server keys and OpenID logins.
 //!
 //! Router and node verify a token in the same way, and neither trusts the other's result.
+//!
+//! | module | job |
+//! |---|---|
+//! | `access`, `verifier` | the check of a token. `header` has the algorithms, `claims` the claims, `cache` the results |
+//! | `settings` | the issuers, and what each may grant |
+//! | `key_set`, `key_file`, `jwks_refresh` | an issuer's keys, from a file or from its provider |
+//! | `server_keys`, `named_user` | a backend's keys, the tokens that they mint, and the headers that name their user |
+//! | `role` | the tokens of guests, and of links to *My data* |
+//! | `login` | the code flow at an OpenID provider |
+//! | `mint`, `explain` | tokens for development, and the reading of a token for `doctor` |
 
 use std::collections::BTreeSet;
 use std::fmt;

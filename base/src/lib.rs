@@ -1,4 +1,13 @@
 //! The services of the operating system that every process needs: tasks, time, signals, settings and durable files.
+//!
+//! | module | job |
+//! |---|---|
+//! | `supervisor` | named tasks. Only this module spawns one |
+//! | `durable`, `secret` | the one way to write a file; keys on disk and in memory |
+//! | `config_file` | settings from a file and the environment |
+//! | `clock`, `backoff`, `stagger` | the time, the pause between dials, and the spread of periodic calls |
+//! | `signal` | the signals that stop a process |
+//! | `marker_watch` | finds planted markers in bytes that pass by, for the audit of residency |
 
 pub mod backoff;
 pub mod clock;

@@ -6,6 +6,15 @@
 //! [`report`] shows the findings.
 //!
 //! The crate needs Linux's namespaces, timers and system calls. On other systems it is empty.
+//!
+//! | module | job |
+//! |---|---|
+//! | `sim` | the simulation: each `scenario` has its `faults`, and `checks` judges the run |
+//! | `sim::shop` | the workload that uses every route that writes |
+//! | `sim::twins` | two worlds that differ in one person, and the `observers` who must not tell them apart |
+//! | `fault`, `disk`, `netns`, `proxy` | faults of real processes, disks and links |
+//! | `domain_outage`, `load` | a whole domain that is gone; overload and floods |
+//! | `mutants` | the search for each planted bug |
 #![cfg(target_os = "linux")]
 
 pub mod command;

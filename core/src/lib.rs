@@ -2,6 +2,21 @@
 //!
 //! The core does no IO and reads no clock and no random source. Time, seeds and topology are arguments. So the router
 //! and the node decide the same way, and a decision can be replayed from a log.
+//!
+//! | module | job |
+//! |---|---|
+//! | `policy` | `decide` has the steps of a decision, and `signal` the signals and variants. `limits` has a pack's defaults |
+//! | `policy::file` | reads and writes a pack; `schema` says what each field means |
+//! | `policy::set` | all packs together: the law of a request, their dates, their faults, and suspensions |
+//! | `policy::cases` | tables of cases, and the proof of a guarantee over all requests |
+//! | `policy::wording` | English for rules, decisions and reason codes |
+//! | `ranking` | `pipeline` runs the stages. `filter` drops items, also sold-out ones. `blend` weighs, `slate` chooses |
+//! | `report` | the arithmetic of reports: counts, the floor under each cell, the lift of an experiment |
+//! | `routing`, `placement` | the domains that may answer a request; the nodes that may be members of a group |
+//! | `pinned` | the type of values that may not leave their domain |
+//! | `places`, `place_code` | countries and regions in free text, and the spellings of a place |
+//! | `ids`, `limits`, `error_kind` | checked ids, the bounds that crates share, and the nine kinds of errors |
+//! | `math`, `simd`, `rng` | arithmetic and random numbers with the same bits on every processor |
 
 pub mod circles;
 pub mod error_kind;

@@ -5,6 +5,18 @@
 //!
 //! The vectors have two parts. A contrastive loss trains the first one. The second is spectral: a linear autoencoder,
 //! found by block power iteration. docs/learning-design.md describes both.
+//!
+//! | module | job |
+//! |---|---|
+//! | `training` | the coordinator's rounds: loss, Adam, the spectral part, the search for weights. `options` has the defaults |
+//! | `update` | a domain's update for one round, with its noise and its floor |
+//! | `circle` | the domains that may learn together |
+//! | `lists` | what users take next and together, what sells, and what rises |
+//! | `texts` | items that share words, a creator or a category; the row `similar`, and queries |
+//! | `neighbors` | the storage of all such lists |
+//! | `scoring` | an item's score from vectors and neighbors |
+//! | `review` | the comparison of a new model with the served one |
+//! | `math` | dense matrices, eigenvectors and fixed-point numbers |
 
 mod circle;
 mod error;

@@ -5,6 +5,17 @@
 //!
 //! [`Ledger::judge`] decides by the earlier statements alone. It reads no file and no clock, so every replica comes to
 //! the same result. A leader of another domain can hold a statement back, but can't make one.
+//!
+//! | module | job |
+//! |---|---|
+//! | `ledger` | the chain of statements, and the state that follows from it |
+//! | `signing` | keys, and the texts that they sign |
+//! | `changes` | the life of a change: its checks, its approvals, and the wait before a looser law |
+//! | `packs`, `draft`, `owners` | all versions of all packs, their drafts, and the domain that owns each place |
+//! | `retention` | the times by which data may be deleted |
+//! | `staff`, `receipt_keys` | the keys of a domain's staff, and those of its consent receipts |
+//! | `registry`, `machines`, `closing` | a domain's nodes, their drain and removal, and its last statement |
+//! | `report` | the ledger in the messages of the public interface |
 
 mod changes;
 mod closing;

@@ -3,6 +3,16 @@
 //! A peer's certificate proves its identity ([`identity`], [`tls`]). The handshake decides once whether a connection
 //! becomes a domestic or a foreign [`link`]. A foreign link has no way to send pinned data. Two [`transport`]s, QUIC
 //! and the simulated one of `bailiwick-testkit`, pass the same test suite. The [`mesh`] keeps the connections.
+//!
+//! | module | job |
+//! |---|---|
+//! | `rpc` | the table of all calls between nodes, each with its reach |
+//! | `mesh`, `link` | the connections of a process, and the two kinds of them |
+//! | `transport`, `quic` | the interface under a link, and its implementation. `quic::config` has timeouts and buffers |
+//! | `grpc` | calls from routers and operators, over the same identities |
+//! | `tls`, `certificates` | mutual TLS; identities, trust, revocations, and the signature of a report |
+//! | `renewal` | certificates that follow their files |
+//! | `metrics`, `trace` | the counts of links, and the spans that leave a process |
 
 pub mod certificates;
 pub mod error;

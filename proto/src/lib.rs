@@ -1,4 +1,15 @@
 //! The wire: messages of apps, routers, nodes and stores, and the list of what may cross a border.
+//!
+//! | module | job |
+//! |---|---|
+//! | `v1` | the public messages. All `.proto` files are in `proto/proto/bailiwick/` |
+//! | `edge`, `peer`, `store` | the messages from routers to nodes, between nodes, and on disk |
+//! | `routes` | the table of public routes, one row each, with its scope and limits |
+//! | `validate`, `request_check` | the checks of requests, which router and node share |
+//! | `failure` | the error that a caller gets, and its gRPC code and HTTP status |
+//! | `caller`, `holder_hint` | the metadata of a call to a node, and of its answer |
+//! | `call_version`, `envelope` | calls between different releases |
+//! | `export` | the only messages that may cross a border |
 #![warn(missing_docs)]
 
 pub mod address;

@@ -5,6 +5,19 @@
 //! the user consented to. The upper bound determines which domains may answer ([`bailiwick_core::routing`]). The node
 //! makes the final decision. A request that belongs to another domain's router is redirected before its body is read.
 //! The router stores no user data.
+//!
+//! | module | job |
+//! |---|---|
+//! | `serve`, `request_body` | ports, connections, and the reading of bodies |
+//! | `http`, `grpc` | the two forms of the API; `http` also has the OpenAPI document and the shoppers' pages |
+//! | `admission` | a request's headers, its token or key, and the limits that shed load |
+//! | `state` | admits a request, and decides its upper bound. It has the delays of `Retry-After` |
+//! | `handlers`, `upload` | the routes that do more than forward |
+//! | `upstream` | the choice of a node, retries, and the lease on the packs |
+//! | `topology` | the known nodes and their health |
+//! | `console` | the login and the pages of staff, on the admin port |
+//! | `config`, `bootstrap` | the settings, and the files and ports that they name |
+//! | `metrics`, `span` | the metrics, and a request's log line |
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,11 @@
 //! The tools of the whole-cluster tests. They start clusters, send requests and inject faults.
+//!
+//! | module | job |
+//! |---|---|
+//! | `cluster`, `faults` | a cluster on free ports; kills, halts and restarts |
+//! | `person`, `catalog` | a user as an app sees one, and a small catalog |
+//! | `untrusted_peer` | a peer that claims more than its certificate says |
+//! | `wait` | polls until a condition holds |
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

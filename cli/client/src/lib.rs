@@ -2,6 +2,14 @@
 //!
 //! [`RouterArgs`] are the flags that name a router and a token. Without them a command finds the cluster of
 //! `bailiwick dev` through [`dev`], and that of `bailiwick serve` through [`ServeFolder`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `api`, `response`, `retry` | one call, its answer, and its repetition |
+//! | `args`, `token_source` | the shared flags, and the origin of a token |
+//! | `dev`, `serve_folder` | the folders of the two local clusters |
+//! | `learning` | starts a training run, and waits for its model |
+//! | `staff_key` | the file with a person's signing key |
 
 mod api;
 mod args;

@@ -7,6 +7,20 @@
 //! ```
 //! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Only an import's
 //! number of buyers names its item, and so do counters from before log version 14.
+//!
+//! | module | job |
+//! |---|---|
+//! | `rows` | the stored rows. `schema` lists their kinds, and makes their keys |
+//! | `commands` | `builder` seals a command, and `apply` runs it: events, orders, links, erasure, expiry |
+//! | `machine`, `read` | the state machine, and all reads of its rows |
+//! | `last_word` | the one rule that merges a user's consent, age, reset and erasure |
+//! | `release` | the one step from counts to what a ranking may read |
+//! | `crypto` | the keys of epochs, users and rows |
+//! | `event_buffer` | events that wait for a quorum |
+//! | `consent_receipt` | a user's choices, signed by their home |
+//! | `decision_log` | the chained files of decisions |
+//! | `training` | the users that a domain trains on |
+//! | `shard_split` | divides a group, for a restore |
 
 mod answers;
 pub(crate) mod commands;
