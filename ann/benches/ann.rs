@@ -10,7 +10,7 @@
 //! ```
 //!
 //! For example `synthetic 200000 64 out/` or `text <folder> cosine out/`. `growth` measures made-up sets of several
-//! sizes in turns, and writes a folder for each. `open` reads and maps an index file. More words may follow:
+//! sizes in turns, and writes a folder for each. `open` reads and maps an index file. More arguments may follow:
 //!
 //! - `plain=200` also measures `hnsw_rs` alone, with this `ef_construction`.
 //! - `peers=<script>` also measures external engines.
@@ -30,17 +30,19 @@ use bailiwick_ann::bench::{
 use bailiwick_ann::{IndexOptions, Metric, VectorPrecision};
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).filter(|w| !w.starts_with("--")).collect();
+    let arguments: Vec<String> =
+        std::env::args().skip(1).filter(|w| !w.starts_with("--")).collect();
     let progress = |what: &str| eprintln!("{what}");
-    if let Some(config) = parse_live_config(&words) {
+    if let Some(config) = parse_live_config(&arguments) {
         return print_report(run_live_bench(&config, &progress));
     }
     let folder = tempfile::tempdir();
     let scratch = folder.as_ref().map_or(PathBuf::new(), |folder| folder.path().join("index"));
-    if let Some(config) = parse_open_config(&words, scratch) {
+    if let Some(config) = parse_open_config(&arguments, scratch) {
         return print_report(run_open_bench(&config, &progress));
     }
-    let Some(runs) = parse_growth_configs(&words).or_else(|| Some(vec![parse_config(&words)?]))
+    let Some(runs) =
+        parse_growth_configs(&arguments).or_else(|| Some(vec![parse_config(&arguments)?]))
     else {
         eprintln!(
             "synthetic <rows> <dimensions> <out> | text <folder> <metric> <out> | raw <folder> <dimensions> <metric> <out>"
@@ -84,10 +86,10 @@ fn print_error(error: &BenchError) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn parse_live_config(words: &[String]) -> Option<LiveConfig> {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let ["live", rows, width, rate, seconds, rest @ ..] = words.as_slice() else { return None };
-    let after = |key: &str| rest.iter().find_map(|word| word.strip_prefix(key));
+fn parse_live_config(arguments: &[String]) -> Option<LiveConfig> {
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let ["live", rows, width, rate, seconds, rest @ ..] = arguments.as_slice() else { return None };
+    let after = |key: &str| rest.iter().find_map(|argument| argument.strip_prefix(key));
     let merge_at = after("merge_at=").and_then(|n| n.parse().ok());
     let usual = parse_options(&after);
     Some(LiveConfig {
@@ -100,10 +102,10 @@ fn parse_live_config(words: &[String]) -> Option<LiveConfig> {
     })
 }
 
-fn parse_open_config(words: &[String], scratch: PathBuf) -> Option<OpenConfig> {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let ["open", rows, width, rest @ ..] = words.as_slice() else { return None };
-    let after = |key: &str| rest.iter().find_map(|word| word.strip_prefix(key));
+fn parse_open_config(arguments: &[String], scratch: PathBuf) -> Option<OpenConfig> {
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let ["open", rows, width, rest @ ..] = arguments.as_slice() else { return None };
+    let after = |key: &str| rest.iter().find_map(|argument| argument.strip_prefix(key));
     let number = |key: &str, or: usize| after(key).and_then(|n| n.parse().ok()).unwrap_or(or);
     Some(OpenConfig {
         rows: rows.parse().ok()?,
@@ -135,8 +137,8 @@ fn parse_options<'a>(after: &impl Fn(&str) -> Option<&'a str>) -> IndexOptions {
 }
 
 /// Returns what `synthetic` would run for each size. The sizes can't share an index file.
-fn parse_growth_configs(words: &[String]) -> Option<Vec<(BenchConfig, PathBuf)>> {
-    let [command, sizes, width, out, rest @ ..] = words else { return None };
+fn parse_growth_configs(arguments: &[String]) -> Option<Vec<(BenchConfig, PathBuf)>> {
+    let [command, sizes, width, out, rest @ ..] = arguments else { return None };
     let parse_size = |rows: &str| {
         let first = ["synthetic", rows, width, &format!("{out}/{rows}")].map(str::to_owned);
         parse_config(&[&first, rest].concat()).filter(|(config, _)| config.index_file.is_none())
@@ -144,15 +146,15 @@ fn parse_growth_configs(words: &[String]) -> Option<Vec<(BenchConfig, PathBuf)>>
     (command == "growth").then(|| sizes.split(',').map(parse_size).collect())?
 }
 
-fn parse_config(words: &[String]) -> Option<(BenchConfig, PathBuf)> {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let metric = |word: &str| match word {
+fn parse_config(arguments: &[String]) -> Option<(BenchConfig, PathBuf)> {
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let metric = |argument: &str| match argument {
         "cosine" => Some(Metric::Cosine),
         "ip" => Some(Metric::InnerProduct),
         "l2" => Some(Metric::L2),
         _ => None,
     };
-    let (source, out, rest) = match words.as_slice() {
+    let (source, out, rest) = match arguments.as_slice() {
         ["synthetic", rows, width, out, rest @ ..] => {
             let rows = rows.parse().ok()?;
             let dimensions = width.parse().ok()?;
@@ -166,7 +168,7 @@ fn parse_config(words: &[String]) -> Option<(BenchConfig, PathBuf)> {
         }
         _ => return None,
     };
-    let after = |key: &str| rest.iter().find_map(|word| word.strip_prefix(key));
+    let after = |key: &str| rest.iter().find_map(|argument| argument.strip_prefix(key));
     let efs = after("efs=").unwrap_or("10,14,20,26,32,38,44,52,64,80,100,112,128,160,240,400");
     let config = BenchConfig {
         source,

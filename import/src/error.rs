@@ -71,7 +71,7 @@ pub enum ReadError {
     /// A column seems to limit who is shown an item, and has no role.
     #[error("has a column that looks like {meaning}, and is not understood ({columns}): {advice}")]
     UnreadLimit {
-        /// The kind of limit, in words.
+        /// The name of the kind of limit.
         meaning: &'static str,
         /// The names of all such columns.
         columns: String,

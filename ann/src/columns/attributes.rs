@@ -111,7 +111,7 @@ impl Attributes {
                 let why = format!("{} keywords, at most {KEYWORDS_MAX} are taken", keywords.len());
                 return Err(column_error(column, why));
             }
-            if let Some(long) = keywords.iter().find(|word| word.len() > KEYWORD_BYTES_MAX) {
+            if let Some(long) = keywords.iter().find(|keyword| keyword.len() > KEYWORD_BYTES_MAX) {
                 let bytes = long.len();
                 let why =
                     format!("a keyword of {bytes} bytes, at most {KEYWORD_BYTES_MAX} are taken");

@@ -32,8 +32,8 @@ impl SectionContent<'_> {
     ) -> std::io::Result<()> {
         match self {
             Self::Bytes(bytes) => bytes.chunks(CHUNK).try_for_each(put),
-            Self::U32s(values) => write_u32_words(values, u32::to_le_bytes, put),
-            Self::F32s(values) => write_u32_words(values, f32::to_le_bytes, put),
+            Self::U32s(values) => write_4_byte_values(values, u32::to_le_bytes, put),
+            Self::F32s(values) => write_4_byte_values(values, f32::to_le_bytes, put),
         }
     }
 
@@ -50,7 +50,7 @@ impl SectionContent<'_> {
     }
 }
 
-fn write_u32_words<T: Copy>(
+fn write_4_byte_values<T: Copy>(
     values: &[T],
     bytes: fn(T) -> [u8; 4],
     put: &mut dyn FnMut(&[u8]) -> std::io::Result<()>,

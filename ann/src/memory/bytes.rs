@@ -97,7 +97,7 @@ impl<R: Read> HashingReader<R> {
 
     pub(crate) fn read_f32_array<const N: usize>(&mut self) -> Result<[f32; N], AnnError> {
         let mut values = [0.0; N];
-        self.read_u32_words(&mut values, f32::from_le_bytes).map(|()| values)
+        self.read_4_byte_values(&mut values, f32::from_le_bytes).map(|()| values)
     }
 
     /// Reads `count` bytes. It makes room for them only if that many are left.
@@ -113,7 +113,7 @@ impl<R: Read> HashingReader<R> {
         String::from_utf8(self.read_bytes(bytes)?).map_err(|_| file_error("a name is not text"))
     }
 
-    fn read_u32_words<T>(
+    fn read_4_byte_values<T>(
         &mut self,
         mut slots: &mut [T],
         value: fn([u8; 4]) -> T,

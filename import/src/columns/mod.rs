@@ -34,7 +34,7 @@ use crate::values::{age_limit, kind, number, time, words};
 /// The way in which a file is read, for the user to check.
 #[derive(Debug, Clone)]
 pub struct Interpretation {
-    /// The format in words.
+    /// The description of the format.
     pub format: String,
     /// Each role with the names of its columns.
     pub columns: Vec<(ColumnRole, String)>,

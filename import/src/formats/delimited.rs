@@ -77,21 +77,23 @@ pub(super) fn open_delimited(
     let separators = SEPARATORS
         .into_iter()
         .filter(|(separator, _)| *separator != Separator::Blanks || !has_marks);
-    let guesses = separators.filter_map(|(separator, words)| {
+    let guesses = separators.filter_map(|(separator, separator_name)| {
         let split = |line: &TextLine| {
             let mut cells = StringRecord::new();
             separator.split_line(&line.text, &mut cells);
             (line.number, cells)
         };
         let rows: Vec<_> = head.iter().map(split).collect();
-        Some((guess_header(&rows, content, options)?, separator, words))
+        Some((guess_header(&rows, content, options)?, separator, separator_name))
     });
     let best = guesses.min_by_key(|(header, ..)| Reverse((header.names.len() > 1, header.score)));
-    let (header, separator, words) = best.ok_or(ReadError::NoRows)?;
+    let (header, separator, separator_name) = best.ok_or(ReadError::NoRows)?;
     let first_line = header.first_data_line;
     let format = match header.naming {
-        ColumnNaming::Header => format!("a table with {words}, header in line {}", first_line - 1),
-        _ => format!("a table with {words}, without a header"),
+        ColumnNaming::Header => {
+            format!("a table with {separator_name}, header in line {}", first_line - 1)
+        }
+        _ => format!("a table with {separator_name}, without a header"),
     };
     let rows = DelimitedRows {
         is_feed: options.is_feed,

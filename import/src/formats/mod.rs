@@ -58,7 +58,7 @@ pub(crate) enum ColumnNaming {
 
 /// An open file of any format.
 pub(crate) struct Table {
-    /// The format in words.
+    /// The description of the format.
     pub(crate) format: String,
     pub(crate) names: StringRecord,
     pub(crate) naming: ColumnNaming,

@@ -1,7 +1,7 @@
 //! Splits a row whose values may stand in quotes.
 //!
 //! The csv crate reads a whole file. After a quote that is never closed, it takes the next rows for text and loses them
-//! without a word. Here the caller learns of the quote, and can go on with the next line.
+//! without a message. Here the caller learns of the quote, and can go on with the next line.
 
 use csv::StringRecord;
 

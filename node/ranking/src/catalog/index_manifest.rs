@@ -18,7 +18,7 @@ const FILE_BYTES_MAX: u64 = 64 << 30;
 /// prove what its generation holds. So a leader publishes only generations that it has built itself.
 ///
 /// # Errors
-/// The reason of the refusal, in words.
+/// The message of the refusal.
 pub fn check_catalog_proposal(from: &NodeName, command: &[u8]) -> Result<(), String> {
     match CatalogNaming::decode(command) {
         Ok(CatalogNaming { name_generation: Some(_) }) => Err(format!(

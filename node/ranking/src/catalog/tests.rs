@@ -42,11 +42,11 @@ fn replica() -> CatalogReplica {
 
 #[test]
 fn only_a_well_formed_generation_of_the_catalogues_space_is_named() {
-    let check = |bad: GenerationManifest, word: &str| {
+    let check = |bad: GenerationManifest, message: &str| {
         let mut replica = replica();
         let refused = name(&mut replica, bad);
-        assert!(refused.contains(word), "{refused}");
-        assert!(replica.catalog.published_generation().is_none(), "{word}");
+        assert!(refused.contains(message), "{refused}");
+        assert!(replica.catalog.published_generation().is_none(), "{message}");
     };
     check(GenerationManifest { format: FORMAT + 1, ..good() }, "format");
     check(GenerationManifest { sha256: vec![7; 31], ..good() }, "sha256");

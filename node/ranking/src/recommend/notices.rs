@@ -29,13 +29,13 @@ pub fn check_against_catalog(
     let Some(row) = find_definition(query, catalog) else {
         let allowed =
             query.row.parse::<RowKind>().err().map(|error| error.allowed).unwrap_or_default();
-        let words =
+        let message =
             format!("row is `{}`, allowed: {allowed}, or a name from PUT /v1/rows", query.row);
-        return Err(Failure::invalid_field("row", words));
+        return Err(Failure::invalid_field("row", message));
     };
     if row.kind.needs_item() && query.item.is_none() && query.items.is_empty() {
-        let words = format!("the row `{}` needs context.item", query.row);
-        return Err(Failure::invalid_field("context.item", words));
+        let message = format!("the row `{}` needs context.item", query.row);
+        return Err(Failure::invalid_field("context.item", message));
     }
     Ok(())
 }

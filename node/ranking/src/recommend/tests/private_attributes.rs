@@ -19,9 +19,9 @@ fn stock_shop(has_secrets: bool) -> CatalogReplica {
         let sku = format!("{number}-large");
         let mut item = json!({"item": number.to_string(), "title": title, "skus": [sku], "attributes": {"price": 9}});
         if has_secrets {
-            let word = if number % 2 == 0 { "clearance" } else { "import" };
+            let tag = if number % 2 == 0 { "clearance" } else { "import" };
             let margin = if number == 0 { json!("unknown") } else { json!(number) };
-            item["attributes"] = json!({"price": 9, "margin": margin, "tags": [word], "type": word});
+            item["attributes"] = json!({"price": 9, "margin": margin, "tags": [tag], "type": tag});
             item["sku_details"] = json!({sku: {"attributes": {"cost": number}}});
         }
         from_json(item)

@@ -203,13 +203,13 @@ fn words_find_a_title_before_a_description() {
 #[test]
 fn a_fault_that_only_the_catalog_shows_is_named() {
     let cafe = plain_cafe();
-    for (asked, words) in [
+    for (asked, message) in [
         (json!({"row": "simlar"}), "allowed: for_you, similar"),
         (json!({"row": "together"}), "needs context.item"),
     ] {
         let query = validate::validate_recommend_request(from_json(asked)).unwrap();
         let error = check_against_catalog(&query, &cafe.catalog.view()).unwrap_err().message;
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(message), "{error}");
     }
     let (items, notices) = ask_as(
         agreeing(),
