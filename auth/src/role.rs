@@ -79,8 +79,8 @@ impl TokenVerifier {
         match token.role {
             TokenRole::DataPage => Err(refuse_link()),
             TokenRole::Unmarked if self.only_marked_guests => {
-                let words = "it lacks the claim `guest`; mint it with `\"guest\": true`";
-                Err(Failure::new(ErrorKind::Refused, words))
+                let message = "it lacks the claim `guest`; mint it with `\"guest\": true`";
+                Err(Failure::new(ErrorKind::Refused, message))
             }
             TokenRole::Unmarked | TokenRole::Guest => Ok(()),
         }

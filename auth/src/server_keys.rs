@@ -63,11 +63,11 @@ impl KeyUse {
 
     /// Returns the failure for a user who lives in another domain.
     pub fn refuse_foreign_user(&self, home: &DomainId) -> Failure {
-        let words = format!(
+        let message = format!(
             "the server key is of domain {}, and this user lives in {home}: use a key of {home}",
             self.domain
         );
-        Failure::new(ErrorKind::Refused, words)
+        Failure::new(ErrorKind::Refused, message)
     }
 }
 

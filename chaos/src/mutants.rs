@@ -11,7 +11,7 @@ use crate::sim::checks::{
 };
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
-use crate::sim::twins::{ENDS_UNAIDED, LAST_WORD_HOLDS, Observer};
+use crate::sim::twins::{ENDS_UNAIDED, LAST_CHOICE_HOLDS, Observer};
 use crate::{ChaosError, power_loss, process_faults};
 
 /// After this many power cuts or faults, a bug counts as not found.
@@ -111,7 +111,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
         Mutant::ReviveErased => (Scenario::Calm, "erased stays erased"),
-        Mutant::NoWordRecord => (Scenario::Twins, LAST_WORD_HOLDS),
+        Mutant::NoChoiceRecord => (Scenario::Twins, LAST_CHOICE_HOLDS),
         Mutant::NoOutbox => (Scenario::Twins, ENDS_UNAIDED),
         Mutant::NoCountRelease | Mutant::BrowserIsShop => {
             (Scenario::Twins, Observer::Visitor.promise())
@@ -147,10 +147,10 @@ fn find_bug_in_simulation(mutant: Mutant, from: u64) -> ScenarioReport {
         };
         let violations = std::mem::take(&mut outcome.violations);
         run.add_outcome(&outcome);
-        if let Some((_, words)) = violations.into_iter().find(|(broken, _)| broken == promise) {
-            let words: String = words.chars().take(160).collect();
+        if let Some((_, message)) = violations.into_iter().find(|(broken, _)| broken == promise) {
+            let message: String = message.chars().take(160).collect();
             run.notes
-                .push(format!("found by seed {seed}, {}: {promise}: {words}", scenario.name()));
+                .push(format!("found by seed {seed}, {}: {promise}: {message}", scenario.name()));
             return run;
         }
     }

@@ -68,8 +68,8 @@ impl ScenarioReport {
         self.faults += outcome.faults;
         self.operations += outcome.operations;
         self.slowest_heal_s = self.slowest_heal_s.max(outcome.heal_s);
-        for (promise, words) in &outcome.violations {
-            self.violations.push((outcome.seed, format!("{promise}: {words}")));
+        for (promise, message) in &outcome.violations {
+            self.violations.push((outcome.seed, format!("{promise}: {message}")));
         }
         self.took_s = self.began.map_or(0.0, |began| began.elapsed().as_secs_f64());
     }

@@ -200,8 +200,8 @@ mod tests {
     #[test]
     fn a_process_with_keys_writes_no_core_dump_unless_asked() {
         let parse = |flags: &[&str]| {
-            let words = ["node", "--config", "/nowhere/node.toml"].iter().chain(flags);
-            Command::try_parse_from(words).unwrap().args.process
+            let arguments = ["node", "--config", "/nowhere/node.toml"].iter().chain(flags);
+            Command::try_parse_from(arguments).unwrap().args.process
         };
         let before = getrlimit(Resource::Core);
         limit_core_dumps(&parse(&["--allow-core-dumps"]));

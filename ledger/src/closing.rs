@@ -17,12 +17,12 @@ impl Ledger {
     /// # Errors
     /// [`LedgerRefusal::Conflict`] if the cluster lacks it, or has no other one.
     pub fn check_closing(&self, domain: &DomainId) -> Result<(), LedgerRefusal> {
-        let words = format!("the cluster has no domain {domain}; `bailiwick status` lists them");
-        require(self.domains().contains_key(domain), LedgerRefusal::Conflict(words))?;
-        let words = format!("{domain} is the only domain: to end the cluster, stop its machines");
+        let message = format!("the cluster has no domain {domain}; `bailiwick status` lists them");
+        require(self.domains().contains_key(domain), LedgerRefusal::Conflict(message))?;
+        let message = format!("{domain} is the only domain: to end the cluster, stop its machines");
         require(
             self.nodes().keys().any(|node| node.domain != *domain),
-            LedgerRefusal::Conflict(words),
+            LedgerRefusal::Conflict(message),
         )
     }
 

@@ -29,13 +29,13 @@ impl LawChange {
         change: &DraftChange,
         source: Option<&str>,
     ) -> Result<Self, LedgerRefusal> {
-        let invalid = |words| LedgerRefusal::invalid("source", words);
+        let invalid = |message| LedgerRefusal::invalid("source", message);
         Ok(match change.clone() {
             DraftChange::Pack { sha256 } => {
                 let source =
                     source.ok_or_else(|| invalid("send the pack's file with its draft"))?;
-                let words = "the file is larger than 56 KiB; move rules into a parent pack";
-                require(source.len() <= SOURCE_BYTES_MAX, invalid(words))?;
+                let message = "the file is larger than 56 KiB; move rules into a parent pack";
+                require(source.len() <= SOURCE_BYTES_MAX, invalid(message))?;
                 let is_signed = sha256.eq_ignore_ascii_case(&sha256_hex(source.as_bytes()));
                 require(is_signed, invalid("its SHA-256 is not the signed one; sign it again"))?;
                 Self::Pack(parse_pack(source)?)

@@ -34,8 +34,8 @@ fn parse_name(domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
     Ok(NodeId { name, domain: domain.clone() })
 }
 
-fn conflict(words: impl Into<String>) -> LedgerRefusal {
-    LedgerRefusal::Conflict(words.into())
+fn conflict(message: impl Into<String>) -> LedgerRefusal {
+    LedgerRefusal::Conflict(message.into())
 }
 
 impl Ledger {
@@ -80,9 +80,9 @@ impl Ledger {
             Change::AddServerKey(new) => self.check_server_key(domain, new),
             Change::RevokeServerKey(name) => {
                 let named = || self.list_server_keys(domain).filter(|key| key.name == *name);
-                let words =
+                let message =
                     format!("domain {domain} has no such key; `bailiwick key list` shows them");
-                require(named().next().is_some(), conflict(words))?;
+                require(named().next().is_some(), conflict(message))?;
                 require(named().any(|key| !key.is_revoked), stated)
             }
         }
@@ -94,14 +94,15 @@ impl Ledger {
         require(own().all(|key| key.hash != new.hash), LedgerRefusal::AlreadyStated)?;
         self.check_key(domain, &new.hash)?;
         require(new.quota > 0, LedgerRefusal::invalid("quota", "it must be at least 1"))?;
-        let words = format!("domain {domain} has a key {name}; revoke it, or choose another name");
-        require(own().all(|key| key.is_revoked || key.name != new.name), conflict(words))
+        let message =
+            format!("domain {domain} has a key {name}; revoke it, or choose another name");
+        require(own().all(|key| key.is_revoked || key.name != new.name), conflict(message))
     }
 
     fn find_node(&self, domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
         let node = parse_name(domain, name)?;
-        let words = format!("domain {domain} has no node {name}; `bailiwick status` lists them");
-        require(self.nodes().contains_key(&node), conflict(words)).map(|()| node)
+        let message = format!("domain {domain} has no node {name}; `bailiwick status` lists them");
+        require(self.nodes().contains_key(&node), conflict(message)).map(|()| node)
     }
 
     fn check_removal(&self, domain: &DomainId, name: &str) -> Result<(), LedgerRefusal> {
@@ -110,10 +111,10 @@ impl Ledger {
         require(!is_gone, LedgerRefusal::AlreadyStated)?;
         self.find_node(domain, name)?;
         let has_others = self.nodes().keys().any(|other| other.domain == *domain && *other != node);
-        let words = format!(
+        let message = format!(
             "{name} has the last copy of the users of {domain}; add a node first, or see `bailiwick cluster close`"
         );
-        require(has_others, conflict(words))
+        require(has_others, conflict(message))
     }
 
     fn check_key(&self, domain: &DomainId, key: &[u8]) -> Result<(), LedgerRefusal> {

@@ -99,9 +99,9 @@ impl Ledger {
         let key = PublicKey::from_slice(&new.key)?;
         let number = self.key_number(domain);
         require(self.domain_key(domain) != Some(key), LedgerRefusal::AlreadyStated)?;
-        let words =
+        let message =
             format!("domain {domain} has key {number}; run `bailiwick cluster new-keys` again");
-        require(new.number > number, LedgerRefusal::Conflict(words))
+        require(new.number > number, LedgerRefusal::Conflict(message))
     }
 
     /// Returns the changes of all domains.

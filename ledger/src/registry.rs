@@ -66,9 +66,9 @@ impl DomainRecord {
     pub fn from_proto(settings: &PutDomain) -> Result<(DomainId, Self), LedgerRefusal> {
         let domain = settings.domain.parse().map_err(|e| LedgerRefusal::invalid("domain", e))?;
         let users_groups = u16::try_from(settings.users_groups).unwrap_or_default();
-        let words = format!("a domain has 1 to {USERS_GROUPS_MAX}");
+        let message = format!("a domain has 1 to {USERS_GROUPS_MAX}");
         let is_in_range = (1..=USERS_GROUPS_MAX).contains(&users_groups);
-        require(is_in_range, LedgerRefusal::invalid("users_groups", words))?;
+        require(is_in_range, LedgerRefusal::invalid("users_groups", message))?;
         let edge_url = Some(settings.edge.clone()).filter(|edge| !edge.is_empty());
         Ok((domain, Self { users_groups, edge_url, row_key_check: settings.row_key_check.clone() }))
     }
@@ -82,9 +82,9 @@ impl DomainRecord {
         let found = new.users_groups;
         let is_shard_split = new.is_divided && found.is_multiple_of(fixed);
         require(fixed == found || is_shard_split, LedgerRefusal::OtherGroupCount { found, fixed })?;
-        let words = "row.key is not the domain's: copy keys_dir from another node of the domain";
+        let message = "row.key is not the domain's: copy keys_dir from another node of the domain";
         let is_same_key = self.row_key_check.is_empty() || self.row_key_check == new.row_key_check;
-        require(is_same_key, LedgerRefusal::Conflict(words.into()))
+        require(is_same_key, LedgerRefusal::Conflict(message.into()))
     }
 }
 
@@ -125,8 +125,11 @@ impl NodeRegistry {
         let malformed = || LedgerRefusal::invalid("node", "the record is not well-formed");
         let record = NodeRecord::from_proto(node).ok_or_else(malformed)?;
         require_own(signer, &record.site.domain, "the node")?;
-        let words = "this node was removed: wipe its data directory, and invite it again";
-        require(!self.removed_ids.contains(&node.raft_id), LedgerRefusal::Conflict(words.into()))?;
+        let message = "this node was removed: wipe its data directory, and invite it again";
+        require(
+            !self.removed_ids.contains(&node.raft_id),
+            LedgerRefusal::Conflict(message.into()),
+        )?;
         match self.find_holder(record.raft_id).filter(|holder| **holder != record.site.node_id()) {
             Some(holder) => Err(LedgerRefusal::Conflict(format!(
                 "the Raft id is that of {holder}: start this node with an empty data directory"

@@ -31,8 +31,8 @@ impl DomainStaff {
             staff.check_new_key(&grant)?;
             staff.add_key(grant, None);
         }
-        let words = "give one key the role `keys`, or no key can ever be replaced";
-        require(staff.key_managers().next().is_some(), LedgerRefusal::invalid("roles", words))?;
+        let message = "give one key the role `keys`, or no key can ever be replaced";
+        require(staff.key_managers().next().is_some(), LedgerRefusal::invalid("roles", message))?;
         Ok(staff)
     }
 
@@ -47,10 +47,10 @@ impl DomainStaff {
         let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "._-@".contains(c);
         let is_handle = (1..=HANDLE_BYTES_MAX).contains(&grant.person.len())
             && grant.person.chars().all(is_plain);
-        let words = format!("a handle has 1 to {HANDLE_BYTES_MAX} of a-z, 0-9 and ._-@");
-        require(is_handle, LedgerRefusal::invalid("person", words))?;
-        let words = "the key was added before; make a new one";
-        require(!self.keys.contains_key(&grant.key), LedgerRefusal::Conflict(words.into()))
+        let message = format!("a handle has 1 to {HANDLE_BYTES_MAX} of a-z, 0-9 and ._-@");
+        require(is_handle, LedgerRefusal::invalid("person", message))?;
+        let message = "the key was added before; make a new one";
+        require(!self.keys.contains_key(&grant.key), LedgerRefusal::Conflict(message.into()))
     }
 
     pub(crate) fn add_key(&mut self, grant: KeyGrant, added_by: Option<String>) {
@@ -59,10 +59,10 @@ impl DomainStaff {
 
     pub(crate) fn check_revocation(&self, key: &PublicKey) -> Result<(), LedgerRefusal> {
         self.find_signer(key).map_err(|_| LedgerRefusal::NotFound("valid key"))?;
-        let words = "this is the last key with the role `keys`; add another one first";
+        let message = "this is the last key with the role `keys`; add another one first";
         require(
             self.key_managers().any(|other| other != key),
-            LedgerRefusal::Conflict(words.into()),
+            LedgerRefusal::Conflict(message.into()),
         )
     }
 

@@ -202,6 +202,6 @@ fn check_signed_fields(request: &v1::SignedRequest) -> Result<(), Failure> {
     let Some((field, _)) = fields.into_iter().find(|(_, text)| text.is_empty()) else {
         return Ok(());
     };
-    let words = format!("{field} is missing; the console and `bailiwick policy` sign changes");
-    Err(Failure::invalid_field(field, words))
+    let message = format!("{field} is missing; the console and `bailiwick policy` sign changes");
+    Err(Failure::invalid_field(field, message))
 }

@@ -199,8 +199,8 @@ fn validate_limit(found: Option<u32>) -> ValidationResult<u32> {
     match found.unwrap_or(limits::SLATE_ITEMS_DEFAULT) {
         n @ 1..=limits::SLATE_ITEMS_MAX => Ok(n),
         n => {
-            let words = format!("limit is {n}, it must be 1 to {}", limits::SLATE_ITEMS_MAX);
-            Err(Failure::invalid_field("limit", words))
+            let message = format!("limit is {n}, it must be 1 to {}", limits::SLATE_ITEMS_MAX);
+            Err(Failure::invalid_field("limit", message))
         }
     }
 }
@@ -217,8 +217,8 @@ pub fn validate_consent(request: &v1::PutConsentRequest) -> ValidationResult<Con
     };
     match change {
         ConsentChange { consent: None, sensitive: None, toggle: None } => {
-            let words = "one of consent, sensitive and toggle is needed";
-            Err(Failure::invalid_field("consent", words))
+            let message = "one of consent, sensitive and toggle is needed";
+            Err(Failure::invalid_field("consent", message))
         }
         change => Ok(change),
     }
@@ -325,8 +325,8 @@ pub fn validate_echo(request: &v1::EchoRequest) -> ValidationResult<()> {
         _ => {
             let found = request.answer_bytes;
             let most = limits::BODY_BYTES_MAX;
-            let words = format!("answer_bytes is {found}, at most {most} are allowed");
-            Err(Failure::invalid_field("answer_bytes", words))
+            let message = format!("answer_bytes is {found}, at most {most} are allowed");
+            Err(Failure::invalid_field("answer_bytes", message))
         }
     }
 }
@@ -385,8 +385,8 @@ fn validate_labels(path: &str, list: &[String], max: usize) -> ValidationResult<
 
 fn parse_enum<T: FromStr<Err = ParseEnumError>>(path: &str, text: &str) -> ValidationResult<T> {
     text.parse().map_err(|error: ParseEnumError| {
-        let words = format!("{path} is `{}`, allowed: {}", error.value, error.allowed);
-        Failure::invalid_field(path, words)
+        let message = format!("{path} is `{}`, allowed: {}", error.value, error.allowed);
+        Failure::invalid_field(path, message)
     })
 }
 
@@ -426,8 +426,8 @@ pub fn parse_former_home(request: &v1::MoveRequest) -> ValidationResult<Option<J
 /// A [`Failure`] that names the field `to`.
 pub fn parse_new_home(request: &v1::MoveRequest) -> ValidationResult<Option<Jurisdiction>> {
     if request.to.is_some() && (request.from.is_some() || request.erase_rest) {
-        let words = "to goes to the former home alone; send from and erase_rest to the new one";
-        return Err(Failure::invalid_field("to", words));
+        let message = "to goes to the former home alone; send from and erase_rest to the new one";
+        return Err(Failure::invalid_field("to", message));
     }
     validate_optional(request.to.clone(), |text| parse_id("to", &text))
 }

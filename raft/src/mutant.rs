@@ -45,7 +45,7 @@ pub enum Mutant {
     /// No leader sends the outbox, so a message gets only the attempt of its request.
     NoOutbox,
     /// A tombstone keeps neither refusals nor the time of a reset.
-    NoWordRecord,
+    NoChoiceRecord,
     /// Some replicas apply commands by the newest rules, before the log has that version.
     NewRulesEarly,
     /// A Raft message counts whoever sends it.
@@ -101,7 +101,7 @@ impl Mutant {
         Self::AdmitAbroad,
         Self::ReviveErased,
         Self::NoOutbox,
-        Self::NoWordRecord,
+        Self::NoChoiceRecord,
         Self::NewRulesEarly,
         Self::BelieveSender,
         Self::BelieveLeader,
@@ -142,7 +142,7 @@ impl Mutant {
             Self::AdmitAbroad => "admit-abroad",
             Self::ReviveErased => "revive-erased",
             Self::NoOutbox => "no-outbox",
-            Self::NoWordRecord => "no-word-record",
+            Self::NoChoiceRecord => "no-word-record",
             Self::NewRulesEarly => "new-rules-early",
             Self::BelieveSender => "believe-sender",
             Self::BelieveLeader => "believe-leader",

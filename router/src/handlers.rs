@@ -119,12 +119,12 @@ impl RouterState {
                 return Err(Failure::broken("a node has answered no request of the batch"));
             }
             if bytes > BATCH_BYTES_MAX {
-                let words = format!(
+                let message = format!(
                     "the answers to the first {} requests have over {} MiB; send fewer requests, or include less",
                     answers.len(),
                     BATCH_BYTES_MAX >> 20
                 );
-                return Err(Failure::invalid_field("requests", words));
+                return Err(Failure::invalid_field("requests", message));
             }
         }
         for answer in &answers {
@@ -259,8 +259,8 @@ impl RouterState {
         match view.lease_left(tokio::time::Instant::now()) {
             Some(_) => Ok(view),
             None => {
-                let words = "the packs' lease has run out; every jurisdiction counts as STRICT";
-                Err(Failure::new(ErrorKind::Unavailable, words)
+                let message = "the packs' lease has run out; every jurisdiction counts as STRICT";
+                Err(Failure::new(ErrorKind::Unavailable, message)
                     .with_retry_after(UNAVAILABLE_RETRY_DELAY))
             }
         }
@@ -279,9 +279,9 @@ fn check_guardian(
     let checked = match verified.filter(|verified| verified.child.is_some()) {
         Some(verified) => verified.require_scope(TokenScope::Guardian),
         None => {
-            let words =
+            let message =
                 "consent `parental` needs a token with the scope `guardian` and the claim `child`";
-            Err(Failure::new(ErrorKind::Refused, words))
+            Err(Failure::new(ErrorKind::Refused, message))
         }
     };
     checked.map_err(|failure| failure.with_code(FailureCode::NotGuardian))

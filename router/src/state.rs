@@ -230,9 +230,9 @@ impl RouterState {
     }
 
     /// Returns the failure of a request that is refused because of load, and counts it.
-    fn shed_request(&self, words: &str) -> Failure {
+    fn shed_request(&self, message: &str) -> Failure {
         self.metrics.shed.inc();
-        overload_failure(words)
+        overload_failure(message)
     }
 
     /// Returns true if a request would get a place at the nodes now.
@@ -315,9 +315,9 @@ impl RouterState {
             && view.lease_left(admitted.started_at).is_none()
             && !self.can_buffer_here(admitted, &law)
         {
-            let words =
+            let message =
                 "the packs' lease has run out, so where this person's data lives is not known";
-            return Err(Failure::new(ErrorKind::Unavailable, words)
+            return Err(Failure::new(ErrorKind::Unavailable, message)
                 .with_retry_after(UNAVAILABLE_RETRY_DELAY)
                 .into());
         }
@@ -355,10 +355,10 @@ impl RouterState {
             RequestRoute::Redirect(to) => match view.edge_urls.get(&to) {
                 Some(edge) => Err(Rejection::Redirect { edge: edge.clone() }),
                 None => {
-                    let words = format!(
+                    let message = format!(
                         "this belongs to domain {to}, whose nodes name no `edge`: send it to a router there; nothing was stored"
                     );
-                    Err(Failure::new(ErrorKind::Unavailable, words).into())
+                    Err(Failure::new(ErrorKind::Unavailable, message).into())
                 }
             },
             RequestRoute::Unavailable => Err(unreachable_failure().into()),
@@ -394,7 +394,7 @@ impl RouterState {
             (!has_started, "no lease on the packs"),
             (!has_node, "no node answers"),
         ];
-        reasons.into_iter().filter_map(|(holds, words)| holds.then_some(words)).collect()
+        reasons.into_iter().filter_map(|(holds, message)| holds.then_some(message)).collect()
     }
 
     /// Returns the things that keep the router from giving full answers, each with its remedy.
@@ -439,13 +439,13 @@ impl RouterState {
     }
 }
 
-pub(crate) fn overload_failure(words: &str) -> Failure {
-    Failure::new(ErrorKind::Overloaded, words).with_retry_after(OVERLOADED_RETRY_DELAY)
+pub(crate) fn overload_failure(message: &str) -> Failure {
+    Failure::new(ErrorKind::Overloaded, message).with_retry_after(OVERLOADED_RETRY_DELAY)
 }
 
 pub(crate) fn unreachable_failure() -> Failure {
-    let words = "no node that may answer this can be reached; nothing was stored";
-    Failure::new(ErrorKind::Unavailable, words).with_retry_after(UNAVAILABLE_RETRY_DELAY)
+    let message = "no node that may answer this can be reached; nothing was stored";
+    Failure::new(ErrorKind::Unavailable, message).with_retry_after(UNAVAILABLE_RETRY_DELAY)
 }
 
 /// Resolves the law for a user's home and the request's location. For an anonymous request, the location is the home.

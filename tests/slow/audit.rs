@@ -17,11 +17,11 @@ use serde_json::{Value, json};
 use crate::BINARY;
 
 /// Runs `bailiwick audit`, and checks that its exit code says what its document says.
-pub fn run_audit(cluster: &Cluster, words: &[&str]) -> Value {
+pub fn run_audit(cluster: &Cluster, arguments: &[&str]) -> Value {
     let mut command = Command::new(BINARY);
     let output = command
         .arg("audit")
-        .args(words)
+        .args(arguments)
         .args(["--json", "--dir"])
         .arg(cluster.state_dir())
         .output()
@@ -111,14 +111,14 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
     let mut changed = bytes.clone();
     let name = path.file_name().unwrap().to_str().unwrap();
     changed[100] ^= 1;
-    for (damaged, words) in [
+    for (damaged, message) in [
         (Some(&changed[..]), "was changed"),
         (Some(&bytes[..100]), "are intact"),
         (None, "no node"),
     ] {
         damaged.map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).unwrap();
         let found = run_audit(&cluster, &["verify"])["domains"][0]["findings"].to_string();
-        assert!(found.contains(words) && found.contains(name), "{found}");
+        assert!(found.contains(message) && found.contains(name), "{found}");
     }
     assert!(sign_report(&cluster, &[]).contains("`log`. The log has faults"));
     fs::write(&path, bytes).unwrap();

@@ -66,9 +66,9 @@ fn find_wrapped_key(cluster: &Cluster, subject: &str) -> Vec<u8> {
     WrappedKey::decode_length_delimited(&found[0].1[..]).unwrap().sealed
 }
 
-fn operate(cluster: &Cluster, words: &str) -> Result<String, String> {
+fn operate(cluster: &Cluster, arguments: &str) -> Result<String, String> {
     let mut command = Command::new(BINARY);
-    command.args(words.split(' ')).args(["--dir"]).arg(cluster.layout().pki_dir());
+    command.args(arguments.split(' ')).args(["--dir"]).arg(cluster.layout().pki_dir());
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if output.status.success() { Ok(text) } else { Err(text) }
@@ -104,7 +104,9 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
         user.send_event("1", "like", "a").await;
     }
     let [erased, kept] = ["anna", "bert"].map(|name| find_wrapped_key(&cluster, name));
-    let run = async |words| eventually(words, LONG, || async { operate(&cluster, words) }).await.0;
+    let run = async |arguments| {
+        eventually(arguments, LONG, || async { operate(&cluster, arguments) }).await.0
+    };
     run("backup now --domain eu").await;
     let old_snapshots = list_snapshot_files(&cluster, &backup, "anna");
     assert!(!old_snapshots.is_empty());

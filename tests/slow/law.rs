@@ -40,10 +40,10 @@ impl StaffDesk {
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    fn assert_says(&self, line: &str, code: i32, words: &str) {
+    fn assert_says(&self, line: &str, code: i32, message: &str) {
         let Output { status, stdout, stderr } = self.run_command(line);
         let text = String::from_utf8([stdout, stderr].concat()).unwrap();
-        assert!(status.code() == Some(code) && text.contains(words), "{line}: {status}: {text}");
+        assert!(status.code() == Some(code) && text.contains(message), "{line}: {status}: {text}");
     }
 
     /// Returns the short id of a new draft of Ada.
@@ -184,7 +184,7 @@ async fn tighten(desk: &StaffDesk) {
             .ok_or(effect["changed_decisions"].to_string())
     };
     eventually("the logged decisions", WAIT_TIMEOUT, has_counts).await;
-    for (step, code, words) in [
+    for (step, code, message) in [
         ("approve --yes --as ben", 4, "needs `submitted`"),
         ("submit", 2, "--as ada"),
         ("submit --as ben", 3, "only the author"),
@@ -194,7 +194,7 @@ async fn tighten(desk: &StaffDesk) {
         ("approve --as ben", 2, "+ at_most = 'explicit_only'"),
         ("approve --yes --as ben", 0, "policy activate"),
     ] {
-        desk.assert_says(&format!("{step} {id}"), code, words);
+        desk.assert_says(&format!("{step} {id}"), code, message);
     }
     desk.assert_variant("profile_std").await;
     desk.measure_spreading("an activation", &format!("activate {id} --as ada"));
@@ -280,13 +280,13 @@ fn refuse_without_right(desk: &StaffDesk) {
 }
 
 fn refuse_bad_files(desk: &StaffDesk) {
-    for (text, person, code, words) in [
+    for (text, person, code, message) in [
         (write_germany(9, STRICTER_RULE), "dan", 3, "belongs to domain eu"),
         (write_germany(4, STRICTER_RULE), "ada", 4, "higher number"),
         (write_germany(9, "colour = 1"), "ada", 1, "bad.toml:10:"),
         ("#".repeat(10 << 20), "ada", 1, "shorten it"),
     ] {
         desk.write_file("bad.toml", text);
-        desk.assert_says(&format!("draft bad.toml --as {person}"), code, words);
+        desk.assert_says(&format!("draft bad.toml --as {person}"), code, message);
     }
 }

@@ -36,7 +36,7 @@ async fn takes(user: &TestUser<'_>, items: &[String]) -> Option<String> {
 }
 
 /// Runs `bailiwick learn` against a domain's router, and returns its JSON.
-fn learn(cluster: &Cluster, words: &[&str]) -> Value {
+fn learn(cluster: &Cluster, arguments: &[&str]) -> Value {
     let file = cluster.state_dir().join("operator.token");
     let args = bailiwick_cli_client::dev::TokenArgs {
         scope: "cluster:admin".into(),
@@ -44,7 +44,7 @@ fn learn(cluster: &Cluster, words: &[&str]) -> Value {
     };
     std::fs::write(&file, cluster.mint_token(&args)).unwrap();
     let mut command = Command::new(BINARY);
-    command.arg("learn").args(words).arg("--json");
+    command.arg("learn").args(arguments).arg("--json");
     command.args(["--router", &cluster.router_url("us"), "--token-file"]).arg(&file);
     let done = command.output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));

@@ -19,9 +19,9 @@ use crate::import::import;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs an operator's command, and returns the last line that it prints.
-fn operate(cluster: &Cluster, words: &str) -> Result<String, String> {
+fn operate(cluster: &Cluster, arguments: &str) -> Result<String, String> {
     let output = Command::new(BINARY)
-        .args(words.split(' '))
+        .args(arguments.split(' '))
         .arg("--dir")
         .arg(cluster.state_dir())
         .output()
@@ -32,8 +32,8 @@ fn operate(cluster: &Cluster, words: &str) -> Result<String, String> {
 
 /// The command fails while a group elects its leader.
 async fn back_up(cluster: &Cluster, domain: &str) {
-    let words = format!("backup now --domain {domain}");
-    eventually("the backup", WAIT_TIMEOUT, || async { operate(cluster, &words) }).await;
+    let message = format!("backup now --domain {domain}");
+    eventually("the backup", WAIT_TIMEOUT, || async { operate(cluster, &message) }).await;
 }
 
 /// Copies a folder over another. A running node may rename its unfinished files meanwhile.

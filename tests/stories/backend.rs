@@ -11,15 +11,15 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::erasure::{erase, settle};
-use crate::last_word::staff_client;
+use crate::last_choice::staff_client;
 use crate::{BINARY, cluster};
 
 /// Runs `bailiwick key`. Returns the last line that it prints, or its complaint.
-pub async fn run_key(words: &[&str]) -> Result<String, String> {
+pub async fn run_key(arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new(BINARY);
     let output = command
         .arg("key")
-        .args(words)
+        .args(arguments)
         .arg("--dir")
         .arg(cluster().await.state_dir())
         .output()
@@ -67,11 +67,11 @@ pub async fn expect_refusal(
     route: &str,
     body: Value,
     status: u16,
-    words: &str,
+    expected: &str,
 ) -> Value {
     let (found, answer) = call(client, route, body).await;
     let message = answer["error"]["message"].as_str().unwrap_or_default();
-    assert!(found == status && message.contains(words), "{route}: {found} {answer}");
+    assert!(found == status && message.contains(expected), "{route}: {found} {answer}");
     answer
 }
 
@@ -139,7 +139,7 @@ async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
     let backend = connect("eu", &key).await;
     let eu = cluster().await.router_url("eu");
     let login = TestUser::new(cluster().await, "karl", "EU-DE").client_at("eu");
-    for (client, status, words) in [
+    for (client, status, message) in [
         (with_headers(&backend, &[("origin", "https://shop.example")]), 403, "browser"),
         (connect("us", &key).await, 403, eu.as_str()),
         (connect("eu", "bwk_eu_invented").await, 401, "not known"),
@@ -153,7 +153,7 @@ async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
             "need a server key",
         ),
     ] {
-        expect_refusal(&client, RECOMMEND, json!({}), status, words).await;
+        expect_refusal(&client, RECOMMEND, json!({}), status, message).await;
     }
     for route in ["GET /v1/me/consent", "DELETE /v1/me", "POST /v1/tokens"] {
         expect_refusal(&backend, route, Value::Null, 400, "x-user is missing").await;

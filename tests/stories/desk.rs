@@ -17,11 +17,11 @@ use crate::{BINARY, cluster};
 
 const FIND: &str = "POST /v1/users/find";
 
-async fn run_user(words: &[&str]) -> Value {
+async fn run_user(arguments: &[&str]) -> Value {
     let mut command = Command::new(BINARY);
     let output = command
         .arg("user")
-        .args(words)
+        .args(arguments)
         .args(["--json", "--dir"])
         .arg(cluster().await.state_dir())
         .output()
@@ -254,17 +254,17 @@ async fn a_complaint_gets_one_answer_and_its_words_go_with_the_person() {
     let carl = TestUser::new(cluster().await, "carl", "EU-AT");
     let officer = connect_officer("eu", "EU-FR").await;
     let client = carl.client_at("eu");
-    let words = json!({"text": "=CMD() <b>Why?", "item": "a"});
+    let complaint = json!({"text": "=CMD() <b>Why?", "item": "a"});
     expect_refusal(&client, "POST /v1/me/complaints", json!({"text": " "}), 400, "text must have")
         .await;
-    let id = expect(&client, "POST /v1/me/complaints", words.clone()).await["id"].take();
-    assert_eq!(expect(&client, "POST /v1/me/complaints", words.clone()).await["id"], id);
+    let id = expect(&client, "POST /v1/me/complaints", complaint.clone()).await["id"].take();
+    assert_eq!(expect(&client, "POST /v1/me/complaints", complaint.clone()).await["id"], id);
     let find_case = async |list: &str| {
         let cases = expect(&officer, "GET /v1/requests", Value::Null).await;
         assert!(!cases.to_string().contains("carl"));
         cases[list].as_array().unwrap().iter().find(|case| case["id"] == id).unwrap().clone()
     };
-    assert_eq!(find_case("open").await["complaint"]["text"], words["text"]);
+    assert_eq!(find_case("open").await["complaint"]["text"], complaint["text"]);
 
     let route = format!("POST /v1/requests/{}/answer", id.as_str().unwrap());
     expect_refusal(

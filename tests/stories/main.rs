@@ -17,7 +17,7 @@ mod bounds;
 mod desk;
 mod erasure;
 mod everyday_input;
-mod last_word;
+mod last_choice;
 mod lists;
 mod merge;
 mod orders;

@@ -90,7 +90,7 @@ async fn only_two_users_who_can_be_one_person_are_merged() {
     let [child, young_guest] =
         create_users("child", "EU-DE").await.map(|user| user.with_age(AgeBand::Twelve));
     merge(&account, &guest).await;
-    for (caller, token, status, words) in [
+    for (caller, token, status, message) in [
         (&account, account.mint_token(), 400, "names the caller"),
         (&account, "a.b.c".to_owned(), 400, "the guest's token"),
         (&account, foreign.mint_token(), 403, "another domain"),
@@ -100,7 +100,7 @@ async fn only_two_users_who_can_be_one_person_are_merged() {
         (&other_account, account.mint_token(), 403, "merged with another user"),
         (&guest, other_account.mint_token(), 403, "itself the guest"),
     ] {
-        expect_refusal(&caller.client_at("eu"), MERGE, json!({"token": token}), status, words)
+        expect_refusal(&caller.client_at("eu"), MERGE, json!({"token": token}), status, message)
             .await;
     }
 }

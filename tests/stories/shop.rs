@@ -30,13 +30,13 @@ async fn only_its_own_domain_changes_a_shop() {
 
     let foreigner = connect_seller("US").await;
     expect_refusal(&foreigner, PUT, json!({"name": "Other"}), 403, "domain us").await;
-    for (texts, words) in [
+    for (texts, message) in [
         (json!({"xx": {}}), "these languages"),
         (json!({"de": {"reason.new": "a"}, "de-AT": {}}), "once"),
         (json!({"de": {"reason.poplar": "a"}}), "texts.de.reason.poplar"),
         (json!({"de": {"reason.new": "{user}"}}), "texts.de.reason.new"),
     ] {
-        expect_refusal(&seller, PUT, json!({"name": "Other", "texts": texts}), 400, words).await;
+        expect_refusal(&seller, PUT, json!({"name": "Other", "texts": texts}), 400, message).await;
     }
 
     let read_shop = async |domain, query| {

@@ -300,15 +300,16 @@ async fn a_node_whose_disk_is_full_or_read_only_says_so_and_costs_nothing() {
         all_kept_once(&user, &ids).await;
         // The node must end itself and say why.
         eventually("the node has ended", Duration::from_secs(30), || async {
-            let words = || format!("{leader} runs: {}", cluster.last_log_lines(&leader));
-            if cluster.is_node_running(&leader) { Err(words()) } else { Ok(()) }
+            let message = || format!("{leader} runs: {}", cluster.last_log_lines(&leader));
+            if cluster.is_node_running(&leader) { Err(message()) } else { Ok(()) }
         })
         .await;
-        let words = cluster.last_log_lines(&leader);
-        let words = words.lines().rfind(|line| line.starts_with("bailiwick: ")).unwrap_or_default();
-        println!("{how}: {words}");
+        let message = cluster.last_log_lines(&leader);
+        let message =
+            message.lines().rfind(|line| line.starts_with("bailiwick: ")).unwrap_or_default();
+        println!("{how}: {message}");
         let due = if how == "full" { "No space left" } else { "Read-only file system" };
-        assert!(words.contains(due), "{words}");
+        assert!(message.contains(due), "{message}");
         if how == "full" {
             disk.clear();
         } else {
@@ -331,12 +332,12 @@ async fn a_node_whose_clock_is_off_is_not_ready_and_says_by_how_much() {
         cluster.kill_node(&node).await;
         cluster.restart_node_ahead(&node, seconds);
         let wanted = if seconds > 0 { "clock is 6" } else { "clock is -6" };
-        let (words, _) = eventually("it says that its clock is off", LONG, || async {
-            let words = cluster.check_ready(&node).await.err().unwrap_or_default();
-            if words.contains(wanted) { Ok(words) } else { Err(words) }
+        let (message, _) = eventually("it says that its clock is off", LONG, || async {
+            let message = cluster.check_ready(&node).await.err().unwrap_or_default();
+            if message.contains(wanted) { Ok(message) } else { Err(message) }
         })
         .await;
-        println!("{seconds} s ahead: {words}");
+        println!("{seconds} s ahead: {message}");
         let id = format!("ahead-{seconds}");
         acknowledged(&user, &id).await;
         all_kept_once(&user, &[id]).await;

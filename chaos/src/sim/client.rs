@@ -44,8 +44,8 @@ impl SimResponse {
     /// Returns the status and the error message.
     pub fn summarize(&self) -> String {
         let value: Value = serde_json::from_slice(&self.body).unwrap_or_default();
-        let words = value.pointer("/error/message").and_then(Value::as_str);
-        format!("{} {}", self.status.as_u16(), words.unwrap_or_default())
+        let message = value.pointer("/error/message").and_then(Value::as_str);
+        format!("{} {}", self.status.as_u16(), message.unwrap_or_default())
     }
 }
 

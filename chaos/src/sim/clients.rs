@@ -159,8 +159,8 @@ impl SimWorkload {
             .add_line(format_args!("{user}@{domain} {method} {path}: {}", answer.summarize()));
         // All users ask for their own data. Whatever goes wrong is temporary, so no refusal may be final.
         if answer.status == StatusCode::FORBIDDEN {
-            let words = format!("{user} {method} {path}: {}", answer.summarize());
-            self.ledger.lock_entries().broken_promises.push((NO_REFUSAL, words));
+            let message = format!("{user} {method} {path}: {}", answer.summarize());
+            self.ledger.lock_entries().broken_promises.push((NO_REFUSAL, message));
         }
         Some(answer)
     }

@@ -162,8 +162,8 @@ impl ScenarioSummary {
                 self.virtual_s += outcome.virtual_s;
                 self.run.add_outcome(&outcome);
                 self.run.notes.extend(outcome.figures);
-                for (promise, words) in &outcome.violations {
-                    eprintln!("{} {seed}: {promise}: {words}", self.scenario.name());
+                for (promise, message) in &outcome.violations {
+                    eprintln!("{} {seed}: {promise}: {message}", self.scenario.name());
                 }
             }
             Err(error) => {
@@ -199,8 +199,8 @@ pub fn determinism(args: &SimArgs) -> Result<Vec<ScenarioReport>, ChaosError> {
             texts.push(std::fs::read_to_string(file)?);
         }
         report.notes.push(format!("{} {seed}: {} lines", scenario.name(), count_lines(&texts)));
-        if let Some(words) = find_difference(&texts) {
-            report.violations.push((seed, format!("{}: {words}", scenario.name())));
+        if let Some(message) = find_difference(&texts) {
+            report.violations.push((seed, format!("{}: {message}", scenario.name())));
         }
     }
     Ok(vec![report])

@@ -98,8 +98,8 @@ impl FaultInjector {
         let names: Vec<NodeName> = cluster.nodes.keys().cloned().collect();
         for name in names {
             let fatal = cluster.nodes.get(&name).and_then(|node| node.wait_fatal().now_or_never());
-            if let Some(words) = fatal {
-                self.observer.record_violation("no node ends itself", format!("{name}: {words}"));
+            if let Some(message) = fatal {
+                self.observer.record_violation("no node ends itself", format!("{name}: {message}"));
                 self.cut_power(cluster, &name, DataLoss::Nothing).await?;
                 self.start_node(cluster, &name).await?;
             }
@@ -369,10 +369,10 @@ impl SimCluster {
         let Some(node) = self.nodes.get_mut(name) else { return Ok(()) };
         let started = node.start().await;
         started.map_err(|error| {
-            let words = format!("{name} does not start: {error}");
+            let message = format!("{name} does not start: {error}");
             match error {
-                SimError::DamagedDisk(_) => SimError::DamagedDisk(words),
-                _ => SimError::Component(words),
+                SimError::DamagedDisk(_) => SimError::DamagedDisk(message),
+                _ => SimError::Component(message),
             }
         })?;
         self.trace.add_line(format_args!("  {name} starts, life {}", node.start_count()));

@@ -112,8 +112,8 @@ impl GroupObserver {
         let key = (group.to_owned(), term);
         match state.leaders.get(&key) {
             Some(other) if other != node => {
-                let words = format!("{group}: {other} and {node} both lead in term {term}");
-                state.found.push(("one leader a term", words));
+                let message = format!("{group}: {other} and {node} both lead in term {term}");
+                state.found.push(("one leader a term", message));
             }
             Some(_) => {}
             None => {
@@ -145,8 +145,8 @@ impl GroupObserver {
             let state = reader.applied_state();
             let digest = short_hex(&state.hash.to_bytes());
             if applied < last {
-                let words = format!("{id} on {node}: from {last} to {applied}");
-                self.seen.lock().found.push(("applied only rises", words));
+                let message = format!("{id} on {node}: from {last} to {applied}");
+                self.seen.lock().found.push(("applied only rises", message));
             }
             last = applied;
             self.check_member_placement(&node, &group_id, state.membership.membership());
@@ -164,8 +164,9 @@ impl GroupObserver {
         let mut state = self.seen.lock();
         match state.digests.get(&(group.to_owned(), index)) {
             Some((other, with)) if *with != digest => {
-                let words = format!("{group} at {index}: {other} has {with}, {node} has {digest}");
-                state.found.push(("replicas agree", words));
+                let message =
+                    format!("{group} at {index}: {other} has {with}, {node} has {digest}");
+                state.found.push(("replicas agree", message));
             }
             Some(_) => {}
             None => {
@@ -176,8 +177,8 @@ impl GroupObserver {
     }
 
     /// Adds a violation that another check found.
-    pub fn record_violation(&self, promise: &'static str, words: String) {
-        self.seen.lock().found.push((promise, words));
+    pub fn record_violation(&self, promise: &'static str, message: String) {
+        self.seen.lock().found.push((promise, message));
     }
 
     pub fn violations(&self) -> Vec<PromiseViolation> {

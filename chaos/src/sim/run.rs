@@ -126,15 +126,15 @@ async fn run_simulation(
     let late = || Err(SimError::Component(format!("it hangs after {} s", RUN_TIME_MAX.as_secs())));
     let checked = checked.unwrap_or_else(|_| late());
     let CheckResult { mut found, operations, heal, figures } = checked.unwrap_or_else(|error| {
-        let words = format!("{error}\n{}", cluster.trace.last_lines());
-        CheckResult { found: vec![("comes to its end", words)], ..CheckResult::default() }
+        let message = format!("{error}\n{}", cluster.trace.last_lines());
+        CheckResult { found: vec![("comes to its end", message)], ..CheckResult::default() }
     });
     found.extend(shop.list_wrong_refusals().into_iter().chain(observer.violations()));
     found.extend(cluster.routers.values().filter_map(|router| router.find_internal_error()));
     let (frames, bytes, digest) = cluster.leak_detector.summarize_traffic();
     cluster.trace.add_line(format_args!("{frames} frames, {bytes} bytes, digest {digest}"));
-    for (name, words) in &found {
-        cluster.trace.add_line(format_args!("VIOLATION {name}: {words}"));
+    for (name, message) in &found {
+        cluster.trace.add_line(format_args!("VIOLATION {name}: {message}"));
     }
     let outcome = SimOutcome {
         scenario: scenario.name().to_owned(),
@@ -142,7 +142,7 @@ async fn run_simulation(
         faults: faults.count,
         operations,
         statuses: shop.list_statuses(),
-        violations: found.into_iter().map(|(name, words)| (name.to_owned(), words)).collect(),
+        violations: found.into_iter().map(|(name, message)| (name.to_owned(), message)).collect(),
         heal_s: heal.as_secs_f64(),
         virtual_s: began.elapsed().as_secs_f64(),
         bytes,
@@ -232,7 +232,7 @@ async fn play_scenario(
         Some(Ok(answers)) => {
             cluster.trace.add_line(format_args!("{answers} answers under a new law"))
         }
-        Some(Err(words)) => observer.record_violation(ACKNOWLEDGED_LAW, words),
+        Some(Err(message)) => observer.record_violation(ACKNOWLEDGED_LAW, message),
         None => {}
     }
     faults.restart_crashed(cluster).await?;
@@ -295,9 +295,9 @@ async fn check_promises(
     found.extend(read_all_registers(workload).await);
     let histories = workload.histories.to_map();
     let wrong = linearizable::check(&histories);
-    found.extend(wrong.into_iter().map(|words| ("histories are linearizable", words)));
-    for (promise, words) in &entries.broken_promises {
-        found.push((*promise, format!("{promise}: {words}")));
+    found.extend(wrong.into_iter().map(|message| ("histories are linearizable", message)));
+    for (promise, message) in &entries.broken_promises {
+        found.push((*promise, format!("{promise}: {message}")));
     }
     let operations =
         entries.operation_count() + histories.values().map(|h| h.len() as u64).sum::<u64>();

@@ -70,10 +70,10 @@ mutants! {
 fn a_node_says_which_snapshot_it_refuses_and_why() {
     let violations = run_calm_seed(&[(MUTANT_ENV_VAR, Mutant::SharePrefix.name())]).violations;
     let told = format!("{violations:?}");
-    for words in [
+    for message in [
         "group catalog-0 has not caught up: it refuses the snapshot of",
         "trust.toml does not have that key",
     ] {
-        assert!(told.contains(words), "{told}");
+        assert!(told.contains(message), "{told}");
     }
 }

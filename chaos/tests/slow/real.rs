@@ -14,10 +14,10 @@ fn check(arguments: &[&str], done: &Output) {
     assert!(done.status.success(), "{arguments:?}\n{stdout}\n{stderr}");
 }
 
-/// Returns whether the program said `words`, which mean that this machine can't run the test. Then prints a skip.
-fn skipped(test: &str, words: &str, done: &Output) -> bool {
+/// Returns whether the program said `message`, which mean that this machine can't run the test. Then prints a skip.
+fn skipped(test: &str, message: &str, done: &Output) -> bool {
     let stderr = String::from_utf8_lossy(&done.stderr);
-    let why = stderr.lines().find(|line| line.contains(words));
+    let why = stderr.lines().find(|line| line.contains(message));
     if let Some(why) = why {
         println!("SKIP {test}: {why}");
     }

@@ -19,10 +19,10 @@ struct RealHost(Cluster);
 
 impl RealHost {
     /// Runs an operator's command. Returns the last line that it prints, or its complaint.
-    async fn operate(&self, words: &str) -> Result<String, String> {
+    async fn operate(&self, arguments: &str) -> Result<String, String> {
         let mut command = tokio::process::Command::new(BINARY);
         let output = command
-            .args(words.split(' '))
+            .args(arguments.split(' '))
             .arg("--dir")
             .arg(self.0.state_dir())
             .output()

@@ -225,8 +225,8 @@ mod tests {
                 format!("listen = 'dev:{port}'\nadmin_listen = 'dev:9'\nlocation = '{location}'");
             std::fs::write(dir.join("router.toml"), text).unwrap();
         }
-        let words = ["test", "--dir", folder.path().to_str().unwrap()];
-        let args = Line::parse_from(words.into_iter().chain(flags.split_whitespace())).args;
+        let arguments = ["test", "--dir", folder.path().to_str().unwrap()];
+        let args = Line::parse_from(arguments.into_iter().chain(flags.split_whitespace())).args;
         let client = args.connect(person.map(|person| person.parse().unwrap()));
         client.map(|client| client.address().to_owned()).map_err(|error| error.to_string())
     }
@@ -268,8 +268,8 @@ mod tests {
             ("--router https://shop", None),
             ("--token other", Some("other")),
         ] {
-            let words = ["test", "--dir", root.path().to_str().unwrap()];
-            let args = Line::parse_from(words.into_iter().chain(flags.split_whitespace())).args;
+            let arguments = ["test", "--dir", root.path().to_str().unwrap()];
+            let args = Line::parse_from(arguments.into_iter().chain(flags.split_whitespace())).args;
             assert_eq!(args.read_token().unwrap().as_deref(), token, "{flags}");
         }
     }

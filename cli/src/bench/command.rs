@@ -55,9 +55,9 @@ mod tests {
         bench: BenchCommand,
     }
 
-    fn check(words: &[&str], ann: Option<bool>) {
-        let found = Line::try_parse_from([&["bench"], words].concat()).ok();
-        assert_eq!(found.map(|line| line.bench.what.is_some()), ann, "{words:?}");
+    fn check(arguments: &[&str], ann: Option<bool>) {
+        let found = Line::try_parse_from([&["bench"], arguments].concat()).ok();
+        assert_eq!(found.map(|line| line.bench.what.is_some()), ann, "{arguments:?}");
     }
 
     #[test]

@@ -140,12 +140,12 @@ impl OperatorSession {
         let newest = folder.read_epochs().await?.into_keys().next_back().unwrap_or_default();
         let nodes = || survey.statuses_in(self.domain());
         if let Some(ahead) = nodes().find(|node| node.newest_key_epoch() > newest) {
-            let words = format!(
+            let message = format!(
                 "{} has a newer epoch than {}: copy its file there first",
                 ahead.node,
                 folder.dir.display()
             );
-            return Err(OperationError::refused(words));
+            return Err(OperationError::refused(message));
         }
         self.require_all_nodes(&survey)?;
         let epoch = if nodes().all(|node| node.newest_key_epoch() == newest) {

@@ -83,12 +83,12 @@ impl OperatorSession {
             plans.iter().partition(|plan| !plan.group.starts_with("users-"));
         if let Some(abroad) = global.iter().find(|plan| plan.successor.domain != self.folder.domain)
         {
-            let words = format!(
+            let message = format!(
                 "only the operator of {} can recover {}: ask for that first",
                 abroad.successor.domain, abroad.group
             );
             self.take_over_own(&survey, &global, &lost, accepts_loss).await?;
-            return Err(OperationError::refused(words));
+            return Err(OperationError::refused(message));
         }
         if !accepts_loss {
             return Err(OperationError::refused(

@@ -164,7 +164,7 @@ impl OperatorSession {
     ) -> Result<RevivedNode, OperationError> {
         let report = &survey.report;
         let address = survey.source.clone();
-        let refuse = |words: &str| OperationError::refused(format!("{address}: {words}"));
+        let refuse = |message: &str| OperationError::refused(format!("{address}: {message}"));
         let old = CertificateDetails::from_der(&report.certificate)
             .ok_or_else(|| refuse("it runs an earlier release: start it with this one"))?;
         let shown = ProcessIdentity::from_certificate(&report.certificate.as_slice().into())

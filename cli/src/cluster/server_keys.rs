@@ -138,15 +138,15 @@ async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), Operatio
         ([session], _) => *session,
         ([], Some((session, _))) => session,
         ([], None) => {
-            let words = format!("there is no key {name}; `bailiwick key list` shows them");
-            return Err(OperationError::refused(words));
+            let message = format!("there is no key {name}; `bailiwick key list` shows them");
+            return Err(OperationError::refused(message));
         }
         (several, _) => {
             let names =
                 several.iter().map(|session| session.domain()).collect::<Vec<_>>().join(", ");
-            let words =
+            let message =
                 format!("the domains {names} each have a key {name}; name one with --domain");
-            return Err(OperationError::refused(words));
+            return Err(OperationError::refused(message));
         }
     };
     session.state_at_all_nodes(Action::RevokeServerKey(name.to_string())).await?;

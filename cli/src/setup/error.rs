@@ -41,7 +41,7 @@ pub(crate) enum OperationError {
 }
 
 impl OperationError {
-    pub(crate) fn refused(words: impl ToString) -> Self {
-        Self::Refused(words.to_string())
+    pub(crate) fn refused(message: impl ToString) -> Self {
+        Self::Refused(message.to_string())
     }
 }

@@ -22,8 +22,8 @@ use crate::setup::settings::{TRUST_DIR, advertised_addresses, check_settings};
 
 type CheckResult = Result<(), OperationError>;
 
-fn refuse(words: impl ToString) -> CheckResult {
-    Err(OperationError::refused(words))
+fn refuse(message: impl ToString) -> CheckResult {
+    Err(OperationError::refused(message))
 }
 
 fn has_files(dir: &Path) -> bool {

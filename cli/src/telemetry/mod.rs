@@ -137,7 +137,7 @@ mod tests {
             warn("no vote", 101);
         });
         let text = std::fs::read_to_string(file.path()).unwrap();
-        let count = |words| text.matches(words).count();
+        let count = |message| text.matches(message).count();
         assert_eq!(["no vote", "a full disk", "an operator acts"].map(count), [5, 1, 3], "{text}");
         assert_eq!(
             [r#""repeats":98"#, r#""repeats":1"#, r#""term":101"#].map(count),

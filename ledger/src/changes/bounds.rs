@@ -65,17 +65,17 @@ impl Ledger {
                 whole => whole.clone(),
             };
             place_count += usize::from(matches!(scope, SuspensionScope::Place(_)));
-            let words = format!("this suspension holds already, as {id:.12}");
+            let message = format!("this suspension holds already, as {id:.12}");
             require(
                 (&scope, own.rule.target) != (&new.scope, new.target),
-                LedgerRefusal::Conflict(words),
+                LedgerRefusal::Conflict(message),
             )?;
         }
-        let words = format!(
+        let message = format!(
             "{PLACE_SUSPENSIONS_MAX} suspensions of places hold in {domain}; suspend the whole domain, or lift one"
         );
         let is_whole = matches!(new.scope, SuspensionScope::Domain(_));
-        require(is_whole || place_count < PLACE_SUSPENSIONS_MAX, LedgerRefusal::Conflict(words))
+        require(is_whole || place_count < PLACE_SUSPENSIONS_MAX, LedgerRefusal::Conflict(message))
     }
 
     fn check_daily_share(
@@ -99,10 +99,10 @@ impl Ledger {
                 _ => {}
             }
         }
-        let words = format!(
+        let message = format!(
             "a key may sign {STATEMENTS_PER_DAY_MAX} statements and 1 MiB of packs in 24 hours; wait, or ask a colleague"
         );
         let fits = count <= STATEMENTS_PER_DAY_MAX && bytes <= SOURCE_BYTES_PER_DAY_MAX;
-        require(fits, LedgerRefusal::Conflict(words))
+        require(fits, LedgerRefusal::Conflict(message))
     }
 }

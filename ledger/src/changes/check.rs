@@ -20,8 +20,11 @@ const OPEN_DRAFTS_MAX: usize = 100;
 
 type CheckResult<T = ()> = Result<T, LedgerRefusal>;
 
-fn require_text(field: &'static str, text: Option<&String>, words: &str) -> CheckResult {
-    require(text.is_some_and(|text| !text.trim().is_empty()), LedgerRefusal::invalid(field, words))
+fn require_text(field: &'static str, text: Option<&String>, message: &str) -> CheckResult {
+    require(
+        text.is_some_and(|text| !text.trim().is_empty()),
+        LedgerRefusal::invalid(field, message),
+    )
 }
 
 impl Ledger {
@@ -54,10 +57,10 @@ impl Ledger {
                 if self.classify_change(origin, &change)? == StatementVerdict::Tightening {
                     return Ok(StatementVerdict::Tightening);
                 }
-                let words =
+                let message =
                     "the change is not stricter everywhere, so it needs a reason and a citation";
-                require_text("reason", reason.as_ref(), words)?;
-                require_text("citation", citation.as_ref(), words)?;
+                require_text("reason", reason.as_ref(), message)?;
+                require_text("citation", citation.as_ref(), message)?;
             }
             StaffAction::Submit { draft, .. } => {
                 self.check_submission(origin, signer, self.find_draft(domain, draft)?)?;
@@ -105,25 +108,25 @@ impl Ledger {
         let statement = StaffStatement::parse(&signed.statement)?;
         let key = verify_signature(signed)?;
         let audience = self.audience(&origin.domain);
-        let words =
+        let message =
             format!("it is meant for another domain or cluster; the audience here is {audience}");
-        require(statement.audience == audience, LedgerRefusal::invalid("statement", words))?;
+        require(statement.audience == audience, LedgerRefusal::invalid("statement", message))?;
         let signer = self.require_staff(&origin.domain)?.find_signer(&key)?;
         let id = StaffStatement::derive_id(&signed.statement, &key);
         require(!self.staff_statement_ids.contains(&id), LedgerRefusal::Replayed)?;
         let at = statement.at.parse().map(|at: jiff::Timestamp| at.as_millisecond());
         let is_recent = at.is_ok_and(|at| at.abs_diff(origin.at.0) <= SIGNATURE_AGE_MS_MAX);
         let now = format_time(origin.at);
-        let words =
+        let message =
             format!("`at` must be within 10 minutes of {now}; set your clock and sign again");
-        require(is_recent, LedgerRefusal::invalid("statement", words))?;
+        require(is_recent, LedgerRefusal::invalid("statement", message))?;
         Ok((signer, statement.action))
     }
 
     fn check_room_for_draft(&self, domain: &DomainId) -> CheckResult {
         let open = self.drafts.values().filter(|draft| draft.domain == *domain && draft.is_open());
-        let words = format!("{OPEN_DRAFTS_MAX} drafts are open; discard one first");
-        require(open.count() < OPEN_DRAFTS_MAX, LedgerRefusal::Conflict(words))
+        let message = format!("{OPEN_DRAFTS_MAX} drafts are open; discard one first");
+        require(open.count() < OPEN_DRAFTS_MAX, LedgerRefusal::Conflict(message))
     }
 
     fn check_submission(
@@ -154,8 +157,8 @@ impl Ledger {
         require(signer.person != draft.author.person, LedgerRefusal::SelfApproval)?;
         signer.require_role(StaffRole::Approver)?;
         let is_new = draft.approvals.iter().all(|step| step.person != signer.person);
-        let words = "this person has approved the draft already; ask another one";
-        require(is_new, LedgerRefusal::Conflict(words.into()))?;
+        let message = "this person has approved the draft already; ask another one";
+        require(is_new, LedgerRefusal::Conflict(message.into()))?;
         if draft.needs_review() {
             return Ok(());
         }
@@ -205,8 +208,8 @@ impl Ledger {
     /// Checks that the draft still is the change that its author signed. Else it could undo a later tightening.
     fn check_still_fits(&self, origin: &StatementOrigin, draft: &DraftRecord) -> CheckResult {
         let author = self.require_staff(&draft.domain)?.find_signer(&draft.author.key);
-        let words = "the author's key was revoked; write a new draft";
-        require(author.is_ok(), LedgerRefusal::Conflict(words.into()))?;
+        let message = "the author's key was revoked; write a new draft";
+        require(author.is_ok(), LedgerRefusal::Conflict(message.into()))?;
         let is_tightening =
             self.classify_change(origin, &draft.change)? == StatementVerdict::Tightening;
         let has_same_base = self.base_versions(&draft.change) == draft.base_versions;

@@ -19,8 +19,8 @@ pub struct PublicKey(pub [u8; 32]);
 
 impl PublicKey {
     pub(crate) fn from_slice(bytes: &[u8]) -> Result<Self, LedgerRefusal> {
-        let words = "a key is the base64 of 32 bytes; `bailiwick policy key` prints it";
-        bytes.try_into().map(Self).map_err(|_| LedgerRefusal::invalid("key", words))
+        let message = "a key is the base64 of 32 bytes; `bailiwick policy key` prints it";
+        bytes.try_into().map(Self).map_err(|_| LedgerRefusal::invalid("key", message))
     }
 
     pub(crate) fn verify(&self, message: &[u8], signature: &[u8]) -> Result<(), LedgerRefusal> {

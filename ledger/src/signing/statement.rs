@@ -160,8 +160,9 @@ impl StaffStatement {
     /// [`LedgerRefusal::Invalid`] if the text is too long or no statement.
     pub fn parse(text: &str) -> Result<Self, LedgerRefusal> {
         if text.len() > STATEMENT_BYTES_MAX {
-            let words = format!("it has more than {STATEMENT_BYTES_MAX} bytes; shorten the reason");
-            return Err(LedgerRefusal::invalid("statement", words));
+            let message =
+                format!("it has more than {STATEMENT_BYTES_MAX} bytes; shorten the reason");
+            return Err(LedgerRefusal::invalid("statement", message));
         }
         serde_json::from_str(text).map_err(|error| LedgerRefusal::invalid("statement", error))
     }

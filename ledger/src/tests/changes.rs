@@ -180,7 +180,7 @@ fn a_statement_counts_once_and_only_as_it_was_signed() {
 fn a_pack_at_fault_is_refused_before_it_is_stored() {
     let mut cluster = TestCluster::new();
     let valid = germany(3, "contextual");
-    for (source, words) in [
+    for (source, message) in [
         (lax_pack("pack = 'EU'\ninherits = 'EU-DE'"), "do not fit together"),
         (lax_pack("pack = 'EU-XX'\ninherits = 'EU'\ncodes = ['DE']"), "do not fit together"),
         (valid.replace("years = 16", "years = 12"), "do not fit together"),
@@ -190,7 +190,7 @@ fn a_pack_at_fault_is_refused_before_it_is_stored() {
         (format!("{valid}#{}", "x".repeat(10 << 20)), "larger than"),
         (germany(1, "contextual"), "has had version 2"),
     ] {
-        assert_refused(cluster.draft_pack(&source), words);
+        assert_refused(cluster.draft_pack(&source), message);
     }
     cluster.tighten(&format!("\u{feff}{}", valid.replace('\n', "\r\n")));
     assert_eq!(cluster.answer_in("DE"), "contextual@eu");

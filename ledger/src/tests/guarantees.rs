@@ -22,8 +22,8 @@ fn an_hour_of_a_pack_that_profiles_children_stays_in_the_report_of_its_period() 
         broken.claim,
         "No user in Germany whose stated age is under 16 is profiled without a parent's consent."
     );
-    let words = "On 2026-07-02, a user of age 14 in Germany has consented alone";
-    assert!(broken.counterexample().starts_with(words), "{broken:?}");
+    let message = "On 2026-07-02, a user of age 14 in Germany has consented alone";
+    assert!(broken.counterexample().starts_with(message), "{broken:?}");
     assert!(list_broken("FR", founded..=cluster.now).is_empty());
     assert!(list_broken("DE", founded..=founded.plus_ms(23 * HOUR_MS)).is_empty());
     assert!(list_broken("DE", cluster.now..=cluster.now.plus_ms(HOUR_MS)).is_empty());

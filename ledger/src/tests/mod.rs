@@ -63,9 +63,9 @@ fn lax_pack(head: &str) -> String {
 }
 
 #[track_caller]
-fn assert_refused<T: std::fmt::Debug>(result: StepResult<T>, words: &str) {
+fn assert_refused<T: std::fmt::Debug>(result: StepResult<T>, message: &str) {
     let refusal = result.unwrap_err().to_string();
-    assert!(refusal.contains(words), "`{refusal}` should say `{words}`");
+    assert!(refusal.contains(message), "`{refusal}` should say `{message}`");
 }
 
 impl TestCluster {

@@ -316,7 +316,7 @@ mod tests {
         let entry = |ca: &str, key: &str| {
             format!("cluster = \"demo\"\n[domains.eu]\nca = [{ca}]\nreceipt_key = \"{key}\"\n")
         };
-        for (bundle, words) in [
+        for (bundle, message) in [
             (entry("\"../eu.pem\"", &key), "../eu.pem"),
             (entry("\"/etc/eu.pem\"", &key), "/etc/eu.pem"),
             (entry("", &key), "names no CA"),
@@ -326,7 +326,7 @@ mod tests {
             ("cluster = \"DEMO\"\n".to_owned(), "cluster name"),
         ] {
             let text = refusal(&bundle);
-            assert!(text.contains(words), "{text} should say {words}");
+            assert!(text.contains(message), "{text} should say {message}");
         }
     }
 

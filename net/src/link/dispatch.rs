@@ -93,8 +93,8 @@ impl StreamDispatcher {
             return Err(Failure::new(ErrorKind::Unavailable, "this node is stopping"));
         }
         if header.target.method.reach() == RpcReach::OwnDomain && !context.peer.is_domestic() {
-            let words = format!("only a node of this domain may call {}", header.target);
-            return Err(Failure::new(ErrorKind::Refused, words));
+            let message = format!("only a node of this domain may call {}", header.target);
+            return Err(Failure::new(ErrorKind::Refused, message));
         }
         context.peer.check_group_placement(&header.target).map_err(|refusal| {
             context.activity.metrics.placements_refused.inc();

@@ -114,14 +114,14 @@ fn advise_on_refusal(causes: &str) -> &'static str {
 impl BackupError {
     /// Names all causes. The outer errors of a failed call say only that it failed.
     fn refused(error: impl std::error::Error) -> Self {
-        let mut words = error.to_string();
+        let mut message = error.to_string();
         for cause in std::iter::successors(error.source(), |cause| cause.source()) {
             let cause = cause.to_string();
-            if !words.contains(&cause) {
-                words = format!("{words}: {cause}");
+            if !message.contains(&cause) {
+                message = format!("{message}: {cause}");
             }
         }
-        Self::Refused(words.split_whitespace().collect::<Vec<_>>().join(" "))
+        Self::Refused(message.split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
     fn other(error: impl std::fmt::Display) -> Self {

@@ -47,8 +47,8 @@ impl HttpService for BucketClient {
         let (head, body) = request.into_parts();
         let client = match head.uri.scheme_str() {
             Some("http") => self.clear.as_ref().ok_or_else(|| {
-                let words = "the address is http, and AWS_ALLOW_HTTP is false";
-                HttpError::new(HttpErrorKind::Unknown, std::io::Error::other(words))
+                let message = "the address is http, and AWS_ALLOW_HTTP is false";
+                HttpError::new(HttpErrorKind::Unknown, std::io::Error::other(message))
             })?,
             _ => &self.encrypted,
         };
@@ -140,7 +140,10 @@ mod tests {
         let request = http::Request::get(format!("http://{closed}/"));
         let request = request.body(object_store::client::HttpRequestBody::empty()).unwrap();
         let error = build_client().unwrap().call(request).await.unwrap_err();
-        let words = BackupError::refused(error).to_string();
-        assert!(words.contains("Connection refused") && words.contains("AWS_ENDPOINT"), "{words}");
+        let message = BackupError::refused(error).to_string();
+        assert!(
+            message.contains("Connection refused") && message.contains("AWS_ENDPOINT"),
+            "{message}"
+        );
     }
 }

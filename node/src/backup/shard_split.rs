@@ -65,9 +65,9 @@ impl GroupLayout {
             return Err(self.name_missing_group());
         }
         if stated > stored && !wanted.is_multiple_of(stated) {
-            let words =
+            let message =
                 format!("the domain has {stated} users groups by now: add --groups {stated}");
-            return Err(BackupError::other(words));
+            return Err(BackupError::other(message));
         }
         let remedy = match (self.may_divide, wanted > 0 && wanted.is_multiple_of(stored)) {
             (may_divide, true) if may_divide || stored == wanted => return Ok(()),

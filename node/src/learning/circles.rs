@@ -180,7 +180,7 @@ impl FederatedLearning {
     pub(crate) fn check_run(&self, run: &LearningRun) -> Result<(), Failure> {
         let view = self.circle_view();
         let own = self.domain();
-        let refuse = |words: String| Err(Failure::new(ErrorKind::Refused, words));
+        let refuse = |message: String| Err(Failure::new(ErrorKind::Refused, message));
         let is_same = |latest: &LearningRun| {
             (&latest.run, &latest.terms, latest.options) == (&run.run, &run.terms, run.options)
         };

@@ -215,8 +215,8 @@ impl FederatedLearning {
         node: &NodeId,
     ) -> Result<Vec<u8>, Failure> {
         if node.domain != *domain {
-            let words = format!("{node} does not stand in {domain}");
-            return Err(Failure::new(ErrorKind::Refused, words));
+            let message = format!("{node} does not stand in {domain}");
+            return Err(Failure::new(ErrorKind::Refused, message));
         }
         let request = LearnKeyRequest { format: FORMAT, session: session.to_vec() };
         Ok(self.mesh.call::<rpc::LearningKey>(node, &request, CALL_TIMEOUT).await?.public)

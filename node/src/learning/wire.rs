@@ -24,8 +24,8 @@ const NUMBER_BYTES: usize = 8;
 /// Size of a value of a model.
 const VALUE_BYTES: usize = 2;
 
-fn refused_failure(words: impl Into<String>) -> Failure {
-    Failure::new(ErrorKind::Refused, words)
+fn refused_failure(message: impl Into<String>) -> Failure {
+    Failure::new(ErrorKind::Refused, message)
 }
 
 /// Converts a round's task to protobuf.
@@ -116,8 +116,8 @@ impl<T> BlockAssembler<T> {
         let (wanted, values) = due.ok_or_else(|| refused_failure("no more values are expected"))?;
         let left = wanted.saturating_sub(values.len());
         if came.is_empty() || !rest.is_empty() || came.len() > left {
-            let words = format!("a part of {} bytes came, {left} values were due", part.len());
-            return Err(refused_failure(words));
+            let message = format!("a part of {} bytes came, {left} values were due", part.len());
+            return Err(refused_failure(message));
         }
         // The whole block is reserved at once, since growing would copy it. This happens only when its first chunk
         // arrives. Both sides know the number of items, so the sender can't choose the size.

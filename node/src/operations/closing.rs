@@ -67,9 +67,9 @@ impl OperatorService {
         let homes = homes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         if !order.statements.is_empty() {
             let number = view.shared_ledger.key_number(&domain);
-            let words = format!("the folder lacks receipt key {number} of {domain}");
+            let message = format!("the folder lacks receipt key {number} of {domain}");
             let statement =
-                find_closing_statement(order, number).ok_or_else(|| to_failure(words))?;
+                find_closing_statement(order, number).ok_or_else(|| to_failure(message))?;
             view.shared_ledger.judge(&statement)?;
             client.commit_statement(statement).await?;
         }

@@ -18,8 +18,8 @@ use crate::service::grpc_service::grpc_service;
 
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
-fn refused(words: impl Into<String>) -> Failure {
-    Failure::new(ErrorKind::Refused, words)
+fn refused(message: impl Into<String>) -> Failure {
+    Failure::new(ErrorKind::Refused, message)
 }
 
 fn read_caller<T>(request: &Request<T>) -> Result<(ProcessIdentity, CertificateDetails), Failure> {
@@ -46,10 +46,10 @@ impl OperatorService {
         let view = self.cluster.control.view();
         let machine = &self.cluster.machine;
         let Some(issuer) = self.current_issuer() else {
-            let words = "the domain has no node with an issuing key; if that lasts, run `bailiwick cluster issuer`";
+            let message = "the domain has no node with an issuing key; if that lasts, run `bailiwick cluster issuer`";
             let other = view
                 .issuer_of(&new.domain)
-                .ok_or_else(|| Failure::new(ErrorKind::Unavailable, words))?;
+                .ok_or_else(|| Failure::new(ErrorKind::Unavailable, message))?;
             return Ok(JoinAnswer { ask_instead: other.address, ..JoinAnswer::default() });
         };
         // All that can fail comes first, so that a failure does not use up the invitation.

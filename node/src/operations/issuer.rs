@@ -85,8 +85,8 @@ impl OperatorService {
             ));
         }
         if self.cluster.peer_statuses.median_clock_skew_ms().abs() > SIGNING_SKEW_MS_MAX {
-            let words = "the clock of the node with the issuing key is off its peers': set it";
-            return Err(Failure::new(ErrorKind::Unavailable, words));
+            let message = "the clock of the node with the issuing key is off its peers': set it";
+            return Err(Failure::new(ErrorKind::Unavailable, message));
         }
         let lifetime = self.cluster.machine.config.cluster.certificate_lifetime;
         issuer.certify_key(identity, public_key, earliest, lifetime).map_err(to_failure)

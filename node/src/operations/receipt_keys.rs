@@ -37,8 +37,9 @@ impl OperatorService {
     fn check_later_key(&self, key: &VouchedKey) -> Result<(), Failure> {
         let mut wide = self.cluster.groups.iter().filter(|group| group.id().pinned_to().is_none());
         if wide.any(|group| group.reader().log_version() < LogVersion::NEW_KEYS) {
-            let words = "new keys work after `bailiwick cluster finalize-upgrade` in every domain";
-            return Err(Failure::new(ErrorKind::Stale, words));
+            let message =
+                "new keys work after `bailiwick cluster finalize-upgrade` in every domain";
+            return Err(Failure::new(ErrorKind::Stale, message));
         }
         let bundle = self.cluster.machine.trust.current();
         let domain = self.cluster.context.domain();

@@ -34,7 +34,7 @@ impl OperatorService {
         let list_warnings = |()| {
             backup
                 .describe_undeleted()
-                .map(|words| format!("warning: {words}"))
+                .map(|message| format!("warning: {message}"))
                 .into_iter()
                 .collect::<Vec<_>>()
         };

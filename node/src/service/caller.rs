@@ -244,7 +244,7 @@ impl ServiceContext {
 
     /// Checks that a token's home is this domain's. It needs no lease, since staff must be able to mend the law.
     pub(super) fn require_own_staff(&self, token: &VerifiedToken) -> Result<(), Failure> {
-        let words = match self.policy.find_owner(&token.home) {
+        let message = match self.policy.find_owner(&token.home) {
             Some(owner) if owner == *self.domain() => return Ok(()),
             Some(owner) => format!("the token's home is in domain {owner}"),
             None if token.homes.is_none() && self.policy.is_only_domain(self.domain()) => {
@@ -252,8 +252,8 @@ impl ServiceContext {
             }
             None => "the token's home is in no domain".to_owned(),
         };
-        let words = format!("{words}; staff of {} need a home in it", self.domain());
-        Err(Failure::new(ErrorKind::Refused, words))
+        let message = format!("{message}; staff of {} need a home in it", self.domain());
+        Err(Failure::new(ErrorKind::Refused, message))
     }
 
     fn verify_caller(&self, caller: edge::Caller) -> Result<VerifiedCaller, Failure> {

@@ -105,9 +105,9 @@ impl ServiceContext {
         if Arc::ptr_eq(&known, &self.policy.apply_leases(&known, home, location)) {
             return Ok(known);
         }
-        let words =
+        let message =
             "the law of the home or the location is another domain's, which does not answer";
-        Err(Failure::unavailable(words).with_retry_after(LEASE_RETRY_DELAY))
+        Err(Failure::unavailable(message).with_retry_after(LEASE_RETRY_DELAY))
     }
 
     /// Checks that the packs are confirmed. Without a lease everything counts as STRICT, which knows no home and

@@ -18,8 +18,8 @@ pub(super) async fn collect_stream<T>(
     let mut messages = Vec::new();
     while let Some(message) = stream.message().await? {
         if messages.len() == count_max {
-            let words = format!("more than {count_max} {field} in one call");
-            return Err(Failure::invalid_field(field, words).into());
+            let text = format!("more than {count_max} {field} in one call");
+            return Err(Failure::invalid_field(field, text).into());
         }
         messages.push(message);
     }

@@ -164,8 +164,8 @@ impl CatalogService {
                 .await
                 .is_err_and(|error| !matches!(error, GroupError::Behind { .. }))
         {
-            let words = "the catalog has no majority: too few of its nodes in all domains answer, and nothing was changed";
-            return Err(Failure::unavailable(words).with_retry_after(Duration::from_secs(1)));
+            let message = "the catalog has no majority: too few of its nodes in all domains answer, and nothing was changed";
+            return Err(Failure::unavailable(message).with_retry_after(Duration::from_secs(1)));
         }
         let command = self.signer.add_proof(group.id(), command.encode_to_vec(), allowed_by);
         let committed =
@@ -176,8 +176,8 @@ impl CatalogService {
         }
         match outcome.code().or_from_released_text(&outcome.refused) {
             FailureCode::WrongSignature if has_shared_keys => {
-                let words = "a SKU with this domain's name has overwritten its key in the catalog; `bailiwick cluster finalize-upgrade` in each domain heals that";
-                Err(Failure::unavailable(words))
+                let message = "a SKU with this domain's name has overwritten its key in the catalog; `bailiwick cluster finalize-upgrade` in each domain heals that";
+                Err(Failure::unavailable(message))
             }
             FailureCode::OtherKey => Err(LedgerRefusal::OtherKey.into()),
             _ => Err(Failure::new(ErrorKind::Invalid, outcome.refused)),
@@ -291,9 +291,9 @@ impl CatalogService {
         match item.barred_in.iter().find(|place| !place.has_country_code() && !has_pack(place)) {
             None => Ok(()),
             Some(place) => {
-                let words =
+                let message =
                     format!("barred_in has `{place}`; write a code such as DE, EU or US-CA");
-                Err(Failure::invalid_field("barred_in", words))
+                Err(Failure::invalid_field("barred_in", message))
             }
         }
     }

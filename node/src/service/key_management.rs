@@ -70,8 +70,8 @@ grpc_service!(
                 self.cluster.context.accept(request)?;
             let admin = self.require_domain_admin(&caller)?;
             if admin.server_key.as_ref().is_some_and(|own| own.name == name) {
-                let words = "you are using this key, so revoking it would lock you out; `bailiwick key revoke` can do it";
-                return Err(Failure::new(ErrorKind::Refused, words).into());
+                let message = "you are using this key, so revoking it would lock you out; `bailiwick key revoke` can do it";
+                return Err(Failure::new(ErrorKind::Refused, message).into());
             }
             self.apply_action(Action::RevokeServerKey(name.clone())).boxed().await?;
             tracing::info!(key = name, issuer = %admin.signer, "staff revoked a server key");
@@ -93,10 +93,10 @@ impl OperatorService {
         let Some(home) = homes.iter().find(|home| !admin.may_speak_for(home)) else {
             return Ok(admin);
         };
-        let words = format!(
+        let message = format!(
             "a key also speaks for {home}, and the token's issuer may not; see the setting `homes`"
         );
-        Err(Failure::new(ErrorKind::Refused, words))
+        Err(Failure::new(ErrorKind::Refused, message))
     }
 
     fn list_server_keys(&self) -> v1::ServerKeyList {

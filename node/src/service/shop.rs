@@ -112,8 +112,8 @@ fn validate_replacements(
         let tag = Language::from_tag(&name).map(Language::tag);
         let Some(tag) = tag.filter(|tag| !checked.contains_key(*tag)) else {
             let tags = Language::list_all().map(Language::tag).collect::<Vec<_>>().join(", ");
-            let words = format!("texts takes each of these languages once: {tags}");
-            return Err(Failure::invalid_field(field, words));
+            let message = format!("texts takes each of these languages once: {tags}");
+            return Err(Failure::invalid_field(field, message));
         };
         own.texts.retain(|_, text| !text.trim().is_empty());
         for (key, text) in &own.texts {

@@ -186,7 +186,7 @@ impl UserService {
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
             .await?;
         self.users.note_token_of_change(caller, &user).await;
-        self.users.share_word(&user).await?;
+        self.users.share_choices(&user).await?;
         self.erasures.resume_nameless_erasure(caller, &user).await;
         // The refusal of a guest's account has overruled this choice.
         let guest = self.users.read_known(&user).ok().filter(|it| it.role == UserRole::Guest);
@@ -302,8 +302,8 @@ fn require_guardian(caller: &VerifiedCaller, consent: Option<Consent>) -> Result
     if is_guardian || consent != Some(Consent::Parental) {
         return Ok(());
     }
-    let words = "parental consent needs a guardian's token (scope guardian, claim child)";
-    Err(Failure { field: Some("consent".into()), ..Failure::new(ErrorKind::Refused, words) })
+    let message = "parental consent needs a guardian's token (scope guardian, claim child)";
+    Err(Failure { field: Some("consent".into()), ..Failure::new(ErrorKind::Refused, message) })
 }
 
 pub(super) fn choices_to_proto(choices: &ConsentState) -> v1::Consent {

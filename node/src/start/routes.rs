@@ -166,8 +166,8 @@ async fn check_router(own: DomainId, request: Request, next: Next) -> Response {
     if caller.is_some_and(|caller| caller.identity.domain != own)
         && OWN_ROUTER_SERVICES.iter().any(|service| request.uri().path().starts_with(service))
     {
-        let words = "only a router of this domain may pass this call on";
-        return Status::from(Failure::new(ErrorKind::Refused, words)).into_http();
+        let message = "only a router of this domain may pass this call on";
+        return Status::from(Failure::new(ErrorKind::Refused, message)).into_http();
     }
     next.run(request).await
 }

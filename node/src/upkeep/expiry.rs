@@ -92,10 +92,10 @@ impl Upkeep {
             self.flush_outbox().await;
         }
         let unreadable: u64 = self.status().unreadable_users.lock().values().sum();
-        let words = format!(
+        let message = format!(
             "the rows of {unreadable} users can't be read: see `BailiwickUnreadableUsers` in the runbook"
         );
-        self.parts.machine.report("rows", (unreadable > 0).then_some(words));
+        self.parts.machine.report("rows", (unreadable > 0).then_some(message));
         Ok(expired)
     }
 

@@ -144,9 +144,9 @@ impl Upkeep {
             late += self.erasures.count_late(&shard, erasures.unwrap_or_default()).await;
         }
         self.status().late_erasures.store(late as u64, Ordering::Relaxed);
-        let words = format!(
+        let message = format!(
             "{late} erasures near or pass their legal deadline: start or remove silent nodes, and run `bailiwick cluster compact`"
         );
-        self.parts.machine.report("erasures", (late > 0).then_some(words));
+        self.parts.machine.report("erasures", (late > 0).then_some(message));
     }
 }

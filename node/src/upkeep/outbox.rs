@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bailiwick_node_users::build_word_row;
+use bailiwick_node_users::build_choices_row;
 use bailiwick_node_users::read::{
     OutboxPage, list_erasures, list_merged_users, read_last_scan, read_outbox_page,
 };
@@ -158,7 +158,7 @@ impl Upkeep {
         self.parts.users.record_answers(shard, answers).await
     }
 
-    /// Queues the word of each user whom an earlier release has merged, once for a group. Returns whether that is done.
+    /// Queues the choices of each user whom an earlier release has merged, once for a group. Returns whether that is done.
     pub(super) async fn queue_earlier_links(&self, shard: &UserShard) -> Result<bool, Failure> {
         if !shard.has_outbox() {
             return Ok(false);
@@ -169,7 +169,10 @@ impl Upkeep {
         shard.group.read_barrier(CALL_TIMEOUT).await?;
         let mut users = list_merged_users(shard.group.reader(), None)?;
         while let Some(last) = users.last().copied() {
-            self.parts.users.queue_rows(shard, users.iter().map(build_word_row).collect()).await?;
+            self.parts
+                .users
+                .queue_rows(shard, users.iter().map(build_choices_row).collect())
+                .await?;
             users = list_merged_users(shard.group.reader(), Some(last))?;
         }
         Ok(true)

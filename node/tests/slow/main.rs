@@ -12,7 +12,7 @@
 mod alone;
 mod audit;
 mod cluster;
-mod last_word;
+mod last_choice;
 mod learning;
 mod new_keys;
 mod orders;

@@ -56,8 +56,8 @@ async fn commit(world: &TestCluster, shard: &UserShard, command: Pinned<Bytes>) 
     CommandOutcome::decode(&committed.unwrap().outcome).unwrap();
 }
 
-async fn choose(world: &TestCluster, name: &str, word: &str) {
-    let choice = v1::PutConsentRequest { consent: Some(word.into()), ..Default::default() };
+async fn choose(world: &TestCluster, name: &str, consent: &str) {
+    let choice = v1::PutConsentRequest { consent: Some(consent.into()), ..Default::default() };
     let call = request(world.caller(name, "US-CA", "person"), choice);
     world.services(US).users.put_consent(call).await.unwrap();
 }

@@ -13,7 +13,7 @@
 //! | `rows` | the stored rows. `schema` lists their kinds, and makes their keys |
 //! | `commands` | `builder` seals a command, and `apply` runs it: events, orders, links, erasure, expiry |
 //! | `machine`, `read` | the state machine, and all reads of its rows |
-//! | `last_word` | the one rule that merges a user's consent, age, reset and erasure |
+//! | `last_choice` | the one rule that merges a user's consent, age, reset and erasure |
 //! | `release` | the one step from counts to what a ranking may read |
 //! | `crypto` | the keys of epochs, users and rows |
 //! | `event_buffer` | events that wait for a quorum |
@@ -31,7 +31,7 @@ pub mod event_buffer;
 mod failures;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
-mod last_word;
+mod last_choice;
 mod machine;
 pub mod read;
 mod release;
@@ -50,9 +50,9 @@ pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, User
 pub use commands::checks::check_command;
 pub use commands::links::GUESTS_MAX;
 pub use commands::orders::BuyerCensus;
-pub use commands::outbox::{build_erasure_row, build_word_row};
+pub use commands::outbox::{build_choices_row, build_erasure_row};
 pub use commands::restored_part::AppliedPart;
-pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
+pub use last_choice::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
 pub use machine::{UserCache, UsersMachine};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,

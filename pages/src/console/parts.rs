@@ -25,9 +25,9 @@ pub(super) fn render_state(state: &str) -> Markup {
 }
 
 pub(super) fn render_variant(variant: AlgorithmVariant) -> Markup {
-    let words = describe_variant(variant).name;
+    let name = describe_variant(variant).name;
     let shade = variant_to_shade(variant);
-    html! { span.variant data-shade=(shade) title=(variant) { (words) } }
+    html! { span.variant data-shade=(shade) title=(variant) { (name) } }
 }
 
 /// Renders a variant by its code. Any other text stays as it is.

@@ -25,8 +25,8 @@ pub fn render_server_keys(view: &StaffView) -> String {
         }
         fieldset {
             legend { "The key may" }
-            @for (scope, words) in USES {
-                label { input type="checkbox" name="scope" value=(scope) checked[scope == USER_SCOPES]; (words) }
+            @for (scope, text) in USES {
+                label { input type="checkbox" name="scope" value=(scope) checked[scope == USER_SCOPES]; (text) }
             }
         }
         details {

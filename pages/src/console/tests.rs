@@ -71,7 +71,7 @@ fn a_new_place_gets_a_tile_and_a_slow_node_is_named() {
 
 #[test]
 fn the_check_tells_the_kind_of_change_or_the_line() {
-    for (version, at_most, words) in [
+    for (version, at_most, message) in [
         (4, "profile_std", "changes no answer"),
         (4, "following", "A tightening"),
         (4, "all", "two approvers"),
@@ -79,7 +79,7 @@ fn the_check_tells_the_kind_of_change_or_the_line() {
         (1, "all", "be used yet"),
     ] {
         let part = render_check(&build_view().law, &write_pack(version, at_most));
-        assert!(part.contains(words), "{part}");
+        assert!(part.contains(message), "{part}");
     }
 }
 

@@ -74,8 +74,8 @@ pub fn validate_token_request(
     }
     let parse = |word: &str| word.parse().ok().filter(|scope| TokenScope::OF_USERS.contains(scope));
     let scopes = request.scope().split_ascii_whitespace().map(parse).collect::<Option<_>>();
-    let words = "scope may have only recommend, events and person, separated by spaces";
-    Ok((scopes.ok_or_else(|| Failure::invalid_field("scope", words))?, life_s))
+    let message = "scope may have only recommend, events and person, separated by spaces";
+    Ok((scopes.ok_or_else(|| Failure::invalid_field("scope", message))?, life_s))
 }
 
 /// Returns the scopes of a new server key.

@@ -149,8 +149,8 @@ pub fn check_guest_events(events: &[v1::Event]) -> ValidationResult<()> {
     if !events.is_empty() && events.iter().all(is_reaction) {
         return Ok(());
     }
-    let words = "a bearer token is needed, except for impressions and views with a log_id";
-    Err(Failure::new(ErrorKind::Unauthenticated, words))
+    let message = "a bearer token is needed, except for impressions and views with a log_id";
+    Err(Failure::new(ErrorKind::Unauthenticated, message))
 }
 
 /// Checks one row of an import.
@@ -283,9 +283,9 @@ impl OrderCurrencies {
         if *self.0.entry(order.clone()).or_insert_with(|| sale.currency.clone()) == sale.currency {
             return Ok(());
         }
-        let words =
+        let message =
             format!("{prefix}currency differs within one order; give all its prices in one");
-        Err(Failure::invalid_field(format!("{prefix}currency"), words))
+        Err(Failure::invalid_field(format!("{prefix}currency"), message))
     }
 }
 
@@ -298,7 +298,7 @@ fn validate_undo(
     let path = format!("{prefix}of");
     let of = validate_optional(of, |text| parse_enum(&path, &text))?;
     let event = validate_optional(event, |id| parse_id(&format!("{prefix}event"), &id))?;
-    let words = match (kind, of) {
+    let message = match (kind, of) {
         (EventKind::Undo, None | Some(EventKind::Undo)) => {
             "must name the kind to take back, such as purchase"
         }
@@ -306,7 +306,7 @@ fn validate_undo(
         (_, None) if event.is_none() => return Ok(None),
         _ => "and `event` belong only to the kind undo",
     };
-    Err(Failure::invalid_field(&path, format!("{path} {words}")))
+    Err(Failure::invalid_field(&path, format!("{path} {message}")))
 }
 
 fn validate_value(
@@ -315,7 +315,7 @@ fn validate_value(
     value: Option<f64>,
 ) -> ValidationResult<Option<f64>> {
     let is_rating = value.is_some_and(|value| (RATING_MIN..=RATING_MAX).contains(&value));
-    let words = match value {
+    let message = match value {
         Some(value) if !value.is_finite() => {
             format!("{path} is {value}, it must be a finite number")
         }
@@ -324,7 +324,7 @@ fn validate_value(
         }
         _ => return Ok(value),
     };
-    Err(Failure::invalid_field(path, words))
+    Err(Failure::invalid_field(path, message))
 }
 
 #[cfg(test)]

@@ -77,8 +77,8 @@ fn validate_condition(
     let min = found.min.unwrap_or(f64::MIN);
     let max = found.max.unwrap_or(f64::MAX);
     if min > max || min.is_nan() || max.is_nan() {
-        let words = format!("{path} has min {min:?} and max {max:?}; min must not be above max");
-        return Err(Failure::invalid_field(format!("{path}.min"), words));
+        let message = format!("{path} has min {min:?} and max {max:?}; min must not be above max");
+        return Err(Failure::invalid_field(format!("{path}.min"), message));
     }
     Ok(AttributeCondition {
         name,

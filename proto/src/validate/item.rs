@@ -104,8 +104,8 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
 
 fn validate_min_age(years: u32) -> ValidationResult<u8> {
     u8::try_from(years).ok().filter(|age| u32::from(*age) <= MIN_AGE_MAX).ok_or_else(|| {
-        let words = format!("min_age is {years}, it must be 0 to {MIN_AGE_MAX}");
-        Failure::invalid_field("min_age", words)
+        let message = format!("min_age is {years}, it must be 0 to {MIN_AGE_MAX}");
+        Failure::invalid_field("min_age", message)
     })
 }
 
@@ -135,12 +135,12 @@ fn validate_vector(components: Vec<f32>) -> ValidationResult<Vec<f32>> {
     let len = components.len();
     let max = limits::VECTOR_DIMENSIONS_MAX;
     if len > max {
-        let words = format!("vector has {len} dimensions, at most {max} are allowed");
-        return Err(Failure::invalid_field("vector", words));
+        let message = format!("vector has {len} dimensions, at most {max} are allowed");
+        return Err(Failure::invalid_field("vector", message));
     }
     if let Some((at, bad)) = components.iter().enumerate().find(|(_, c)| !c.is_finite()) {
-        let words = format!("vector[{at}] is {bad}, it must be a finite number");
-        return Err(Failure::invalid_field(format!("vector[{at}]"), words));
+        let message = format!("vector[{at}] is {bad}, it must be a finite number");
+        return Err(Failure::invalid_field(format!("vector[{at}]"), message));
     }
     // Zeros have no direction. Programs write them for an item without a vector.
     Ok(if components.iter().all(|c| *c == 0.0) { Vec::new() } else { components })

@@ -97,12 +97,12 @@ impl FieldPath {
         let message = serde_json::to_value(message).unwrap_or_default();
         let fields = message.pointer(&pointer).and_then(serde_json::Value::as_object);
         let known: Vec<_> = fields.into_iter().flatten().map(|(key, _)| key.as_str()).collect();
-        let words = match known.as_slice() {
+        let text = match known.as_slice() {
             [] => format!("unknown field `{name}`, there are no fields"),
             _ => format!("unknown field `{name}`, expected one of `{}`", known.join("`, `")),
         };
         let field = self.text.strip_prefix('.').map(str::to_owned);
-        Failure { field, ..Failure::new(ErrorKind::Invalid, words) }
+        Failure { field, ..Failure::new(ErrorKind::Invalid, text) }
     }
 }
 

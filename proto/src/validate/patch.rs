@@ -55,8 +55,8 @@ pub fn validate_patch(found: v1::PatchItemRequest) -> ValidationResult<PatchReco
     let create = found.create;
     let patch = PatchRecord { values: validate_item(found.into())?, fields, create };
     if patch.fields.is_empty() && !patch.has_merged_values() && !create {
-        let words = "a field to change is needed, such as available or attributes";
-        return Err(Failure::invalid_field("available", words));
+        let message = "a field to change is needed, such as available or attributes";
+        return Err(Failure::invalid_field("available", message));
     }
     Ok(patch)
 }

@@ -100,8 +100,9 @@ pub(super) fn validate_reason(
         return Ok(None);
     }
     let key = ReasonKey::from_name(event.reason()).ok_or_else(|| {
-        let words = format!("{prefix}reason must be a `key` in the item's `why`, such as popular");
-        Failure::invalid_field(format!("{prefix}reason"), words)
+        let message =
+            format!("{prefix}reason must be a `key` in the item's `why`, such as popular");
+        Failure::invalid_field(format!("{prefix}reason"), message)
     })?;
     let item = validate_optional(event.reason_item.as_deref(), |item| {
         parse_id(&format!("{prefix}reason_item"), item)

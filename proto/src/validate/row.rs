@@ -197,8 +197,8 @@ pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
     let name = parse_row_name("name", found.name.clone())?;
     let row = validate_definition(found)?;
     if name.parse().is_ok_and(|built_in: RowKind| built_in != row.kind) {
-        let words = format!("`{name}` is built in and keeps its kind; choose another name");
-        return Err(Failure::invalid_field("name", words));
+        let message = format!("`{name}` is built in and keeps its kind; choose another name");
+        return Err(Failure::invalid_field("name", message));
     }
     let within = |failure: Failure| Failure {
         field: failure.field.map(|field| format!("experiment.{field}")),

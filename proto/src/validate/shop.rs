@@ -64,8 +64,8 @@ impl v1::Shop {
 pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
     let name = shop.name.trim();
     if !(1..=NAME_CHARS_MAX).contains(&name.chars().count()) || name.contains(char::is_control) {
-        let words = format!("name must be one line of 1 to {NAME_CHARS_MAX} characters");
-        return Err(Failure::invalid_field("name", words));
+        let message = format!("name must be one line of 1 to {NAME_CHARS_MAX} characters");
+        return Err(Failure::invalid_field("name", message));
     }
     check_texts(&shop.texts)?;
     Ok(v1::Shop {
@@ -84,10 +84,10 @@ fn validate_private_attributes(sent: &[String]) -> ValidationResult<Vec<String>>
     let field = "private_attributes";
     let names = validate_labels(field, sent, ATTRIBUTES_MAX)?;
     if let Some(name) = PUBLIC_FIELDS.iter().find(|name| names.contains(**name)) {
-        let words = format!(
+        let message = format!(
             "{field} has `{name}`, a public field of each item; store the value as an attribute with another name"
         );
-        return Err(Failure::invalid_field(field, words));
+        return Err(Failure::invalid_field(field, message));
     }
     Ok(if sent.is_empty() {
         Vec::new()
@@ -114,8 +114,8 @@ fn validate_url(field: &str, url: &str) -> ValidationResult<Option<String>> {
         if is_web_url(url) {
             return validate_text(field, url.into(), URL_BYTES_MAX);
         }
-        let words = format!("{field} must be an https or http URL without blanks or a password");
-        Err(Failure::invalid_field(field, words))
+        let message = format!("{field} must be an https or http URL without blanks or a password");
+        Err(Failure::invalid_field(field, message))
     })
 }
 
@@ -123,8 +123,8 @@ fn check_size(field: &str, bytes: usize, bytes_max: usize) -> ValidationResult<(
     if bytes <= bytes_max {
         return Ok(());
     }
-    let words = format!("{field} has {bytes} bytes, at most {bytes_max} are allowed");
-    Err(Failure::invalid_field(field, words))
+    let message = format!("{field} has {bytes} bytes, at most {bytes_max} are allowed");
+    Err(Failure::invalid_field(field, message))
 }
 
 fn check_texts(languages: &BTreeMap<String, v1::ShopTexts>) -> ValidationResult<()> {

@@ -39,8 +39,8 @@ pub(super) fn validate_optional_text(
     max: usize,
 ) -> ValidationResult<String> {
     if text.len() > max {
-        let words = format!("{path} has {} bytes, at most {max} are allowed", text.len());
-        return Err(Failure::invalid_field(path, words));
+        let message = format!("{path} has {} bytes, at most {max} are allowed", text.len());
+        return Err(Failure::invalid_field(path, message));
     }
     match text.char_indices().find(|(_, c)| c.is_control()) {
         Some((at, _)) => Err(Failure::invalid_field(

@@ -83,8 +83,8 @@ impl PartFile {
         let wanted = self.log_reserve.bytes();
         // Some file systems do not say how large they are.
         if disk.f_blocks > 0 && free < wanted {
-            let words = format!("{free} bytes are free, and {wanted} must stay free");
-            return Err(io::Error::new(io::ErrorKind::StorageFull, words));
+            let message = format!("{free} bytes are free, and {wanted} must stay free");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
         }
         Ok(())
     }

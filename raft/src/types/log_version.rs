@@ -106,7 +106,7 @@ impl LogVersion {
     /// The times of an item's earlier purchases in a profile.
     pub const PURCHASE_TIMES: Self = Self(14);
     /// Refusals and resets in tombstones, profiles and undos that move, and all departures from training.
-    pub const WORD_RECORD: Self = Self(14);
+    pub const CHOICE_RECORD: Self = Self(14);
     /// The outbox of a users group.
     pub const OUTBOX: Self = Self(14);
     /// A domain's shop.
@@ -129,7 +129,7 @@ impl LogVersion {
     pub const RENUMBERED_ORDERS: Self = Self(14);
     /// Sealed baskets in place of counters of pairs, and orders without a customer.
     pub const BASKETS: Self = Self(14);
-    /// Counters have sealed names, tell a browser's word from the shop's, and leave out merged guests.
+    /// Counters have sealed names, tell a browser's claim from the shop's confirmation, and leave out merged guests.
     pub const COUNT_RELEASE: Self = Self(14);
     /// A domain hosts places before it has policy keys.
     pub const HOSTS_WITHOUT_STAFF: Self = Self(14);

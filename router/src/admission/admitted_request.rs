@@ -82,7 +82,7 @@ pub(crate) fn generate_request_id() -> Arc<str> {
 
 /// Returns the bearer token, if there is one.
 pub(crate) fn parse_bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Failure> {
-    let refused = |words| Failure::new(ErrorKind::Unauthenticated, words);
+    let refused = |message| Failure::new(ErrorKind::Unauthenticated, message);
     let mut found = headers.get_all(http::header::AUTHORIZATION).iter();
     let Some(first) = found.next() else { return Ok(None) };
     if found.next().is_some() {

@@ -37,10 +37,12 @@ impl RouterState {
             if user.is_some() {
                 let kind =
                     if bearer.is_some() { ErrorKind::Refused } else { ErrorKind::Unauthenticated };
-                let words = "the headers X-User need a server key; a token names its user itself";
-                return Err(
-                    Failure { field: Some("x-user".into()), ..Failure::new(kind, words) }.into()
-                );
+                let message = "the headers X-User need a server key; a token names its user itself";
+                return Err(Failure {
+                    field: Some("x-user".into()),
+                    ..Failure::new(kind, message)
+                }
+                .into());
             }
             let verified = bearer
                 .map(|token| self.tokens.verify(token, now))
@@ -51,8 +53,8 @@ impl RouterState {
         };
         // No script can remove these two. Node.js sends `Sec-Fetch-Mode` too, so that one tells nothing.
         if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
-            let words = "a server key must not be in a browser: revoke it, and give pages tokens from POST /v1/tokens";
-            return Err(Failure::new(ErrorKind::Refused, words).into());
+            let message = "a server key must not be in a browser: revoke it, and give pages tokens from POST /v1/tokens";
+            return Err(Failure::new(ErrorKind::Refused, message).into());
         }
         let user = user.unwrap_or_default();
         let verified = self.tokens.verify_server_key(key, &user, location, now);
@@ -62,8 +64,8 @@ impl RouterState {
         if key.domain != self.local_domain {
             let view = self.cluster_view.current();
             let edge = view.edge_urls.get(&key.domain).map_or("a router there", String::as_str);
-            let words = format!("the server key is of domain {}: send it to {edge}", key.domain);
-            return Err(Failure::new(ErrorKind::Refused, words).into());
+            let message = format!("the server key is of domain {}: send it to {edge}", key.domain);
+            return Err(Failure::new(ErrorKind::Refused, message).into());
         }
         check_access(rule, Some(&verified))?;
         let is_for_guest = key.mode == KeyMode::Alone && matches!(rule, AccessRule::Open(_));

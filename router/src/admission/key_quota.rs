@@ -23,10 +23,10 @@ pub(crate) fn check_batch_size(
     if lists as u64 <= most {
         return Ok(());
     }
-    let words = format!(
+    let message = format!(
         "the quota of the key `{name}` allows {most} lists within this request's time; send fewer, or create a key with a larger `--quota`"
     );
-    Err(Failure { field: Some("requests".into()), ..Failure::new(ErrorKind::Invalid, words) })
+    Err(Failure { field: Some("requests".into()), ..Failure::new(ErrorKind::Invalid, message) })
 }
 
 /// The time up to which each key has used its quota, by the key's name.
@@ -60,8 +60,9 @@ impl KeyQuotas {
         let wait = until.saturating_duration_since(now + BURST_TIME);
         if !wait.is_zero() && now + wait > deadline {
             let KeyUse { name, quota, .. } = key;
-            let words = format!("the key `{name}` is over its quota of {quota} requests a second");
-            return Err(Failure::new(ErrorKind::Overloaded, words).with_retry_after(wait));
+            let message =
+                format!("the key `{name}` is over its quota of {quota} requests a second");
+            return Err(Failure::new(ErrorKind::Overloaded, message).with_retry_after(wait));
         }
         *until = now.max(*until) + Duration::from_secs(count.into()) / key.quota.max(1);
         Ok(wait)

@@ -108,8 +108,8 @@ async fn serve_operation(
 }
 
 fn redirect_status(home: &str) -> Status {
-    let words = "this person's data lives elsewhere: ask the edge named in bailiwick-home-edge";
-    let mut status = Status::from(Failure::new(ErrorKind::Stale, words));
+    let message = "this person's data lives elsewhere: ask the edge named in bailiwick-home-edge";
+    let mut status = Status::from(Failure::new(ErrorKind::Stale, message));
     if let Ok(value) = home.parse() {
         status.metadata_mut().insert(HOME_EDGE, value);
     }

@@ -144,9 +144,12 @@ fn read_query(parts: &Parts, operation: Operation) -> Result<Vec<(String, String
     for (name, _) in found.iter().filter(|(name, _)| name != "_") {
         let Some(at) = known.iter().position(|one| one == name) else {
             let short: String = name.chars().take(40).collect();
-            let words =
+            let message =
                 format!("the query parameter `{}` is unknown or repeated", short.escape_debug());
-            return Err(Failure { field: Some(short), ..Failure::new(ErrorKind::Invalid, words) });
+            return Err(Failure {
+                field: Some(short),
+                ..Failure::new(ErrorKind::Invalid, message)
+            });
         };
         known.swap_remove(at);
     }

@@ -82,8 +82,8 @@ impl From<BodyError> for HttpFailure {
 impl HttpFailure {
     /// The path exists, but does not support the method.
     pub(crate) fn method_not_allowed() -> Self {
-        let words = "this path does not take this method";
-        Self::from(Failure::new(ErrorKind::Invalid, words))
+        let message = "this path does not take this method";
+        Self::from(Failure::new(ErrorKind::Invalid, message))
             .with_status(StatusCode::METHOD_NOT_ALLOWED)
     }
 

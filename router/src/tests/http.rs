@@ -19,9 +19,9 @@ async fn check(
     assert_eq!(status, expected_status, "{call:?} {short}: {found}");
     if status != 200 {
         let field = found["error"]["field"].as_str().unwrap_or("-");
-        let words = found["error"]["message"].as_str().unwrap();
-        assert_eq!(field, expected_field, "{call:?} {short}: {words}");
-        assert!(words.contains(expected_words), "{call:?} {short}: {words}");
+        let message = found["error"]["message"].as_str().unwrap();
+        assert_eq!(field, expected_field, "{call:?} {short}: {message}");
+        assert!(message.contains(expected_words), "{call:?} {short}: {message}");
     }
 }
 
@@ -99,7 +99,7 @@ fn path_is_open(operation: Operation) -> bool {
 }
 
 fn names_a_scope(found: &Value) -> bool {
-    found["error"]["message"].as_str().is_some_and(|words| words.contains("scope `"))
+    found["error"]["message"].as_str().is_some_and(|message| message.contains("scope `"))
 }
 
 #[tokio::test]

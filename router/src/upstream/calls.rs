@@ -266,9 +266,9 @@ pub(crate) fn pick_nodes(
 fn timeout_result(effect: CallEffect) -> AttemptResult {
     match effect {
         CallEffect::Read => {
-            let words = "no node answered within the deadline";
+            let message = "no node answered within the deadline";
             AttemptResult::TryNext(
-                Failure::new(ErrorKind::Unavailable, words)
+                Failure::new(ErrorKind::Unavailable, message)
                     .with_retry_after(UNAVAILABLE_RETRY_DELAY)
                     .into(),
             )
@@ -278,8 +278,8 @@ fn timeout_result(effect: CallEffect) -> AttemptResult {
 }
 
 fn uncertain_failure() -> Failure {
-    let words = "the outcome is not known; send the same request with the same ids again";
-    Failure::new(ErrorKind::Uncertain, words).with_retry_after(UNAVAILABLE_RETRY_DELAY)
+    let message = "the outcome is not known; send the same request with the same ids again";
+    Failure::new(ErrorKind::Uncertain, message).with_retry_after(UNAVAILABLE_RETRY_DELAY)
 }
 
 /// Classifies a failed call. A status with an error kind comes from the node, any other from the transport.
@@ -293,9 +293,9 @@ fn classify_status(status: Status, effect: CallEffect) -> (CallOutcome, AttemptR
         Code::Unimplemented => (CallOutcome::Refused, AttemptResult::TryNext(unknown_method())),
         // No other node's answer would be shorter.
         Code::OutOfRange if effect == CallEffect::Read => {
-            let words =
+            let message =
                 "the answer is too long for one message; ask for fewer items, or include less";
-            let failure = Failure::new(ErrorKind::Invalid, words);
+            let failure = Failure::new(ErrorKind::Invalid, message);
             (CallOutcome::Refused, AttemptResult::Settled(Err(failure)))
         }
         _ if is_provably_unsent(&status) => {
@@ -326,8 +326,8 @@ fn classify_failure(failure: Failure, effect: CallEffect) -> AttemptResult {
 }
 
 fn unknown_method() -> CodedFailure {
-    let words = "no node that may answer this knows this request yet; upgrade the nodes. Nothing was stored";
-    Failure::new(ErrorKind::Unavailable, words)
+    let message = "no node that may answer this knows this request yet; upgrade the nodes. Nothing was stored";
+    Failure::new(ErrorKind::Unavailable, message)
         .with_retry_after(UNAVAILABLE_RETRY_DELAY)
         .with_code(FailureCode::UnknownMethod)
 }

@@ -21,5 +21,5 @@ pub async fn check(workload: &SimWorkload) -> Vec<PromiseViolation> {
     };
     let kept = export.events.into_iter().map(|event| event.id);
     let back = erased_stays::check(ERASED_USER, &workload.erased_event_ids(), kept);
-    back.map(|words| (PROMISE, words)).into_iter().collect()
+    back.map(|message| (PROMISE, message)).into_iter().collect()
 }

@@ -19,12 +19,12 @@ pub fn check(slate: &v1::RecommendResponse, local: impl Fn(&str) -> bool) -> Opt
     let kept = found >= (LOCAL_RATIO_MIN * items).ceil();
     let floor = format!("local_share {PLACE}");
     let reported = decision.floors_unmet.iter().any(|unmet| unmet.floor == floor);
-    let words = match (kept, reported) {
+    let message = match (kept, reported) {
         (false, false) => "and this is not reported",
         (true, true) => "and the floor is reported as unmet",
         _ => return None,
     };
-    Some(format!("{found} of {items} items are from {PLACE}, {words}"))
+    Some(format!("{found} of {items} items are from {PLACE}, {message}"))
 }
 
 fn count_to_f64(count: usize) -> f64 {

@@ -50,7 +50,8 @@ pub fn check(cluster: &SimCluster, entries: &HistoryEntries) -> Vec<PromiseViola
     let (unseen, mut abroad) = cluster.leak_detector.unseen_keys_and_leaks();
     abroad.dedup();
     abroad.truncate(5);
-    let mut found: Vec<PromiseViolation> = abroad.into_iter().map(|words| (NAME, words)).collect();
+    let mut found: Vec<PromiseViolation> =
+        abroad.into_iter().map(|message| (NAME, message)).collect();
     let acted = entries.users.values().any(|writes| !writes.acknowledged.is_empty());
     if acted && !unseen.is_empty() {
         found.push(("void", format!("keys that were never seen at home: {unseen:?}")));

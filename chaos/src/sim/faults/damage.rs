@@ -97,8 +97,8 @@ impl FaultInjector {
             node.disk().flip_random_bit(seed);
         }
         match self.start_node(cluster, &name).await {
-            Err(SimError::DamagedDisk(words)) => {
-                cluster.trace.add_line(format_args!("  {words}"));
+            Err(SimError::DamagedDisk(message)) => {
+                cluster.trace.add_line(format_args!("  {message}"));
                 self.wiped = true;
                 self.cut_power(cluster, &name, DataLoss::Everything).await?;
                 self.start_node(cluster, &name).await

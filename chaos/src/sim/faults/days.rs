@@ -73,8 +73,8 @@ impl FaultInjector {
         cluster.links.heal();
         let mut found: Vec<_> = recovers::check(cluster).await.err().into_iter().collect();
         found.extend(find_lost_days(cluster, domain, home).await?);
-        for words in found {
-            self.observer.record_violation(STANDS_ALONE, words);
+        for message in found {
+            self.observer.record_violation(STANDS_ALONE, message);
         }
         Ok(())
     }

@@ -73,8 +73,8 @@ impl FaultInjector {
                 sleep(OUTAGE_MAX).await;
                 (MAJORITY_SERVES, check_domain(cluster, victim.domain()).await?)
             };
-            if let Some(words) = found {
-                observer.record_violation(promise, format!("{fault:?} at {name}: {words}"));
+            if let Some(message) = found {
+                observer.record_violation(promise, format!("{fault:?} at {name}: {message}"));
             }
             Ok(())
         };

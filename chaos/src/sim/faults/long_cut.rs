@@ -99,8 +99,8 @@ impl FaultInjector {
                 found.extend(faults.into_iter().map(|fault| format!("{home} at {edge}: {fault}")));
             }
         }
-        for words in found {
-            self.observer.record_violation(STANDS_ALONE, words);
+        for message in found {
+            self.observer.record_violation(STANDS_ALONE, message);
         }
         Ok(())
     }

@@ -87,10 +87,11 @@ impl FaultInjector {
         Ok(())
     }
 
-    fn check_answer(&self, answer: &SimResponse, status: u16, words: &str) {
+    fn check_answer(&self, answer: &SimResponse, status: u16, message: &str) {
         let text = String::from_utf8_lossy(&answer.body);
-        if answer.status != status || !text.contains(words) {
-            let fault = format!("{status} with {words} is due, not {}: {text:.300}", answer.status);
+        if answer.status != status || !text.contains(message) {
+            let fault =
+                format!("{status} with {message} is due, not {}: {text:.300}", answer.status);
             self.observer.record_violation(SURVIVOR_SERVES, fault);
         }
     }

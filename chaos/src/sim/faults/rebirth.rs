@@ -67,8 +67,8 @@ impl FaultInjector {
 
     fn demand_settled(&self, moment: &str, settled: Result<(), String>) -> bool {
         settled
-            .map_err(|words| {
-                self.observer.record_violation(REBORN_EQUAL, format!("{moment}: {words}"))
+            .map_err(|message| {
+                self.observer.record_violation(REBORN_EQUAL, format!("{moment}: {message}"))
             })
             .is_ok()
     }

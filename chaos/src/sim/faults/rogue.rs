@@ -59,8 +59,8 @@ impl FaultInjector {
         let outcome = attack.run().await;
         let change =
             (attack.describe_victim()? != before).then(|| "the state of eu has changed".to_owned());
-        for words in outcome.err().map(|error| error.to_string()).into_iter().chain(change) {
-            self.observer.record_violation(OWN_DOMAIN_ONLY, words);
+        for message in outcome.err().map(|error| error.to_string()).into_iter().chain(change) {
+            self.observer.record_violation(OWN_DOMAIN_ONLY, message);
         }
         Ok(())
     }

@@ -52,7 +52,9 @@ impl<H: ShopHost> Shop<H> {
         let mut found = Vec::new();
         for (name, write) in writes {
             let lost = self.look_for_write(&name, &write).await.err();
-            found.extend(lost.map(|words| ("acknowledged survives", format!("{name}: {words}"))));
+            found.extend(
+                lost.map(|message| ("acknowledged survives", format!("{name}: {message}"))),
+            );
         }
         found
     }
@@ -72,7 +74,7 @@ impl<H: ShopHost> Shop<H> {
     }
 
     async fn look_for_write(&self, name: &str, write: &AcknowledgedWrite) -> Result<(), String> {
-        let require = |holds: bool, words: String| if holds { Ok(()) } else { Err(words) };
+        let require = |holds: bool, message: String| if holds { Ok(()) } else { Err(message) };
         match write {
             AcknowledgedWrite::Sku { item } => {
                 for home in HOMES {

@@ -125,9 +125,9 @@ impl<H: ShopHost> Shop<H> {
     ) -> Option<Value> {
         let answer = self.call(caller, route, name, &body).await?;
         if !answer.status.is_success() {
-            let words =
+            let message =
                 format!("{} {name} at {}: {}", route.name(), caller.edge, answer.summarize());
-            self.record.lock().violations.push((NO_REFUSAL, words));
+            self.record.lock().violations.push((NO_REFUSAL, message));
         }
         answer.parse_body()
     }

@@ -58,9 +58,10 @@ pub(super) fn compare_worlds(
                 .differences
                 .retain(|path, _| !path.split('/').any(|field| STAFF_FIELDS.contains(&field)));
         }
-        for (path, words) in search.differences {
+        for (path, message) in search.differences {
             if reported.insert((observer, source, path.clone())) {
-                found.push((observer.promise(), format!("step {step}: {source} {path}: {words}")));
+                found
+                    .push((observer.promise(), format!("step {step}: {source} {path}: {message}")));
             }
         }
     }
@@ -134,12 +135,12 @@ impl DifferenceSearch {
                 }
             }
             _ => {
-                let words = format!(
+                let message = format!(
                     "{:.200} without the person, {:.200} with",
                     without.to_string(),
                     with.to_string()
                 );
-                self.differences.entry(path.to_owned()).or_insert(words);
+                self.differences.entry(path.to_owned()).or_insert(message);
             }
         }
     }

@@ -31,7 +31,7 @@ use sha2::{Digest as _, Sha256};
 
 use self::comparison::{ObservedAnswer, compare_worlds};
 use self::exceptions::EXPECTED_FAILURES;
-pub use self::model::{ENDS_UNAIDED, LAST_WORD_HOLDS, NOTHING_IS_LOST, STAYS_FORGOTTEN};
+pub use self::model::{ENDS_UNAIDED, LAST_CHOICE_HOLDS, NOTHING_IS_LOST, STAYS_FORGOTTEN};
 pub use self::observers::Observer;
 use self::observers::ObserverTeam;
 use self::person::SecretPerson;
@@ -65,7 +65,7 @@ pub(super) fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String),
     let with = play(true)?;
     let mut found = compare_worlds(&without.observations, &with.observations);
     found.extend(without.violations.into_iter().chain(with.violations));
-    found.retain(|(_, words)| !EXPECTED_FAILURES.iter().any(|known| words.contains(known)));
+    found.retain(|(_, message)| !EXPECTED_FAILURES.iter().any(|known| message.contains(known)));
     let mut statuses = BTreeMap::<String, BTreeSet<u16>>::new();
     for observation in &with.observations {
         statuses.entry(observation.source.to_owned()).or_default().insert(observation.status);
@@ -78,7 +78,7 @@ pub(super) fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String),
         faults: TwinScript::from_seed(seed).steps.iter().filter(is_fault).count() as u64,
         operations: with.observations.len() as u64,
         statuses,
-        violations: found.into_iter().map(|(name, words)| (name.to_owned(), words)).collect(),
+        violations: found.into_iter().map(|(name, message)| (name.to_owned(), message)).collect(),
         heal_s: 0.0,
         virtual_s: without.virtual_s + with.virtual_s,
         bytes: without.bytes + with.bytes,

@@ -1,16 +1,16 @@
-//! The model of a person: the words and souvenirs that the exports must have, and those that they must lack.
+//! The model of a person: the choices and souvenirs that the exports must have, and those that they must lack.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::script::PersonWord;
+use super::script::PersonChoice;
 use crate::sim::observe::PromiseViolation;
 use crate::sim::shop::UserHome;
 use crate::sim::shop::calls::{list_at, text_at};
 
 /// A refusal holds under all ids and in all homes, also after an erasure.
-pub const LAST_WORD_HOLDS: &str = "the last word holds";
+pub const LAST_CHOICE_HOLDS: &str = "the last choice holds";
 /// Nothing returns after an erasure, a reset or an undo.
 pub const STAYS_FORGOTTEN: &str = "forgotten stays forgotten";
 /// All other data stay, and stay once.
@@ -57,7 +57,7 @@ pub(super) struct PersonModel {
     pub(super) souvenirs: BTreeMap<String, SouvenirRecord>,
     /// The refused fields of the consent, each with the domain that has received it.
     pub(super) refusals: BTreeMap<&'static str, &'static str>,
-    /// Whether the last word has permitted everything.
+    /// Whether the last choice has permitted everything.
     pub(super) permits_all: bool,
     pub(super) is_child: bool,
 }
@@ -87,11 +87,11 @@ impl PersonModel {
         }
     }
 
-    pub(super) fn note_word(&mut self, word: PersonWord, domain: &'static str) {
-        self.permits_all = word == PersonWord::PermitAll;
-        match word {
-            PersonWord::PermitAll => self.refusals.clear(),
-            PersonWord::Refuse { field, .. } => drop(self.refusals.insert(field, domain)),
+    pub(super) fn note_choice(&mut self, choice: PersonChoice, domain: &'static str) {
+        self.permits_all = choice == PersonChoice::PermitAll;
+        match choice {
+            PersonChoice::PermitAll => self.refusals.clear(),
+            PersonChoice::Refuse { field, .. } => drop(self.refusals.insert(field, domain)),
         }
     }
 
@@ -118,15 +118,16 @@ impl PersonModel {
         exports: &PersonExports,
         is_cut: bool,
     ) -> Vec<PromiseViolation> {
-        let words = self.check_words(exports, is_cut).into_iter().map(|it| (LAST_WORD_HOLDS, it));
+        let choices =
+            self.check_choices(exports, is_cut).into_iter().map(|it| (LAST_CHOICE_HOLDS, it));
         let souvenirs = self.souvenirs.iter().filter_map(|(item, souvenir)| {
-            let (promise, words) = souvenir.check_exports(item, exports, is_cut)?;
-            Some((promise, format!("{item} {words}")))
+            let (promise, message) = souvenir.check_exports(item, exports, is_cut)?;
+            Some((promise, format!("{item} {message}")))
         });
-        words.chain(souvenirs).collect()
+        choices.chain(souvenirs).collect()
     }
 
-    fn check_words(&self, exports: &PersonExports, is_cut: bool) -> Vec<String> {
+    fn check_choices(&self, exports: &PersonExports, is_cut: bool) -> Vec<String> {
         let mut found = Vec::new();
         for (field, _) in
             self.refusals.iter().filter(|(_, told)| !is_cut || **told == self.home.domain)

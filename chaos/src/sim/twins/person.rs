@@ -11,9 +11,10 @@ use tokio::time::sleep;
 
 use super::catalog::{COMMON_ITEM, event_to_line, name_order, name_souvenir};
 use super::model::{
-    ENDS_UNAIDED, LAST_WORD_HOLDS, PersonExports, PersonModel, SouvenirFate as Fate, SouvenirRecord,
+    ENDS_UNAIDED, LAST_CHOICE_HOLDS, PersonExports, PersonModel, SouvenirFate as Fate,
+    SouvenirRecord,
 };
-use super::script::{ActChannel, ItemChoice, PersonAct, PersonWord, find_other_home};
+use super::script::{ActChannel, ItemChoice, PersonAct, PersonChoice, find_other_home};
 use super::world::TwinWorld;
 use crate::sim::SimError;
 use crate::sim::observe::PromiseViolation;
@@ -40,21 +41,23 @@ pub(super) struct SecretPerson {
     reported: BTreeSet<PromiseViolation>,
 }
 
-fn word_to_body(word: PersonWord) -> Value {
-    match word {
-        PersonWord::PermitAll => json!({"consent": "granted", "sensitive": "yes", "toggle": "on"}),
-        PersonWord::Refuse { field, value } => json!({field: value}),
+fn choice_to_body(choice: PersonChoice) -> Value {
+    match choice {
+        PersonChoice::PermitAll => {
+            json!({"consent": "granted", "sensitive": "yes", "toggle": "on"})
+        }
+        PersonChoice::Refuse { field, value } => json!({field: value}),
     }
 }
 
 /// Builds the events of one visit in this step.
-fn build_events(world: &TwinWorld, choice: &ItemChoice, visit: usize) -> Vec<Value> {
+fn build_events(world: &TwinWorld, taken: &ItemChoice, visit: usize) -> Vec<Value> {
     let souvenir = name_souvenir(world.step);
-    let order = (choice.kind == "purchase").then(|| name_order(world.step + 100 * visit));
-    let items = choice.items.iter().copied().chain([souvenir.as_str()]).enumerate();
+    let order = (taken.kind == "purchase").then(|| name_order(world.step + 100 * visit));
+    let items = taken.items.iter().copied().chain([souvenir.as_str()]).enumerate();
     items.map(|(line, item)| {
         let id = format!("{CANARY_PREFIX}{}-{visit}-{line}", world.step);
-        json!({"id": id, "item": item, "kind": choice.kind, "order": order, "at": world.now().0.to_string()})
+        json!({"id": id, "item": item, "kind": taken.kind, "order": order, "at": world.now().0.to_string()})
     }).collect()
 }
 
@@ -121,13 +124,13 @@ impl SecretPerson {
         }
 
         match act {
-            PersonAct::Take(channel, choice) => self.take_items(world, *channel, choice).await?,
-            PersonAct::VisitAsGuests { count, word, choice } => {
+            PersonAct::Take(channel, taken) => self.take_items(world, *channel, taken).await?,
+            PersonAct::VisitAsGuests { count, choice, taken } => {
                 for visit in 0..*count {
-                    self.visit_as_guest(world, visit, *word, choice).await?;
+                    self.visit_as_guest(world, visit, *choice, taken).await?;
                 }
             }
-            PersonAct::Say(channel, word) => self.say_word(world, *channel, *word).await?,
+            PersonAct::Say(channel, choice) => self.make_choice(world, *channel, *choice).await?,
             PersonAct::TurnOutChild => self.turn_out_child(world).await?,
             PersonAct::Complain => {
                 let complaint = json!({"text": format!("{CANARY_PREFIX}why this?")});
@@ -184,17 +187,17 @@ impl SecretPerson {
         &mut self,
         world: &TwinWorld,
         channel: ActChannel,
-        choice: &ItemChoice,
+        taken: &ItemChoice,
     ) -> Result<(), SimError> {
-        let events = build_events(world, choice, 0);
+        let events = build_events(world, taken, 0);
         let mut fate = self.send_events(world, channel, &events).await?;
-        if fate != Fate::Optional && self.model.has_refused(choice.kind) {
-            world.record_violation(LAST_WORD_HOLDS, "an event is linked after a refusal");
+        if fate != Fate::Optional && self.model.has_refused(taken.kind) {
+            world.record_violation(LAST_CHOICE_HOLDS, "an event is linked after a refusal");
         }
         if self.model.is_linked() && channel != ActChannel::Trip {
             fate = Fate::InAccount;
         }
-        let souvenir = SouvenirRecord { fate, kind: choice.kind, event_count: 1 };
+        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: 1 };
         self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
         self.sent_events.extend(events);
         Ok(())
@@ -204,20 +207,20 @@ impl SecretPerson {
         &mut self,
         world: &TwinWorld,
         visit: usize,
-        word: Option<PersonWord>,
-        choice: &ItemChoice,
+        choice: Option<PersonChoice>,
+        taken: &ItemChoice,
     ) -> Result<(), SimError> {
         let home = self.model.home;
         let name = format!("{PERSON_ID}-{}-{visit}", world.step);
         let guest = self.open_guest(world, &name, home).await?;
-        if let Some(word) = word {
-            world.demand(&guest, Route::PutConsent, word_to_body(word)).await?;
+        if let Some(choice) = choice {
+            world.demand(&guest, Route::PutConsent, choice_to_body(choice)).await?;
             // A guest's permission stays the guest's.
-            if word != PersonWord::PermitAll {
-                self.model.note_word(word, home.domain);
+            if choice != PersonChoice::PermitAll {
+                self.model.note_choice(choice, home.domain);
             }
         }
-        let events = build_events(world, choice, visit);
+        let events = build_events(world, taken, visit);
         let answer = world.demand(&guest, Route::RecordEvents, json!({"events": events})).await?;
         // The law may treat this kind of event differently.
         let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
@@ -232,10 +235,10 @@ impl SecretPerson {
         } else {
             Fate::Somewhere
         };
-        let souvenir = SouvenirRecord { fate, kind: choice.kind, event_count: visit + 1 };
+        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: visit + 1 };
         self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
         // Only an order is the same under another id.
-        if choice.kind == "purchase" {
+        if taken.kind == "purchase" {
             self.sent_events.extend(events);
         }
         self.guests.push(name.clone());
@@ -243,18 +246,18 @@ impl SecretPerson {
         Ok(())
     }
 
-    async fn say_word(
+    async fn make_choice(
         &mut self,
         world: &TwinWorld,
         channel: ActChannel,
-        word: PersonWord,
+        choice: PersonChoice,
     ) -> Result<(), SimError> {
         let mut caller = self.open_channel(world, channel).await?;
-        if world.offer(&caller, Route::PutConsent, word_to_body(word)).await.is_none() {
+        if world.offer(&caller, Route::PutConsent, choice_to_body(choice)).await.is_none() {
             caller = self.open_browser(world)?;
-            world.demand(&caller, Route::PutConsent, word_to_body(word)).await?;
+            world.demand(&caller, Route::PutConsent, choice_to_body(choice)).await?;
         }
-        self.model.note_word(word, caller.edge);
+        self.model.note_choice(choice, caller.edge);
         Ok(())
     }
 
@@ -359,13 +362,14 @@ impl SecretPerson {
         for _ in 0..DELIVERY_LOOKS_MAX {
             found = self.model.check_exports(&self.read_exports(world).await?, world.is_cut);
             found.retain(|violation| !self.reported.contains(violation));
-            if !found.iter().any(|(promise, _)| [LAST_WORD_HOLDS, ENDS_UNAIDED].contains(promise)) {
+            if !found.iter().any(|(promise, _)| [LAST_CHOICE_HOLDS, ENDS_UNAIDED].contains(promise))
+            {
                 break;
             }
             sleep(DELIVERY_PAUSE).await;
         }
-        for (promise, words) in &found {
-            world.record_violation(promise, words);
+        for (promise, message) in &found {
+            world.record_violation(promise, message);
         }
         self.reported.extend(found);
         Ok(())

@@ -32,13 +32,13 @@ pub(super) enum TwinStep {
 #[derive(Debug, Clone)]
 pub(super) enum PersonAct {
     Take(ActChannel, ItemChoice),
-    /// Each of several new guests says a word, takes the items, and logs in.
+    /// Each of several new guests makes a choice, takes the items, and logs in.
     VisitAsGuests {
         count: usize,
-        word: Option<PersonWord>,
-        choice: ItemChoice,
+        choice: Option<PersonChoice>,
+        taken: ItemChoice,
     },
-    Say(ActChannel, PersonWord),
+    Say(ActChannel, PersonChoice),
     /// One token states a child's age. Later ones state no age.
     TurnOutChild,
     Complain,
@@ -75,7 +75,7 @@ pub(super) enum ActChannel {
 
 /// A permission or a refusal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PersonWord {
+pub(super) enum PersonChoice {
     /// Consents to everything, and switches personalization on.
     PermitAll,
     Refuse {
@@ -84,11 +84,11 @@ pub(super) enum PersonWord {
     },
 }
 
-const REFUSALS: [PersonWord; 4] = [
-    PersonWord::Refuse { field: "consent", value: "refused" },
-    PersonWord::Refuse { field: "consent", value: "withdrawn" },
-    PersonWord::Refuse { field: "toggle", value: "off" },
-    PersonWord::Refuse { field: "sensitive", value: "no" },
+const REFUSALS: [PersonChoice; 4] = [
+    PersonChoice::Refuse { field: "consent", value: "refused" },
+    PersonChoice::Refuse { field: "consent", value: "withdrawn" },
+    PersonChoice::Refuse { field: "toggle", value: "off" },
+    PersonChoice::Refuse { field: "sensitive", value: "no" },
 ];
 
 /// The items that the person takes beside the step's souvenir, and the kind of the events.
@@ -118,7 +118,7 @@ impl TwinScript {
         let first_home = writer.pick([GERMANY, TEXAS]);
         let may_move = writer.dice.random_ratio(2, 3);
         if writer.dice.random_ratio(3, 4) {
-            writer.add_act(PersonAct::Say(ActChannel::Browser, PersonWord::PermitAll));
+            writer.add_act(PersonAct::Say(ActChannel::Browser, PersonChoice::PermitAll));
         }
         let first_take = writer.draw_take();
         writer.add_act(first_take);
@@ -168,15 +168,15 @@ impl ScriptWriter {
         use ActChannel as C;
         let speaker = self.pick([C::Browser, C::Backend, C::OldToken, C::OldToken, C::Guest]);
         let refusal = self.pick(REFUSALS);
-        let permission = Some(PersonWord::PermitAll);
+        let permission = Some(PersonChoice::PermitAll);
         let erase_rest = self.dice.random_ratio(1, 4);
         match self.dice.random_range(0..40) {
             0..5 => PersonAct::VisitAsGuests {
                 count: self.pick([1, 1, 2, 5, 6]),
-                word: self.pick([permission, permission, permission, Some(refusal), None]),
-                choice: self.draw_choice(),
+                choice: self.pick([permission, permission, permission, Some(refusal), None]),
+                taken: self.draw_choice(),
             },
-            5..8 => PersonAct::Say(self.pick([C::Browser, C::Backend]), PersonWord::PermitAll),
+            5..8 => PersonAct::Say(self.pick([C::Browser, C::Backend]), PersonChoice::PermitAll),
             8..12 => PersonAct::Say(speaker, refusal),
             12 => PersonAct::TurnOutChild,
             13 => PersonAct::Complain,

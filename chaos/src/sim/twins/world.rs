@@ -106,8 +106,8 @@ impl TwinWorld {
         read_clock(self.cluster.began)
     }
 
-    pub(super) fn record_violation(&self, promise: &'static str, words: &str) {
-        self.groups.record_violation(promise, format!("step {}: {words}", self.step));
+    pub(super) fn record_violation(&self, promise: &'static str, message: &str) {
+        self.groups.record_violation(promise, format!("step {}: {message}", self.step));
     }
 
     pub(super) async fn wait_until_ready(&self) -> Result<(), SimError> {

@@ -40,16 +40,16 @@ fn new_troubled_node(name: &str) -> Value {
 fn a_lost_quorum_is_told_once_with_the_way_back_and_hides_only_its_symptoms() {
     let text = describe_nodes([new_troubled_node("a"), json!({"node": "b"}), json!({"node": "c"})]);
     assert!(text.lines().nth(3).unwrap().ends_with("cluster recover --lost b,c`"), "{text}");
-    for words in [
+    for message in [
         "0 of 3 nodes",
         "certificate 3 days left",
         "a: a low disk",
         "No quorum: control, 12 users groups of eu",
     ] {
-        assert!(text.contains(words), "{text}");
+        assert!(text.contains(message), "{text}");
     }
-    for words in ["replace", "no lease", "led by"] {
-        assert!(!text.contains(words), "{text}");
+    for message in ["replace", "no lease", "led by"] {
+        assert!(!text.contains(message), "{text}");
     }
 }
 

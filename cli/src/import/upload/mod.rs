@@ -57,19 +57,19 @@ pub(crate) fn import_upload(
 
 fn parse_command(kind: UploadKind, request: &UploadRequest) -> Result<ImportCommand, String> {
     let name = if kind == UploadKind::Orders { "events" } else { "items" };
-    let mut words = vec!["import".to_owned(), name.to_owned()];
-    words.extend((!request.stores).then(|| "--dry-run".to_owned()));
+    let mut arguments = vec!["import".to_owned(), name.to_owned()];
+    arguments.extend((!request.stores).then(|| "--dry-run".to_owned()));
     for UploadOption { flag, value } in &request.options {
         if !has_upload_option(flag) {
             return Err("An upload has no such option. Reload the page.".to_owned());
         }
-        words.push(match value {
+        arguments.push(match value {
             Some(value) => format!("--{flag}={value}"),
             None => format!("--{flag}"),
         });
     }
-    words.extend(["--".to_owned(), request.name.clone()]);
-    UploadCommand::try_parse_from(words).map(|parsed| parsed.command).map_err(|error| {
+    arguments.extend(["--".to_owned(), request.name.clone()]);
+    UploadCommand::try_parse_from(arguments).map(|parsed| parsed.command).map_err(|error| {
         let argument =
             error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
         let cause = error.source().map_or_else(|| error.kind().to_string(), ToString::to_string);

@@ -45,8 +45,8 @@ impl LawClient {
         action: StaffAction,
         source: Option<String>,
     ) -> Result<A, ChangeError> {
-        let words = "this step needs a signature: give --key FILE, or with `dev` a person, such as --as ada";
-        let key = staff_key::read_key(self.key_file.as_ref().ok_or(ChangeError::Usage(words))?)?;
+        let message = "this step needs a signature: give --key FILE, or with `dev` a person, such as --as ada";
+        let key = staff_key::read_key(self.key_file.as_ref().ok_or(ChangeError::Usage(message))?)?;
         let path = action.http_path();
         let statement = StaffStatement::new(&self.status.audience, system_clock(), action);
         Ok(self.client.post(&path, &statement.sign(&key, source)).await?)

@@ -62,15 +62,15 @@ fn verify_draft(log: &v1::LawLog, id: &str, shown: &v1::PolicyDraft) -> Option<S
     let StaffAction::Draft { change, reason, citation } = find_signed_action(log, id)? else {
         return None;
     };
-    let (is_same, words) = match &change {
+    let (is_same, message) = match &change {
         DraftChange::Pack { sha256 } => {
             let file = PackFile::parse(shown.source()).ok()?;
-            let words = format!(
+            let message = format!(
                 "this file of {} version {}, SHA-256 {sha256}",
                 file.pack(),
                 file.version()
             );
-            (*sha256 == sha256_hex(shown.source().as_bytes()), words)
+            (*sha256 == sha256_hex(shown.source().as_bytes()), message)
         }
         DraftChange::Withdraw { pack, version } => (
             (pack.as_str(), *version) == (shown.pack(), shown.version()),
@@ -96,7 +96,7 @@ fn verify_draft(log: &v1::LawLog, id: &str, shown: &v1::PolicyDraft) -> Option<S
     };
     let has_same_kind = shown.source.is_some() == matches!(change, DraftChange::Pack { .. });
     (is_same && has_same_kind && reason == shown.reason && citation == shown.citation)
-        .then_some(words)
+        .then_some(message)
 }
 
 /// Returns the whole file, with a mark at each changed line. The id does not cover the old version, so that version

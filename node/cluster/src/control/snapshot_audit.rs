@@ -46,8 +46,8 @@ impl SnapshotAudit {
     }
 
     pub(crate) fn finish(self) -> Result<(), String> {
-        let words = "its ledger does not continue this node's";
-        self.rebuilt.extends(&self.own_head).then_some(()).ok_or_else(|| words.into())
+        let message = "its ledger does not continue this node's";
+        self.rebuilt.extends(&self.own_head).then_some(()).ok_or_else(|| message.into())
     }
 }
 
@@ -89,7 +89,7 @@ mod tests {
         let second = |signer| entry(signer, Content::Settings(settings.clone()));
         let unsigned = |key: &str| row(key.into(), Row::Domain(settings.clone()));
         assert_eq!(audit(&[first(), at(2, second(&eu))]), Ok(()));
-        for (rows, words) in [
+        for (rows, message) in [
             (vec![], "does not continue"),
             (vec![at(1, entry(&forger, forger.joining_content()))], "does not continue"),
             (vec![unsigned("deu"), first()], "does not continue"),
@@ -102,7 +102,7 @@ mod tests {
             ),
         ] {
             let refusal = audit(&rows).unwrap_err();
-            assert!(refusal.contains(words), "{refusal}");
+            assert!(refusal.contains(message), "{refusal}");
         }
     }
 }

@@ -61,8 +61,8 @@ impl ClockMonitor {
         if skew.abs() <= RIGHT_CLOCK_SKEW_MS_MAX {
             return Ok(());
         }
-        let words = format!("this node's clock is {} ms off its peers'", -skew);
-        Err(Failure::new(ErrorKind::Unavailable, words))
+        let message = format!("this node's clock is {} ms off its peers'", -skew);
+        Err(Failure::new(ErrorKind::Unavailable, message))
     }
 
     /// Returns the time of day. If this node's clock is wrong, the median of all clocks counts.
@@ -101,8 +101,8 @@ impl ClockMonitor {
                 skew
             }
         };
-        let words = "this node's clock has jumped, and no peer has confirmed it yet";
-        skew.ok_or_else(|| Failure::new(ErrorKind::Unavailable, words))
+        let message = "this node's clock has jumped, and no peer has confirmed it yet";
+        skew.ok_or_else(|| Failure::new(ErrorKind::Unavailable, message))
     }
 }
 

@@ -330,8 +330,8 @@ pub fn require_log_version(
     if used >= needed {
         return Ok(());
     }
-    let words = format!("this works once all nodes of group {group} are upgraded");
-    Err(Failure::new(ErrorKind::Unavailable, words))
+    let message = format!("this works once all nodes of group {group} are upgraded");
+    Err(Failure::new(ErrorKind::Unavailable, message))
 }
 
 /// Proposes a command at a group's leader. This node need not be a member.

@@ -59,8 +59,8 @@ impl Participant {
         numbering: Arc<ItemNumbering>,
     ) -> Result<Self, Failure> {
         if session.participants.get(learning.domain()) != Some(&learning.node) {
-            let words = "this node does not speak for its domain in that session";
-            return Err(Failure::new(ErrorKind::Refused, words));
+            let message = "this node does not speak for its domain in that session";
+            return Err(Failure::new(ErrorKind::Refused, message));
         }
         let circle = terms_from_proto(session.run.terms.as_ref()).circle;
         if !session.participants.keys().all(|domain| circle.contains(domain)) {

@@ -26,8 +26,8 @@ const ITEMS_MAX: u32 = 1 << 24;
 const DIMENSIONS_MAX: u32 = 512;
 const GROUPS_MAX: u32 = 1 << 16;
 
-fn invalid_failure(words: impl Into<String>) -> Failure {
-    Failure::new(ErrorKind::Invalid, words)
+fn invalid_failure(message: impl Into<String>) -> Failure {
+    Failure::new(ErrorKind::Invalid, message)
 }
 
 async fn receive_request(rx: &mut FrameReceiver) -> Result<Option<Ask>, Failure> {

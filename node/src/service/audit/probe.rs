@@ -93,9 +93,9 @@ impl AuditService {
                 local_key: self.parts.users.shards.user_key(&issuer, &subject),
             })
         };
-        let words = "probes must come from POST /v1/audit/probes of this cluster";
+        let message = "probes must come from POST /v1/audit/probes of this cluster";
         let people: Option<Vec<_>> = probes.iter().map(open).collect();
-        let mut people = people.ok_or_else(|| Failure::invalid_field("probes", words))?;
+        let mut people = people.ok_or_else(|| Failure::invalid_field("probes", message))?;
         people.retain(|person| person.home != *self.context.domain());
         Ok(people)
     }

@@ -216,12 +216,13 @@ impl AuditService {
         machine.audit.value_alerts.store(alerts.len() as u64, Ordering::Relaxed);
         machine.audit.late_cases.store(late as u64, Ordering::Relaxed);
         // Warnings need no token, so they have no figures.
-        let words = "figures of public value have left their bounds: run `bailiwick audit report`";
-        machine.report("public value", (!alerts.is_empty()).then(|| words.to_owned()));
-        let words = format!(
+        let message =
+            "figures of public value have left their bounds: run `bailiwick audit report`";
+        machine.report("public value", (!alerts.is_empty()).then(|| message.to_owned()));
+        let message = format!(
             "{late} requests near or pass their legal deadline: answer them in the console"
         );
-        machine.report("requests", (late > 0).then_some(words));
+        machine.report("requests", (late > 0).then_some(message));
         Ok(())
     }
 }

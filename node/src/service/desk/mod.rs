@@ -88,8 +88,8 @@ fn count_interests(interests: &Option<v1::Interests>) -> usize {
     interests.iter().map(|it| it.categories.len() + it.creators.len() + it.languages.len()).sum()
 }
 
-fn refuse_home(words: String) -> Failure {
-    Failure { field: Some("home".into()), ..Failure::new(ErrorKind::Refused, words) }
+fn refuse_home(message: String) -> Failure {
+    Failure { field: Some("home".into()), ..Failure::new(ErrorKind::Refused, message) }
 }
 
 impl UserService {
@@ -158,10 +158,10 @@ impl UserService {
         self.users.confirm_absence(&user).await?;
         self.users.ensure_fresh(&user).await?;
         if let Some(other) = self.users.find_visitor_home(&user) {
-            let words = format!(
+            let message = format!(
                 "this user lives in domain {other}: ask its staff, or export the slice here"
             );
-            return Err(Failure { field: Some("user".into()), ..refuse_home(words) });
+            return Err(Failure { field: Some("user".into()), ..refuse_home(message) });
         }
         Ok(DeskCall { staff, subject, query, request })
     }
@@ -212,7 +212,7 @@ impl UserService {
                 }
             }
         }
-        let refuse = |words: String| Err(Failure::invalid_field("issuer", words));
+        let refuse = |message: String| Err(Failure::invalid_field("issuer", message));
         match (found.as_slice(), issuers.first()) {
             ([issuer], _) => to_caller(issuer),
             ([], Some(issuer)) => to_caller(issuer),

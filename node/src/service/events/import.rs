@@ -278,7 +278,7 @@ impl ImportService {
                 report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
             }
             choices.consent = consent;
-            users.share_word(user).await?;
+            users.share_choices(user).await?;
         }
         Ok(facts.map(|facts| (facts, choices)))
     }
@@ -434,8 +434,8 @@ impl ImportService {
             }
             Err(RecordError::Failed(failure)) => Err(failure),
             Err(RecordError::NoQuorum) => {
-                let words = "a group of users has no quorum; check its nodes and their disks";
-                Err(Failure::new(ErrorKind::Uncertain, words))
+                let message = "a group of users has no quorum; check its nodes and their disks";
+                Err(Failure::new(ErrorKind::Uncertain, message))
             }
         }
     }

@@ -373,10 +373,10 @@ impl EventService {
                 }
             }
             EventPlacement::Linked(domain) if !self.context.policy.has_domain(domain) => {
-                let words = format!(
+                let message = format!(
                     "the law keeps these events in domain {domain}, which this cluster lacks: add it, or host the router's place"
                 );
-                return Err(Failure::new(ErrorKind::Refused, words).into());
+                return Err(Failure::new(ErrorKind::Refused, message).into());
             }
             EventPlacement::Linked(domain) | EventPlacement::Buffer(domain) => {
                 return Err(wrong_domain(domain).into());

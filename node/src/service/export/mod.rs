@@ -84,9 +84,9 @@ impl UserService {
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
         {
-            let words =
+            let message =
                 "the export is too long for one message; send an empty `page` for its first page";
-            return Err(Failure::invalid_field("page", words));
+            return Err(Failure::invalid_field("page", message));
         }
         Ok(export)
     }

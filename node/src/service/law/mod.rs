@@ -173,8 +173,8 @@ impl LawService {
         let action = StaffStatement::parse(&statement)?.action;
         // The scopes of tokens go by the method.
         if method != method_of(&action) || draft.is_some_and(|id| Some(&*id) != action.draft_id()) {
-            let words = format!("this statement belongs to {}", action.http_path());
-            return Err(Failure::invalid_field("statement", words));
+            let message = format!("this statement belongs to {}", action.http_path());
+            return Err(Failure::invalid_field("statement", message));
         }
         let id = StaffStatement::derive_id(&statement, &key.parse()?);
         let group = &self.rollout.client.group;

@@ -99,16 +99,16 @@ fn has_other_outcome([before, after]: &[Decision; 2]) -> bool {
 
 fn describe_outcome(decision: &Decision) -> String {
     let [variant, read, store, third_party, _] = decision_to_cells(decision);
-    let mut words = format!(
+    let mut message = format!(
         "{variant}; profile read: {read}; events: {store}; third-party data: {third_party}"
     );
     if decision.diversity_floor() > 0.0 {
-        words += &format!("; diversity: {}", decision.diversity_floor());
+        message += &format!("; diversity: {}", decision.diversity_floor());
     }
     if decision.local_share() != Default::default() {
-        words += &format!("; shares: {}", decision.local_share());
+        message += &format!("; shares: {}", decision.local_share());
     }
-    words
+    message
 }
 
 impl LawComparison {

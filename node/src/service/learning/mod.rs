@@ -111,11 +111,11 @@ impl TrainingService {
         allowed_by: &str,
     ) -> Result<(), Failure> {
         let models = self.learning.circle_view().lawful_models(self.learning.domain());
-        let none = |words| Failure::new(ErrorKind::NotFound, words);
+        let none = |message| Failure::new(ErrorKind::NotFound, message);
         let from = models.active.ok_or_else(|| none("no model is served"))?.sha256;
         if expected.is_some_and(|hash| !hash.eq_ignore_ascii_case(&HEXLOWER.encode(&from))) {
-            let words = "the model in `from` is not the active one; see GET /v1/learning";
-            return Err(Failure::new(ErrorKind::Stale, words));
+            let message = "the model in `from` is not the active one; see GET /v1/learning";
+            return Err(Failure::new(ErrorKind::Stale, message));
         }
         if models.before.is_empty() {
             return Err(none("there is no model before this one"));
@@ -139,11 +139,11 @@ impl TrainingService {
         let Some(model) = waiting
             .filter(|model| asked.model.eq_ignore_ascii_case(&HEXLOWER.encode(&model.sha256)))
         else {
-            let words = format!(
+            let message = format!(
                 "this model does not wait in {}; see GET /v1/learning",
                 self.learning.domain()
             );
-            return Err(Failure::new(ErrorKind::NotFound, words));
+            return Err(Failure::new(ErrorKind::NotFound, message));
         };
         let release = ReleaseModel {
             sha256: model.sha256,

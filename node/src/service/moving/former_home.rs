@@ -43,10 +43,12 @@ impl UserService {
         to: &Jurisdiction,
     ) -> Result<v1::MoveResponse, Failure> {
         let user = self.users.require_stored_user(caller).await?;
-        let words =
+        let message =
             "to is in no other domain of the cluster; within a domain, just name the new home";
-        let new_home =
-            self.users.find_other_domain(to).ok_or_else(|| Failure::invalid_field("to", words))?;
+        let new_home = self
+            .users
+            .find_other_domain(to)
+            .ok_or_else(|| Failure::invalid_field("to", message))?;
         user.shard.group.require_log_version(LogVersion::PERSONS)?;
         self.users.record_new_home(&user, &new_home).await?;
         self.users.note_token_of_change(caller, &user).await;
@@ -69,7 +71,7 @@ impl UserService {
             let new_home = KnownUser { forgotten_at, ..KnownUser::default() };
             self.users.merge_choices(&user, UserClaim::OtherHome(&new_home), now).await?;
             self.users.announce_new_home(&user, from, &request.token).await?;
-            self.users.share_word(&user).await?;
+            self.users.share_choices(&user).await?;
             if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
                 self.users.record_new_home(&user, from.domain()).await?;
             }
@@ -154,12 +156,12 @@ impl UserService {
         let erased_ms =
             read::read_erased_at(user.shard.group.reader(), &user.key)?.map_or(0, |at| at.0);
         let known = self.users.read_known(user)?;
-        let word = Handover {
+        let handover = Handover {
             erased_ms,
             forgotten_ms: known.forgotten_at.map(|at| at.0),
             ..choices_to_handover(&known.choices, former.is_some())
         };
-        let Some(FormerUser { record, reach }) = former else { return Ok(word) };
+        let Some(FormerUser { record, reach }) = former else { return Ok(handover) };
         let signals = self.scan_events(user, |events| events.count_signals()).await?;
         let hash = |parts: &[&[u8]]| {
             sha256_of(&[user.key.as_bytes().as_slice(), &parts.concat()].concat())
@@ -181,7 +183,7 @@ impl UserService {
             is_in_reach: reach.contains(new_home),
             has_guest_history: self.has_guest_history(user, &record).await?,
             has_open_complaint: self.has_open_complaint(user).await?,
-            ..word
+            ..handover
         };
         let interests = interests_to_page(record.interests).encode_to_vec();
         let fingerprint = hash(&[&signals.to_le_bytes(), &migration.encode_to_vec(), &interests]);

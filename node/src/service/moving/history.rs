@@ -88,7 +88,7 @@ impl UserMove<'_> {
 
     /// Returns whether data of this time are forgotten. They neither come along, nor count as left behind.
     pub(super) fn is_forgotten(&self, at: UnixMillis) -> bool {
-        Some(at) <= self.word.forgotten_at
+        Some(at) <= self.known_user.forgotten_at
     }
 
     /// Returns the oldest time that the new home keeps. A shorter limit counts only once it may delete.
@@ -178,7 +178,8 @@ impl UserMove<'_> {
     fn may_be_forgotten(&self, page: &HistoryPage, migration: &Handover) -> bool {
         let known_ms = migration.asked_ms.max(migration.erased_ms).max(migration.forgotten_ms());
         [&page.categories, &page.creators, &page.languages].iter().any(|own| !own.is_empty())
-            && Some(UnixMillis(known_ms)) < self.word.forgotten_at.max(self.word.erased_at)
+            && Some(UnixMillis(known_ms))
+                < self.known_user.forgotten_at.max(self.known_user.erased_at)
     }
 
     /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
@@ -192,7 +193,7 @@ impl UserMove<'_> {
     ) -> Result<Vec<UserEvent>, Failure> {
         let shard = &self.user.shard;
         let oldest = self.find_oldest(LimitKind::EventsDays, terms.receiver);
-        let takes_undos = shard.group.require_log_version(LogVersion::WORD_RECORD).is_ok();
+        let takes_undos = shard.group.require_log_version(LogVersion::CHOICE_RECORD).is_ok();
         let stored = EventReader::open(rows, &shard.cipher, &self.user.key)?;
         let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
         let mut selected = Vec::new();

@@ -188,7 +188,7 @@ impl UserService {
             self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
         }
         self.users.note_facts(&guest.user, &guest.facts, later, true).await?;
-        self.users.share_word(&guest.user).await?;
+        self.users.share_choices(&guest.user).await?;
         let is_kept = !is_erased
             && self.build_migration(&guest.user, self.context.domain()).await?.has_history;
         let left_behind = match (moved.left_behind.is_empty(), is_kept) {
@@ -292,7 +292,7 @@ impl UserService {
             user: account.user.clone(),
             client: self.users.remote_domains.with_timeout(super::CALL_TIMEOUT),
             erase_rest: false,
-            word: self.users.read_known(&account.user)?,
+            known_user: self.users.read_known(&account.user)?,
         };
         // The guest's slices abroad stand under the guest's own id.
         attempt

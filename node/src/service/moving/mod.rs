@@ -51,8 +51,8 @@ struct UserMove<'a> {
     user: LocalUser,
     client: RemoteDomainClient,
     erase_rest: bool,
-    /// The user's word, merged from all homes. Nothing that it has forgotten comes along.
-    word: KnownUser,
+    /// The user's choices, merged from all homes. Nothing that is forgotten comes along.
+    known_user: KnownUser,
 }
 
 impl UserService {
@@ -74,7 +74,7 @@ impl UserService {
             user,
             client,
             erase_rest,
-            word: KnownUser::default(),
+            known_user: KnownUser::default(),
         };
         let mut answer = v1::MoveResponse {
             not_asked: not_asked.iter().map(DomainId::to_string).collect(),
@@ -97,25 +97,25 @@ impl UserService {
         }
         if let Some(home) = visited_from.filter(|home| migrations.iter().all(|(it, _)| *it != home))
         {
-            let words =
+            let message =
                 format!("this user lives in {home}: {RELEASE_ADVICE}, and name it in `from` here");
-            return Err(Failure::new(ErrorKind::Refused, words));
+            return Err(Failure::new(ErrorKind::Refused, message));
         }
         if migrations.is_empty() && !answer.unreachable.is_empty() {
-            let words = format!(
+            let message = format!(
                 "nothing has moved, since these domains did not answer: {}; try again later",
                 answer.unreachable.join(", ")
             );
-            return Err(Failure::new(ErrorKind::Unavailable, words));
+            return Err(Failure::new(ErrorKind::Unavailable, message));
         }
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
-        attempt.word = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
+        attempt.known_user = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
         self.users.end_forwarding(&attempt.user).await.map_err(mark_half_done)?;
         for (_, migration) in &migrations {
             attempt.adopt_facts(migration).await.map_err(mark_half_done)?;
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
         }
-        self.users.share_word(&attempt.user).await?;
+        self.users.share_choices(&attempt.user).await?;
         // A named home without rows has given out tokens all the same, which can still bring a refusal.
         if request.from.is_some() && migrations.is_empty() {
             for domain in &domains {
@@ -251,7 +251,7 @@ impl UserMove<'_> {
     async fn adopt_blocks_and_slices(&self, migration: &Handover) -> Result<(), Failure> {
         // An earlier release tells no time.
         let is_left = |own: &&Instruction| {
-            own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.word.erased_at
+            own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.known_user.erased_at
         };
         let blocks: Vec<_> = migration.blocks.iter().filter(is_left).cloned().collect();
         let stored = self.service.events.store_foreign_instructions(
@@ -282,7 +282,7 @@ impl UserMove<'_> {
         let request = HandoverRequest {
             has_moved: true,
             address: Some(self.service.users.seal_address(&self.user)?),
-            forgotten_ms: self.word.forgotten_at.map(|at| at.0),
+            forgotten_ms: self.known_user.forgotten_at.map(|at| at.0),
             ..self.build_request(Vec::new())
         };
         let answer = self.client.call_domain::<rpc::UserHandover>(domain, &request);
@@ -365,9 +365,9 @@ fn mark_half_done(failure: Failure) -> Failure {
 }
 
 fn unfinished_move(domain: &DomainId) -> Failure {
-    let words =
+    let message =
         format!("the move from domain {domain} is not finished; nothing is lost, so send it again");
-    Failure::new(ErrorKind::Uncertain, words)
+    Failure::new(ErrorKind::Uncertain, message)
 }
 
 /// The error itself could show a personal value.

@@ -51,7 +51,7 @@ impl UserMove<'_> {
             return Ok(());
         }
         let LocalUser { key, shard } = &self.user.with_origin(ChangeOrigin::Transfer);
-        if shard.group.require_log_version(LogVersion::WORD_RECORD).is_err() {
+        if shard.group.require_log_version(LogVersion::CHOICE_RECORD).is_err() {
             moved
                 .left_behind
                 .extend((!has_arrived(&profile, &record.profile)).then_some(NOT_UPGRADED));

@@ -106,6 +106,6 @@ impl UserAccess {
             return Ok(());
         }
         self.store_refusals(&user, refusals, asked_at).await?;
-        self.share_word(&user).await
+        self.share_choices(&user).await
     }
 }

@@ -134,7 +134,7 @@ impl ErasureService {
                 answer.linked = self.erase_guests(user, erasure).await?
             }
             Some(Message::Word(_)) => {
-                self.users.deliver_word(&self.users.locate_key(user).await?).await?
+                self.users.deliver_choices(&self.users.locate_key(user).await?).await?
             }
             Some(Message::Notice(_)) => self.users.deliver_notice(row, within).await?,
             None => return Err(Failure::broken("this release does not know the message")),

@@ -302,7 +302,7 @@ impl UserAccess {
             let source = NoticeSource { user: &user, name: self.seal_name(token)?, asked_at };
             self.queue_refusals(&source, &token.home, refusals).await?;
         }
-        self.share_word(&user).await
+        self.share_choices(&user).await
     }
 
     pub(super) async fn store_refusals(
@@ -318,8 +318,8 @@ impl UserAccess {
             answered_at: AnswerTimes { consent: asked_at, sensitive: asked_at, toggle: asked_at },
             ..ConsentState::default()
         };
-        let word = KnownUser { choices, ..KnownUser::default() };
-        self.merge_choices(user, UserClaim::OtherHome(&word), self.context.now()).await
+        let known_user = KnownUser { choices, ..KnownUser::default() };
+        self.merge_choices(user, UserClaim::OtherHome(&known_user), self.context.now()).await
     }
 
     /// Forgets what a user did up to a time, for another home, and passes that on.
@@ -340,7 +340,7 @@ impl UserAccess {
         self.store_notice(&source, &self.list_holders(user)?, Content::Reset(FreshStart {}))
             .await?;
         self.delete_history(user, Some(asked_at)).await?;
-        self.share_word(user).await
+        self.share_choices(user).await
     }
 }
 

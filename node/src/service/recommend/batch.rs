@@ -51,9 +51,9 @@ impl RecommendService {
             entry;
         let mut caller = backend.clone();
         if let Some(place) = jurisdiction {
-            let words = "jurisdiction is not a jurisdiction such as EU-DE";
+            let message = "jurisdiction is not a jurisdiction such as EU-DE";
             caller.location =
-                place.parse().map_err(|_| Failure::invalid_field("jurisdiction", words))?;
+                place.parse().map_err(|_| Failure::invalid_field("jurisdiction", message))?;
         }
         let user = NamedUser { sub: user, home, age_band, age_assurance };
         let to_field = |claim: &str| if claim == "sub" { "user" } else { claim }.to_owned();

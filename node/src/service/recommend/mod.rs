@@ -184,11 +184,11 @@ impl RecommendService {
         let RankedResponse { response: mut answer, floors_unmet, explored, measured } =
             self.rank_items(ranked_for, &query, shown, &decision, draws)?;
         if answer.encoded_len() > ANSWER_BYTES_MAX {
-            let words = format!(
+            let message = format!(
                 "the list has over {} MiB; lower limit, or include less",
                 ANSWER_BYTES_MAX >> 20
             );
-            return Err(Failure::invalid_field("include", words));
+            return Err(Failure::invalid_field("include", message));
         }
         let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
         let log = || self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label);

@@ -44,8 +44,8 @@ impl PageKey {
         let sealed =
             URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| Sealed::decode(&*bytes).ok());
         let plain = sealed.and_then(|sealed| self.0.open_row(&bind_to(user), &sealed).ok());
-        let words = "page is no `next_page` of this user; ask for the first page, without `page`";
-        let plain = plain.ok_or_else(|| Failure::invalid_field("page", words))?;
+        let message = "page is no `next_page` of this user; ask for the first page, without `page`";
+        let plain = plain.ok_or_else(|| Failure::invalid_field("page", message))?;
         Ok(ShownItems::from_bytes(&plain))
     }
 }

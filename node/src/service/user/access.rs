@@ -166,7 +166,7 @@ impl UserAccess {
     /// The message names the pack, since the code in a token could be as fine as a street.
     fn describe_lack_of_domain(&self, caller: &VerifiedCaller) -> Failure {
         let law = self.context.resolve_law(caller.home(), &caller.location);
-        let words = match (law.home.resolution.as_pack(), &law.home.domain) {
+        let message = match (law.home.resolution.as_pack(), &law.home.domain) {
             (Some(pack), Some(domain)) => {
                 let pack = pack.pack();
                 let here = self.context.domain();
@@ -184,7 +184,7 @@ impl UserAccess {
                 self.context.domain()
             ),
         };
-        Failure::new(ErrorKind::Refused, words)
+        Failure::new(ErrorKind::Refused, message)
     }
 
     /// Has a holder answer the call of a user who is at home here, if this node lacks the user's group.
@@ -381,7 +381,7 @@ impl UserAccess {
         user: &LocalUser,
         until: Option<UnixMillis>,
     ) -> Result<(u64, u32), Failure> {
-        let reset = match user.shard.group.require_log_version(LogVersion::WORD_RECORD) {
+        let reset = match user.shard.group.require_log_version(LogVersion::CHOICE_RECORD) {
             Ok(()) => user.shard.builder.plan_reset(&user.key, until)?,
             Err(error) if until.is_some() => return Err(error),
             Err(_) => {

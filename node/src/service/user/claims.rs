@@ -66,7 +66,7 @@ impl UserAccess {
             shard.group.wait_applied(committed.log_index, timeout).await?;
         }
         if merged.forgotten_at > known.forgotten_at
-            && shard.group.require_log_version(LogVersion::WORD_RECORD).is_ok()
+            && shard.group.require_log_version(LogVersion::CHOICE_RECORD).is_ok()
         {
             Box::pin(self.delete_history(user, merged.forgotten_at)).await?;
         }

@@ -121,8 +121,8 @@ impl UserAccess {
             .find_home_domain(&caller)?
             .or_else(|| self.context.policy.find_owner(caller.home()));
         if from.is_domestic() || home.as_ref() != Some(from.domain()) {
-            let words = "the sender's domain is not this person's home";
-            return Err(Failure::new(ErrorKind::Refused, words));
+            let message = "the sender's domain is not this person's home";
+            return Err(Failure::new(ErrorKind::Refused, message));
         }
         Ok(caller)
     }

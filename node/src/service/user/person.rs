@@ -1,7 +1,7 @@
-//! An account and its guests are one person. A stricter word under one id is written to all others, so that a request
+//! An account and its guests are one person. A stricter choice under one id is written to all others, so that a request
 //! and a training run read only the rows of one user.
 //!
-//! The request that brings the word shares it. If it breaks off, its row in the outbox is left for the leader.
+//! The request that brings the choice shares it. If it breaks off, its row in the outbox is left for the leader.
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
@@ -103,15 +103,15 @@ impl UserAccess {
     }
 
     /// Lets the person's other ids obey what is stored about a user, and a guest its account.
-    pub(in crate::service) async fn share_word(&self, user: &LocalUser) -> Result<(), Failure> {
+    pub(in crate::service) async fn share_choices(&self, user: &LocalUser) -> Result<(), Failure> {
         if self.read_links(user).await? == MergedUsers::default() {
             return Ok(());
         }
         let share = async {
-            // INVARIANT: the row is read before the word. So its answer never covers a later word.
+            // INVARIANT: the row is read before the choices. So its answer never covers a later one.
             let mut rows = self.list_waiting(user).await?;
             rows.retain(|row| matches!(row.message, Some(Message::Word(_))));
-            self.deliver_word(user).await?;
+            self.deliver_choices(user).await?;
             let answers = rows.iter().map(|row| build_answer(row, OutboxOutcome::Done)).collect();
             self.record_answers(&user.shard, answers).await
         };
@@ -119,7 +119,10 @@ impl UserAccess {
     }
 
     /// Does the same, and leaves the outbox as it is.
-    pub(in crate::service) async fn deliver_word(&self, user: &LocalUser) -> Result<(), Failure> {
+    pub(in crate::service) async fn deliver_choices(
+        &self,
+        user: &LocalUser,
+    ) -> Result<(), Failure> {
         self.share_knowledge(user, &self.read_known(user)?).boxed().await?;
         self.announce_merge(user).boxed().await
     }
@@ -145,13 +148,13 @@ impl UserAccess {
             self.delete_history(account, None).await?;
         }
         let account = account.as_ref().map_or(user, |(account, _)| account);
-        // Until an upgrade is finalized, the account's word has no time of a reset.
+        // Until an upgrade is finalized, the account's choices have no time of a reset.
         if !account.shard.has_outbox() {
             for guest in self.list_guests(account).await? {
                 self.delete_history(&guest, None).await?;
             }
         }
-        self.share_word(account).await.map(|()| deleted)
+        self.share_choices(account).await.map(|()| deleted)
     }
 
     async fn pass_on_merged_reset(&self, user: &LocalUser, at: UnixMillis) -> Result<(), Failure> {
@@ -196,7 +199,7 @@ impl UserAccess {
         Ok(())
     }
 
-    /// Stores the choices and the age after the word of another id.
+    /// Stores the choices and the age after a choice of another id.
     async fn store_shared(
         &self,
         user: &LocalUser,

@@ -284,7 +284,7 @@ pub(super) fn insert_dedup_hash(
     batch.put(key, Vec::new()).map(|()| true)
 }
 
-/// Sets a deduplication hash for a witness. Returns the way in which its word counts, or `None` if it says nothing new.
+/// Sets a deduplication hash for a witness. Returns the way in which its statement counts, or `None` if it says nothing new.
 fn witness_hash(
     batch: &mut CommandBatch<'_, '_>,
     key: Vec<u8>,

@@ -76,7 +76,7 @@ pub(crate) fn apply_command(
             // The former keys may be stolen.
             key_renewal::renew_keys(&mut batch, &change.renewals).map(|_| CommandOutcome::default())
         }
-        Some(Change::Reset(change)) if at.log_version >= LogVersion::WORD_RECORD => {
+        Some(Change::Reset(change)) if at.log_version >= LogVersion::CHOICE_RECORD => {
             reset::apply(&mut batch, change, now)
         }
         Some(Change::Person(change)) => change_user(&mut batch, change, now, restored_until),
@@ -87,7 +87,7 @@ pub(crate) fn apply_command(
         Some(Change::Outbox(change)) if at.log_version >= LogVersion::OUTBOX => {
             outbox::apply(&mut batch, change, now)
         }
-        Some(Change::Forwarding(change)) if at.log_version >= LogVersion::WORD_RECORD => {
+        Some(Change::Forwarding(change)) if at.log_version >= LogVersion::CHOICE_RECORD => {
             links::change_forwarding(&mut batch, change)
         }
         Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
@@ -183,7 +183,7 @@ fn change_user(
     let outcome = match body {
         Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
         Body::Interests(row) => put_interests(batch, &mut writer, row, now),
-        Body::Profile(moving) if batch.log_version() >= LogVersion::WORD_RECORD => {
+        Body::Profile(moving) if batch.log_version() >= LogVersion::CHOICE_RECORD => {
             transfer::add_profile(batch, &mut writer, moving, erasure.forgotten_at(), now)
         }
         Body::Slice(note) => {
@@ -321,7 +321,7 @@ fn put_interests(
     let row = DeclaredInterests::from(row).to_row()?;
     batch.put_sealed(&writer.key, writer.row_key(UsersRowKind::Interests), &row)?;
     if let Some(record) = &mut writer.record
-        && batch.log_version() >= LogVersion::WORD_RECORD
+        && batch.log_version() >= LogVersion::CHOICE_RECORD
     {
         record.interests_ms = Some(now.0);
     }

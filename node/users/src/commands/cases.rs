@@ -1,4 +1,4 @@
-//! The cases of the desk. A case is a plain row that outlives an erasure. The words of a complaint are the user's data.
+//! The cases of the desk. A case is a plain row that outlives an erasure. The text of a complaint is the user's data.
 
 use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
 use bailiwick_raft::types::LogVersion;

@@ -121,7 +121,7 @@ pub(crate) fn apply(
     delete_user(batch, &user);
     let mut tombstone = tombstone.row().clone();
     // A move has handed the refusals over. A copy here would not hear of a later consent.
-    if batch.log_version() >= LogVersion::WORD_RECORD && !change.is_move {
+    if batch.log_version() >= LogVersion::CHOICE_RECORD && !change.is_move {
         tombstone.refusals = refusals;
     }
     if batch.log_version() >= LogVersion::PERSONS {

@@ -109,7 +109,7 @@ pub(super) fn record_merge(
     }
     row.guests.retain(|guest| !others.guests.contains(guest));
     row.guests.extend(others.guests);
-    if batch.log_version() < LogVersion::WORD_RECORD {
+    if batch.log_version() < LogVersion::CHOICE_RECORD {
         row.guests.drain(..row.guests.len().saturating_sub(GUESTS_MAX));
     } else {
         row.guests.retain(|guest| Some(guest) != others.dropped_guest.as_ref());

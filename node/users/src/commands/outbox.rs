@@ -1,5 +1,5 @@
 //! The outbox: the messages that must reach another id, group or domain. The command that erases a user, or changes a
-//! word, also queues its messages. So no crash comes between the two.
+//! choices, also queues its messages. So no crash comes between the two.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::outbox_row::Message;
@@ -18,8 +18,8 @@ use crate::rows::record::StoredUserRecord;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key, outbox_row_key};
 
-/// Returns the row that brings a user's word to the person's other ids.
-pub fn build_word_row(user: &UserKey) -> OutboxRow {
+/// Returns the row that brings a user's choices to the person's other ids.
+pub fn build_choices_row(user: &UserKey) -> OutboxRow {
     let message = Some(Message::Word(SharedWord {}));
     OutboxRow { row_key: user.as_bytes().into(), message, ..OutboxRow::default() }
 }
@@ -71,7 +71,7 @@ fn queue_row(
 }
 
 /// Returns whether the person's other ids must hear of a record's change: a choice, an age, or a new guest.
-pub(super) fn has_new_word(before: Option<&StoredUserRecord>, after: &StoredUserRecord) -> bool {
+pub(super) fn has_new_choice(before: Option<&StoredUserRecord>, after: &StoredUserRecord) -> bool {
     before.is_none_or(|before| {
         let [age_before, age] =
             [before, after].map(|it| it.facts.as_ref().map(|facts| &facts.age_band));
@@ -81,8 +81,8 @@ pub(super) fn has_new_word(before: Option<&StoredUserRecord>, after: &StoredUser
     })
 }
 
-/// Queues the word of a user who was merged with others.
-pub(super) fn queue_word(
+/// Queues the choices of a user who was merged with others.
+pub(super) fn queue_choices(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
     now: UnixMillis,
@@ -90,7 +90,7 @@ pub(super) fn queue_word(
     if batch.log_version() >= LogVersion::OUTBOX
         && batch.contains_key(&UsersRowKind::Merged.user_row_key(user))
     {
-        queue_row(batch, build_word_row(user), now)?;
+        queue_row(batch, build_choices_row(user), now)?;
     }
     Ok(())
 }
@@ -104,7 +104,7 @@ pub(super) fn queue_erasure(
 ) -> Result<(), ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let now = UnixMillis(report.erased_ms);
-    batch.delete(outbox_row_key(&build_word_row(&user)));
+    batch.delete(outbox_row_key(&build_choices_row(&user)));
     if !change.is_move {
         for row in batch.stored_rows(&UsersRowKind::Outbox.user_row_key(&user)) {
             if decode_row(&row.value).is_ok_and(|it: OutboxRow| it.has_items) {

@@ -9,7 +9,7 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::apply::parse_user_key;
 use super::expire::{ExpiryProgress, expire_events};
-use super::outbox::queue_word;
+use super::outbox::queue_choices;
 use super::user_writer::UserWriter;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::departures::note_departure;
@@ -52,11 +52,11 @@ pub(super) fn apply(
             writer.note_use(now);
         }
         if writer.role() != UserRole::Guest {
-            queue_word(batch, &user, now)?;
+            queue_choices(batch, &user, now)?;
         }
         writer.finish(batch, now)?;
     }
-    if is_planted(Mutant::NoWordRecord) {
+    if is_planted(Mutant::NoChoiceRecord) {
         return Ok(progress.outcome);
     }
     for dedup_hash in progress.deleted.iter().filter_map(|event| tombstone.event_hash_key(event)) {

@@ -26,7 +26,7 @@ pub(super) fn is_moved_undo(
     event: &UserEvent,
 ) -> bool {
     origin == ChangeOrigin::Transfer
-        && batch.log_version() >= LogVersion::WORD_RECORD
+        && batch.log_version() >= LogVersion::CHOICE_RECORD
         && event.is_undone()
 }
 
@@ -159,7 +159,7 @@ impl<'a> UndoableEvents<'a> {
         };
         let undone: Vec<_> = events.extract_if(.., is_meant).collect();
         // An entry outlives its events.
-        let has_entry = batch.log_version() >= LogVersion::WORD_RECORD
+        let has_entry = batch.log_version() >= LogVersion::CHOICE_RECORD
             && target.event.is_none()
             && profile.has_entry(undo.item.as_str(), target.kind, undo.at.0);
         let oldest = undone.iter().map(|event| event.at).min();

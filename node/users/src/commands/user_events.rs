@@ -61,9 +61,10 @@ fn date_last_blocks(
     if writer.origin != ChangeOrigin::Outbox || batch.log_version() < LogVersion::OUTBOX {
         return Ok(BTreeMap::new());
     }
-    let mut words = writer.select_events(batch, |event| event.meant_kind().is_instruction())?;
-    words.sort_by_key(|event| event.at);
-    Ok(words.into_iter().map(|event| (event.item, event.at)).collect())
+    let mut instructions =
+        writer.select_events(batch, |event| event.meant_kind().is_instruction())?;
+    instructions.sort_by_key(|event| event.at);
+    Ok(instructions.into_iter().map(|event| (event.item, event.at)).collect())
 }
 
 /// Records events. An event whose id or order's line is already stored counts as a duplicate and changes nothing.
@@ -92,14 +93,14 @@ pub(super) fn apply(
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     let undos = StoredUndos::read_for_events(batch, writer, events)?;
-    let last_words = date_last_blocks(batch, writer)?;
+    let last_blocks = date_last_blocks(batch, writer)?;
     let mut orders = UserOrders::from_rows(batch, writer, events)?;
     for event in events {
         let is_stored = writer.has_event(batch, &event.id)?;
         let is_moved_undo = is_moved_undo(batch, writer.origin, event);
         let is_repeat = is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice)
             || undos.covers_event(event)
-            || event.undo.is_none() && last_words.get(&event.item) > Some(&event.at);
+            || event.undo.is_none() && last_blocks.get(&event.item) > Some(&event.at);
         if !orders.admit_event(batch, writer, event, !is_repeat, &mut outcome)? {
             outcome.duplicates += 1;
             continue;
@@ -125,7 +126,7 @@ pub(super) fn apply(
             if is_matched && target.event.is_none() {
                 writer.add_event(batch, event, None)?;
                 if let Some(record) = &mut writer.record
-                    && batch.log_version() >= LogVersion::WORD_RECORD
+                    && batch.log_version() >= LogVersion::CHOICE_RECORD
                 {
                     record.undone_ms = record.undone_ms.max(Some(event.at.0));
                 }

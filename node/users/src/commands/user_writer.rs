@@ -461,7 +461,7 @@ impl UserWriter {
             return Ok(());
         }
         if let Some(before) = &self.stored_record
-            && batch.log_version() >= LogVersion::WORD_RECORD
+            && batch.log_version() >= LogVersion::CHOICE_RECORD
         {
             if !record.can_teach() {
                 note_departure(batch, before, now)?;
@@ -471,9 +471,9 @@ impl UserWriter {
         }
         self.update_counters(batch, &record.counted_days)?;
         if self.origin != ChangeOrigin::Link
-            && outbox::has_new_word(self.stored_record.as_ref(), &record)
+            && outbox::has_new_choice(self.stored_record.as_ref(), &record)
         {
-            outbox::queue_word(batch, &self.user, now)?;
+            outbox::queue_choices(batch, &self.user, now)?;
         }
         let at = self.row_key(UsersRowKind::Key);
         let record = Some(batch.seal(&self.key, &at, &record.to_row())?);

@@ -21,7 +21,7 @@ const RARE_PAIRS_MAX: usize = 4_000_000;
 #[derive(Clone, Copy)]
 pub(crate) struct WitnessedOrders<'a> {
     pub(crate) groups: &'a [GroupCounts],
-    /// True for those of browsers. Counters are the shop's word.
+    /// True for those of browsers. Counters are the shop's confirmation.
     pub(crate) is_unconfirmed: bool,
     /// Tells the items that count neither for themselves nor for their kind.
     pub(crate) is_sensitive: &'a dyn Fn(&str) -> bool,

@@ -187,9 +187,9 @@ impl ConsentPatch {
 
     pub(crate) fn to_change(self) -> ConsentChange {
         ConsentChange {
-            consent: self.consent.map(|word| word.as_str().to_owned()),
-            sensitive: self.sensitive.map(|word| word.as_str().to_owned()),
-            toggle: self.toggle.map(|word| word.as_str().to_owned()),
+            consent: self.consent.map(|choice| choice.as_str().to_owned()),
+            sensitive: self.sensitive.map(|choice| choice.as_str().to_owned()),
+            toggle: self.toggle.map(|choice| choice.as_str().to_owned()),
             asked_ms: self.asked_at.0,
             answered_ms: self.merged.map(|(times, _)| times.to_stored()).unwrap_or_default(),
             left_ms: self.merged.and_then(|(_, left_at)| Some(left_at?.0)),

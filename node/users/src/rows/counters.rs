@@ -28,7 +28,7 @@ pub(crate) fn day_of(at: UnixMillis) -> Option<u32> {
 /// The choice whether a user is counted for items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CountingPolicy {
-    /// The user is counted. For aggregate events, this is the shop's word.
+    /// The user is counted. For aggregate events, this is the shop's confirmation.
     Counted,
     /// The user is not counted. The pack limits what sums may reveal, and counters have no noise.
     Uncounted,

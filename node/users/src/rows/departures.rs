@@ -19,7 +19,7 @@ pub(crate) fn note_departure(
     record: &StoredUserRecord,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
-    if batch.log_version() < LogVersion::WORD_RECORD || !record.can_teach() {
+    if batch.log_version() < LogVersion::CHOICE_RECORD || !record.can_teach() {
         return Ok(());
     }
     let at = UsersRowKind::Departures.prefix();

@@ -52,7 +52,7 @@ impl CommandRefusal {
         Self::new(UsersRefusal::Salt, reason)
     }
 
-    /// Returns the refusal of a request from before the user's last word.
+    /// Returns the refusal of a request from before the user's last choice.
     pub fn too_late() -> Self {
         let reason = "a later choice is stored already; read it, and choose again";
         Self::new(UsersRefusal::Late, reason)

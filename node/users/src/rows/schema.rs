@@ -76,7 +76,7 @@ pub enum UsersRowKind {
     Tombstone = b't',
     /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
     Erasure = b'r',
-    /// user, hash of a message -> `OutboxRow`, in plain text. A key of the domain seals the user's id and words in it.
+    /// user, hash of a message -> `OutboxRow`, in plain text. A key of the domain seals the user's id and choices in it.
     Outbox = b'X',
     /// -> `ScanRow`, in plain text.
     Scan = b'x',

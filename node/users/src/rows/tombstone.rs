@@ -1,4 +1,4 @@
-//! The tombstone: the record of a user's word that outlasts the rows. An erasure, a reset and a move write it. It has the
+//! The tombstone: the record of a user's choices, which outlasts the rows. An erasure, a reset and a move write it. It has the
 //! refusals, the departure, and the time up to which all is forgotten.
 //!
 //! A command names the erasure that its proposer last saw, so no late command brings back the old data key.
@@ -73,7 +73,7 @@ pub(crate) fn choices_to_refusals(choices: &ConsentState) -> Option<KeptRefusals
         sensitive_ms: date(choices.sensitive.meaning(), choices.answered_at.sensitive),
         toggle_ms: date(choices.toggle.meaning(), choices.answered_at.toggle),
     };
-    (refusals != KeptRefusals::default() && !is_planted(Mutant::NoWordRecord)).then_some(refusals)
+    (refusals != KeptRefusals::default() && !is_planted(Mutant::NoChoiceRecord)).then_some(refusals)
 }
 
 /// Returns the time at which the last erasure or reset was applied.
@@ -162,7 +162,9 @@ impl ErasureRecord {
         }
         // A history may return to the home that it has left. Its times are true, and its ids may be another user's.
         let knows_cause = row.wished_ms.is_some() || row.life == 0;
-        if origin == ChangeOrigin::Transfer && log_version >= LogVersion::WORD_RECORD && knows_cause
+        if origin == ChangeOrigin::Transfer
+            && log_version >= LogVersion::CHOICE_RECORD
+            && knows_cause
         {
             return Some(event.at) <= self.forgotten_at();
         }

@@ -21,6 +21,7 @@ use crate::crypto::SealError;
 
 mod anonymous_events;
 mod baskets;
+mod choices;
 mod division;
 mod erasure;
 mod key_renewal;
@@ -36,7 +37,6 @@ mod retention;
 mod shop;
 mod training;
 mod undo;
-mod word;
 
 fn consent(consent: Consent) -> ConsentPatch {
     ConsentPatch { consent: Some(consent), ..ConsentPatch::default() }

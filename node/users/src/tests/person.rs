@@ -195,10 +195,10 @@ fn a_restore_to_an_earlier_time_keeps_only_what_an_import_forbids() {
     let mut replica = UsersReplica::new();
     replica.restore_until(days_ago(1));
     replica.builder = replica.builder.with_origin(ChangeOrigin::Import);
-    for (who, word, age) in
+    for (who, choice, age) in
         [("adult", Consent::Granted, AgeBand::Adult), ("child", Consent::Refused, AgeBand::Twelve)]
     {
-        replica.choose(who, consent(word));
+        replica.choose(who, consent(choice));
         replica.record_at_age(who, age, &[test_event("p", "1", "purchase")]);
     }
     assert_eq!(replica.read_user("adult"), None);

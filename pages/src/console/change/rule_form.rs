@@ -27,7 +27,7 @@ const BASES: [(&str, &str); 3] =
     [("", "As it is"), ("opt_in", "The person's"), ("parental_opt_in", "A parent's")];
 
 fn render_choice(label: &str, name: &str, choices: &[(&str, &str)]) -> Markup {
-    html! { label { (label) select name=(name) { @for (value, words) in choices { option value=(value) { (words) } } } } }
+    html! { label { (label) select name=(name) { @for (value, text) in choices { option value=(value) { (text) } } } } }
 }
 
 pub(super) fn render_rule_form() -> Markup {

@@ -119,11 +119,11 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
 }
 
 fn render_tile(file: &PackFile, variant: AlgorithmVariant, pack_path: &str) -> Markup {
-    let words = describe_variant(variant).name;
+    let name = describe_variant(variant).name;
     let shade = variant_to_shade(variant);
     html! {
         a href={ (pack_path) (file.pack()) } data-shade=(shade) {
-            title { (name_place(file)) ": " (words) }
+            title { (name_place(file)) ": " (name) }
             rect x="2" y="2" width="38" height="38" rx="9" {}
             @match file.pack().as_str().rsplit_once('-') {
                 Some((parent, own)) => { text.parent x="21" y="16" { (parent) } text x="21" y="31" { (own) } }

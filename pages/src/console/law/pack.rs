@@ -85,8 +85,8 @@ fn render_retention(law: &LawView, file: &PackFile, day: jiff::civil::Date) -> M
     ];
     render_panel(
         "How long data are kept",
-        html! { ul.rows { @for (words, kind) in times {
-            li { (words) b { (policy.limits.get(kind)) " days" } }
+        html! { ul.rows { @for (message, kind) in times {
+            li { (message) b { (policy.limits.get(kind)) " days" } }
         } } },
     )
 }

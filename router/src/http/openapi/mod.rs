@@ -132,8 +132,8 @@ fn describe_responses(operation: Operation, schemas: &mut SchemaGenerator) -> Va
         found.insert(status.as_str().to_owned(), describe(description, &schema));
     }
     if operation.may_redirect() {
-        let words = "The user's home takes this: send it again to Location, with the token.";
-        found.insert("307".to_owned(), json!({ "description": words }));
+        let message = "The user's home takes this: send it again to Location, with the token.";
+        found.insert("307".to_owned(), json!({ "description": message }));
     }
     for status in operation.failure_statuses() {
         let mut example = read_note(&format!("/errors/{status}"));

@@ -45,9 +45,9 @@ pub struct Call {
 #[derive(Default)]
 pub struct PersonModel {
     /// The consents with their times. An erasure counts as `none`, and an import's is older than all.
-    words: Vec<(UnixMillis, &'static str)>,
-    /// The number of words that the home can't know before the next move.
-    unknown_words: usize,
+    choices: Vec<(UnixMillis, &'static str)>,
+    /// The number of choices that the home can't know before the next move.
+    unknown_choices: usize,
     /// The former homes that no move has told yet.
     pub untold: BTreeSet<&'static str>,
     /// The former homes that had the user when a move told them.
@@ -65,7 +65,7 @@ impl PersonModel {
     /// Notes that a domain has heard something of which the home knows nothing.
     fn lose_track(&mut self, domain: &'static str) {
         self.untold.insert(domain);
-        self.unknown_words = self.words.len();
+        self.unknown_choices = self.choices.len();
         self.child_since = None;
     }
 
@@ -77,22 +77,22 @@ impl PersonModel {
         self.has_erased_here = false;
     }
 
-    fn last_word(&self) -> Option<&'static str> {
-        let known = self.words[self.unknown_words..].iter();
-        known.max_by_key(|(at, word)| (*at, *word != "granted")).map(|(_, word)| *word)
+    fn last_choice(&self) -> Option<&'static str> {
+        let known = self.choices[self.unknown_choices..].iter();
+        known.max_by_key(|(at, choice)| (*at, *choice != "granted")).map(|(_, choice)| *choice)
     }
 
     pub fn refuses(&self) -> bool {
-        !matches!(self.last_word(), None | Some("granted" | "none"))
+        !matches!(self.last_choice(), None | Some("granted" | "none"))
     }
 
     pub fn is_erased(&self) -> bool {
-        self.has_erased_here && self.last_word() == Some("none")
+        self.has_erased_here && self.last_choice() == Some("none")
     }
 
     /// Germany needs a consent. Elsewhere it is enough that the user does not object.
     pub fn allows_profile(&self, domain: &str) -> bool {
-        match self.last_word() {
+        match self.last_choice() {
             Some("granted") => true,
             Some("none") => domain != "eu",
             Some(_) => false,
@@ -106,9 +106,9 @@ impl PersonModel {
         if home.0 == domain {
             self.guests = Vec::new();
             self.child_since = None;
-            if self.last_word() == Some("granted") {
-                self.words = Vec::new();
-                self.unknown_words = 0;
+            if self.last_choice() == Some("granted") {
+                self.choices = Vec::new();
+                self.unknown_choices = 0;
             }
         }
     }
@@ -121,15 +121,15 @@ impl PersonModel {
 
     pub fn note_acknowledged(&mut self, call: &Call, home: Home) {
         match call.act {
-            Act::Choose(word) | Act::GuestChoose(word @ "withdrawn") => {
-                self.words.push((call.at, word))
+            Act::Choose(choice) | Act::GuestChoose(choice @ "withdrawn") => {
+                self.choices.push((call.at, choice))
             }
-            Act::Erase => self.words.push((call.at, "none")),
-            Act::Import(word @ "granted", _) => self.words.push((UnixMillis(1), word)),
-            Act::Import(word @ "refused", _) if self.untold.is_empty() => {
-                self.words.push((UnixMillis(1), word));
+            Act::Erase => self.choices.push((call.at, "none")),
+            Act::Import(choice @ "granted", _) => self.choices.push((UnixMillis(1), choice)),
+            Act::Import(choice @ "refused", _) if self.untold.is_empty() => {
+                self.choices.push((UnixMillis(1), choice));
             }
-            Act::Move => (self.unknown_words, self.untold) = (0, BTreeSet::new()),
+            Act::Move => (self.unknown_choices, self.untold) = (0, BTreeSet::new()),
             _ => {}
         }
         if call.home != home {

@@ -119,9 +119,9 @@ impl Life<'_> {
         until("the buffer is empty", || buffer.usage().batches == 0).await;
     }
 
-    async fn choose(&self, caller: edge::Caller, domain: &str, word: Option<&str>) -> bool {
-        let consent = word.map(Into::into);
-        let sensitive = word.is_none().then(|| "no".into());
+    async fn choose(&self, caller: edge::Caller, domain: &str, choice: Option<&str>) -> bool {
+        let consent = choice.map(Into::into);
+        let sensitive = choice.is_none().then(|| "no".into());
         let change = v1::PutConsentRequest { consent, sensitive, ..Default::default() };
         let users = &self.world.services(TestCluster::of_domain(domain)).users;
         users.put_consent(request(caller, change)).await.is_ok()
@@ -192,12 +192,12 @@ impl Life<'_> {
         let id = item.to_owned();
         let kind = "view".to_owned();
         match call.act {
-            Act::Choose(word) => self.choose(caller, call.home.0, Some(word)).await,
+            Act::Choose(choice) => self.choose(caller, call.home.0, Some(choice)).await,
             Act::Switch => self.choose(caller, call.home.0, None).await,
             Act::View => self.view(caller, call, item).await,
             Act::LogIn => self.log_in(call, item).await,
-            Act::GuestChoose(word) => match guest {
-                Some(guest) => self.choose(guest, call.home.0, Some(word)).await,
+            Act::GuestChoose(choice) => match guest {
+                Some(guest) => self.choose(guest, call.home.0, Some(choice)).await,
                 None => false,
             },
             Act::GuestView => match guest {
@@ -222,11 +222,11 @@ impl Life<'_> {
                 self.model.note_erasure_sent();
                 services.users.erase(request(caller, v1::EraseRequest {})).await.is_ok()
             }
-            Act::Import(word, age) => {
+            Act::Import(choice, age) => {
                 let at = jiff::Timestamp::from_millisecond(call.at.0).ok().map(|at| at.to_string());
                 let person = self.name.clone();
                 let age_band = Some(age.to_string());
-                let consent = Some(word.into());
+                let consent = Some(choice.into());
                 let item = item.to_owned();
                 let row = v1::ImportedEvent {
                     person,

@@ -1,4 +1,4 @@
-//! A user's last word holds, whichever way and home it came by. And a token opens only its own domain.
+//! A user's last choice holds, whichever way and home it came by. And a token opens only its own domain.
 
 use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_cli_client::{ApiClient, parse_response};

@@ -1,6 +1,6 @@
 //! Random lives of people against a small model. Consents, refusals, ages, imports, moves, logins, mails and erasures
 //! come by all ways and to all domains: late, twice, and with wrong clocks. Days pass in the middle of each life.
-//! Nothing may be linked, trained on or advertised against the last word of any of a person's ids.
+//! Nothing may be linked, trained on or advertised against the last choice of any of a person's ids.
 
 mod calls;
 mod model;
@@ -158,7 +158,7 @@ impl Life<'_> {
         let is_barred = is_home && (!self.model.allows_profile(address.0) || is_child);
         self.forbid(
             is_profiled && (is_barred || has_left),
-            "an advertisement uses a profile against the last word",
+            "an advertisement uses a profile against the last choice",
         );
         let has_notice = mail.notices.iter().any(|notice| notice.key == "erased_user");
         let is_gone = has_left || is_home && self.model.is_erased();
@@ -196,7 +196,7 @@ impl Life<'_> {
             [Act::Choose("granted"), Act::Choose("granted"), Act::Choose("withdrawn"), Act::Switch],
             [Act::View, Act::View, Act::View, Act::BufferedView],
             [Act::Move, Act::Move, Act::Move, Act::Erase],
-            imports.map(|(word, age)| Act::Import(word, age)),
+            imports.map(|(choice, age)| Act::Import(choice, age)),
             [
                 Act::LogIn,
                 Act::LogIn,

@@ -1,7 +1,7 @@
 //! The rule that merges what is known about a user. Consent, refusal, age, reset and erasure reach a user by an app, a
 //! token, the buffer, an import, another home, or another id of the same person. Each way calls [`KnownUser::merge`].
 //!
-//! The user's last word holds. Where the order of two words is unknown, the stricter one does.
+//! The user's last choice holds. Where the order of two choices is unknown, the stricter one does.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{
@@ -52,7 +52,7 @@ pub enum UserClaim<'a> {
     Departure(UnixMillis),
     /// The knowledge about this guest's account. Its refusals, age, reset and departure hold, whatever the guest says.
     Account(&'a KnownUser),
-    /// The knowledge about one of this account's guests. The app has dropped that id, so a later word of the account holds.
+    /// The knowledge about one of this account's guests. The app has dropped that id, so a later choice of the account holds.
     Guest(&'a KnownUser),
     /// The knowledge about a guest who joins this account at this time. All its refusals hold.
     NewGuest(&'a KnownUser, UnixMillis),
@@ -62,7 +62,7 @@ impl KnownUser {
     /// Returns the knowledge after a claim.
     ///
     /// # Errors
-    /// [`CommandRefusal`] for a choice from before the user's last word. An app may not know the outcome of
+    /// [`CommandRefusal`] for a choice from before the user's last choice. An app may not know the outcome of
     /// a request that was held up, and that request must not undo a later one.
     pub fn merge(&self, claim: UserClaim<'_>) -> Result<Self, CommandRefusal> {
         let mut merged = self.clone();
@@ -74,9 +74,9 @@ impl KnownUser {
             UserClaim::Arrival(former) => merged.take_former_home(former),
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
-            UserClaim::Guest(guest) => merged.take_later_word(guest),
+            UserClaim::Guest(guest) => merged.take_later_choice(guest),
             UserClaim::OtherHome(other) => {
-                merged.take_later_word(other);
+                merged.take_later_choice(other);
                 merged.take_forgetting(other);
             }
             UserClaim::NewGuest(guest, joined_at) => {
@@ -125,7 +125,7 @@ impl KnownUser {
         }
     }
 
-    fn take_later_word(&mut self, other: &Self) {
+    fn take_later_choice(&mut self, other: &Self) {
         self.take_refusals(&other.choices, |own_at, at| (at >= own_at).then_some(at));
         let stated_at = |user: &Self| user.facts.as_ref().map(|facts| facts.stated_at);
         if stated_at(other) > stated_at(self) {
