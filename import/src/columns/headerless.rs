@@ -16,36 +16,47 @@ fn guess_event_columns(table: &Table, map: &mut ColumnMap) {
     let width = table.names.len();
     let has_ids = map.has_role(ColumnRole::Person) && map.has_role(ColumnRole::Item);
     for column in if has_ids { 0 } else { 2 }..width {
-        let roles = [ColumnRole::Time, ColumnRole::Kind, ColumnRole::Rating];
-        // A short number can be a spreadsheet's day, but more often it is an id or a count.
-        let is_long = table.sample_values(column).any(|value| value.len() >= 8);
-        let can_be = |role: &ColumnRole| match role {
-            ColumnRole::Rating => column == 2 && width <= 4,
-            ColumnRole::Time => is_long,
-            _ => true,
-        };
-        if let Some(role) =
-            roles.into_iter().filter(can_be).find(|role| has_fitting_values(table, column, *role))
-        {
+        if let Some(role) = guess_event_role(table, column) {
             map.assign_if_free(role, column);
         }
     }
-    let is_explained = |column| map.is_used(column) || table.sample_values(column).next().is_none();
-    let is_time = |column| {
-        has_fitting_values(table, column, ColumnRole::Time)
-            && table.sample_values(column).any(|value| value.contains([':', '-', '/']))
-    };
-    if width >= 2 && (2..width).all(is_explained) && !(0..2).any(is_time) {
+    let is_explained = (2..width)
+        .all(|column| map.is_used(column) || table.sample_values(column).next().is_none());
+    if width >= 2 && is_explained && !(0..2).any(|column| has_written_times(table, column)) {
         // Some of Amazon's rating files start with the item.
-        let is_reviewer = |id: &str| id.starts_with('A') && id.len() > 10;
         let is_item_first = table.sample_values(0).all(|id| id.len() == 10)
-            && table.sample_values(1).all(is_reviewer)
+            && table.sample_values(1).all(is_amazon_reviewer)
             || table.sample_values(1).any(|id| id.contains('@'));
         for column in if is_item_first { [1, 0] } else { [0, 1] } {
             map.assign_if_free(ColumnRole::Person, column);
             map.assign_if_free(ColumnRole::Item, column);
         }
     }
+}
+
+fn guess_event_role(table: &Table, column: usize) -> Option<ColumnRole> {
+    // A short number can be a spreadsheet's day, but more often it is an id or a count.
+    let is_long = table.sample_values(column).any(|value| value.len() >= 8);
+    let can_be_rating = column == 2 && table.names.len() <= 4;
+    if is_long && has_fitting_values(table, column, ColumnRole::Time) {
+        Some(ColumnRole::Time)
+    } else if has_fitting_values(table, column, ColumnRole::Kind) {
+        Some(ColumnRole::Kind)
+    } else if can_be_rating && has_fitting_values(table, column, ColumnRole::Rating) {
+        Some(ColumnRole::Rating)
+    } else {
+        None
+    }
+}
+
+/// Returns whether a column has times that are not plain numbers.
+fn has_written_times(table: &Table, column: usize) -> bool {
+    has_fitting_values(table, column, ColumnRole::Time)
+        && table.sample_values(column).any(|value| value.contains([':', '-', '/']))
+}
+
+fn is_amazon_reviewer(id: &str) -> bool {
+    id.starts_with('A') && id.len() > 10
 }
 
 fn guess_item_columns(table: &Table, map: &mut ColumnMap) {

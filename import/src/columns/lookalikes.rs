@@ -98,29 +98,32 @@ fn guess_limit_role(table: &Table, column: usize) -> Option<ColumnRole> {
     if let Some(kind) = find_limit_kind(name) {
         return Some(kind.role);
     }
-    // Options such as `M` or the tire size `R16` look like labels.
-    let is_age = |text: &str| {
-        is_age_label(text)
-            && text.contains(['+', ' ', '-'])
-            && matches!(parse_age_limit(text), Some(12..=18))
-    };
-    let is_off = |text: &str| {
-        has_word(
-            "draft private archived unpublished hidden outofstock soldout",
-            &fold_text(translate_availability(text)),
-        )
-    };
     let values = || table.sample_values(column);
     if translate_item_name(name).ends_with("value") {
         None
-    } else if is_age(name)
-        || (values().all(|text| parse_age_limit(text).is_some()) && values().any(is_age))
+    } else if is_clear_age_label(name)
+        || (values().all(|text| parse_age_limit(text).is_some())
+            && values().any(is_clear_age_label))
     {
         Some(MinAge)
     } else {
-        (values().all(|text| parse_availability(text).is_some()) && values().any(is_off))
+        (values().all(|text| parse_availability(text).is_some()) && values().any(is_off_offer))
             .then_some(Available)
     }
+}
+
+/// Options such as `M` or the tire size `R16` look like labels, and don't count.
+fn is_clear_age_label(text: &str) -> bool {
+    is_age_label(text)
+        && text.contains(['+', ' ', '-'])
+        && matches!(parse_age_limit(text), Some(12..=18))
+}
+
+fn is_off_offer(text: &str) -> bool {
+    has_word(
+        "draft private archived unpublished hidden outofstock soldout",
+        &fold_text(translate_availability(text)),
+    )
 }
 
 /// Returns those of `columns` that have a value in any row. An age limit of 0 is none.

@@ -58,9 +58,7 @@ impl<'a> EventConverter<'a> {
         if self.is_sum(cells) {
             return Err("a sum, not an event".to_owned());
         }
-        let is_page =
-            || self.read_value(cells, Kind).is_some_and(|name| fold_text(name).starts_with("page"));
-        if items.is_none() && (action.is_none() || is_page()) {
+        if items.is_none() && (action.is_none() || self.is_page_view(cells)) {
             self.remarks.add_row(line, "no item by their nature, like a login or a page view");
             return Ok(Vec::new());
         }
@@ -78,11 +76,10 @@ impl<'a> EventConverter<'a> {
         check_play(&layout.columns, kind, cells)?;
         let undone_state = self.check_order(kind, cells)?;
         let at = self.read_time(cells)?;
-        let parse = |role, parse: fn(&str) -> Option<&'static str>, problem: &'static str| {
-            self.read_value(cells, role).map(|text| parse(text).ok_or(problem)).transpose()
-        };
-        let age_band = parse(Age, parse_age_band, UNKNOWN_AGE)?;
-        let consent = parse(Consent, parse_consent, UNKNOWN_CONSENT)?;
+        let age = self.read_value(cells, Age);
+        let age_band = age.map(|text| parse_age_band(text).ok_or(UNKNOWN_AGE)).transpose()?;
+        let consent = self.read_value(cells, Consent);
+        let consent = consent.map(|text| parse_consent(text).ok_or(UNKNOWN_CONSENT)).transpose()?;
         let (kind, value) = self.read_rating(line, kind, cells)?;
         if undone_state.is_none() {
             self.add_remarks(line, &person, &items, at.is_some());
@@ -91,8 +88,8 @@ impl<'a> EventConverter<'a> {
         let amount = if is_priced { self.read_amount(line, cells) } else { LineAmount::default() };
         let title =
             if items.len() == 1 { layout.columns.read_cells(cells, Title).next() } else { None };
-        let text = |role| self.read_value(cells, role).map(str::to_owned);
-        let build = |written: &str| {
+        let mut events = Vec::with_capacity(items.len());
+        for written in items {
             let item = layout
                 .options
                 .variants
@@ -116,8 +113,8 @@ impl<'a> EventConverter<'a> {
                 currency: amount.currency,
                 order: None,
                 former: None,
-                home: text(Home),
-                region: text(Region),
+                home: self.read_value(cells, Home).map(str::to_owned),
+                region: self.read_value(cells, Region).map(str::to_owned),
                 age_band,
                 consent,
                 undone_state,
@@ -128,9 +125,13 @@ impl<'a> EventConverter<'a> {
                 shop: self.read_value(cells, Shop),
                 former_person: &former_person,
             };
-            self.file.identify_event(event, &source)
-        };
-        Ok(items.into_iter().map(build).collect())
+            events.push(self.file.identify_event(event, &source));
+        }
+        Ok(events)
+    }
+
+    fn is_page_view(&self, cells: &StringRecord) -> bool {
+        self.read_value(cells, Kind).is_some_and(|name| fold_text(name).starts_with("page"))
     }
 
     /// Returns the state that takes a purchase back, unless the order makes the row no event.

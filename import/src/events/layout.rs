@@ -221,31 +221,34 @@ fn add_unnamed_roles(table: &Table, is_native: bool, columns: &mut ColumnMap) {
     }
     let is_shopify = table.names.iter().any(|name| fold_text(name) == "lineitemname");
     for (column, name) in table.names.iter().map(fold_text).enumerate() {
-        let has_part = |parts: &str| parts.split(' ').any(|part| name.contains(part));
-        let has_dates = || {
-            table
-                .sample_values(column)
-                .any(|value| value.len() >= 8 && value.matches(['-', '/', '.', ' ']).count() >= 2)
-        };
-        let has_kinds = || table.sample_values(column).all(|value| parse_action(value).is_some());
         if name == "name" && is_shopify {
             columns.assign_if_free(Order, column);
         } else if name == "id" && is_native {
             columns.assign_if_free(EventId, column);
-        } else if !has_part(OTHER_TIMES)
-            && (has_part("time date stamp") || has_dates())
+        } else if !has_any_part(&name, OTHER_TIMES)
+            && (has_any_part(&name, "time date stamp")
+                || table.sample_values(column).any(is_like_date))
             && has_fitting_values(table, column, Time)
         {
             columns.assign_if_free(Time, column);
         } else if table.naming == ColumnNaming::Header
             && !columns.has_role(Order)
             && !columns.has_role(Rating)
-            && has_kinds()
+            && table.sample_values(column).all(|value| parse_action(value).is_some())
             && has_fitting_values(table, column, Kind)
         {
             columns.assign_if_free(Kind, column);
         }
     }
+}
+
+/// Returns whether a name contains one of `parts`, which are joined by blanks.
+fn has_any_part(name: &str, parts: &str) -> bool {
+    parts.split(' ').any(|part| name.contains(part))
+}
+
+fn is_like_date(value: &str) -> bool {
+    value.len() >= 8 && value.matches(['-', '/', '.', ' ']).count() >= 2
 }
 
 /// Removes the roles that the other columns or the options contradict.

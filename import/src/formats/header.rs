@@ -26,26 +26,17 @@ pub(super) fn guess_header(
     content: FileContent,
     options: &ReadOptions,
 ) -> Option<HeaderGuess> {
-    let count_alike = |cells: &StringRecord| {
-        rows.iter().filter(|(_, other)| other.len() == cells.len() && cells.len() > 1).count()
-    };
-    let count_known = |cells: &StringRecord| {
-        if options.has_no_header { 0 } else { count_known_names(cells, content, &options.columns) }
-    };
-    let by_names =
-        rows.iter().map(|row| (count_known(&row.1), row)).filter(|(known, _)| *known >= 2);
+    let by_names = rows
+        .iter()
+        .map(|row| (count_known(&row.1, content, options), row))
+        .filter(|(known, _)| *known >= 2);
     let by_names = by_names.min_by_key(|(known, _)| Reverse(*known)).map(|(_, row)| row);
-    let count_filled =
-        |cells: &StringRecord| cells.iter().filter(|cell| !cell.trim().is_empty()).count();
-    let by_width = || {
-        rows.iter().min_by_key(|(_, cells)| (count_filled(cells) < 2, Reverse(count_alike(cells))))
-    };
-    let (line, cells) = by_names.or_else(by_width)?;
+    let (line, cells) = by_names.or_else(|| find_usual_row(rows))?;
     let below: Vec<&StringRecord> =
         rows.iter().filter(|(other, _)| other > line).map(|(_, cells)| cells).collect();
     if by_names.is_some() || !(options.has_no_header || is_data_row(cells, &below)) {
         let names = cells.iter().map(str::trim).collect();
-        let score = (count_known(cells), count_alike(cells));
+        let score = (count_known(cells, content, options), count_alike(rows, cells));
         return Some(HeaderGuess {
             names,
             naming: ColumnNaming::Header,
@@ -58,7 +49,24 @@ pub(super) fn guess_header(
         names,
         naming: ColumnNaming::Numbers,
         first_data_line: rows.first()?.0,
-        score: (0, count_alike(cells)),
+        score: (0, count_alike(rows, cells)),
+    })
+}
+
+fn count_known(cells: &StringRecord, content: FileContent, options: &ReadOptions) -> usize {
+    if options.has_no_header { 0 } else { count_known_names(cells, content, &options.columns) }
+}
+
+/// Counts the rows that are as wide as `cells`. A single cell is like no other row.
+fn count_alike(rows: &[(u64, StringRecord)], cells: &StringRecord) -> usize {
+    rows.iter().filter(|(_, other)| other.len() == cells.len() && cells.len() > 1).count()
+}
+
+/// Returns the first row of the most common width. Rows with fewer than two values come last.
+fn find_usual_row(rows: &[(u64, StringRecord)]) -> Option<&(u64, StringRecord)> {
+    rows.iter().min_by_key(|(_, cells)| {
+        let filled = cells.iter().filter(|cell| !cell.trim().is_empty()).count();
+        (filled < 2, Reverse(count_alike(rows, cells)))
     })
 }
 

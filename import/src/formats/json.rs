@@ -89,16 +89,10 @@ fn find_layout(text: &mut TextReader, content: FileContent) -> Result<JsonLayout
         }
         continue_if(documents.len() < 2 && piece.list != Some(""))
     })?;
-    let Ok([shared]) = <[JsonFields; 1]>::try_from(documents) else {
+    let Ok([mut shared]) = <[JsonFields; 1]>::try_from(documents) else {
         return Ok(JsonLayout::Sequence);
     };
-    // One item with a list of parts, such as its categories, is no envelope.
-    let has_any = |names: &[&str]| names.iter().any(|name| find_field(&shared, name).is_some());
-    let has_records = ["items", "products"].iter().any(|key| sizes.contains_key(*key));
-    let has_only_parts =
-        sizes.keys().all(|key| has_word("categories genres tags attributes authors", key));
-    let is_item = has_any(&["price", "sku"]) || (has_only_parts && has_any(&["id"]));
-    if !is_events && !has_records && is_item && has_any(&["title", "name"]) {
+    if !is_events && is_single_item(&shared, &sizes) {
         return Ok(JsonLayout::Sequence);
     }
     let usual_key = if is_events { "events" } else { "items" };
@@ -109,14 +103,20 @@ fn find_layout(text: &mut TextReader, content: FileContent) -> Result<JsonLayout
     let Some(key) = best.map(|(key, _)| key.clone()) else { return Ok(JsonLayout::Sequence) };
     let other_keys = sizes.into_keys().filter(|other| *other != key).collect();
     // The title or the status of a whole answer says nothing about its records.
-    let is_shared = |name: &str| {
-        is_events && !["id", "type", "kind", "status", "name", "title"].contains(&name)
-    };
-    Ok(JsonLayout::Envelope {
-        key,
-        shared: shared.into_iter().filter(|(name, _)| is_shared(name)).collect(),
-        other_keys,
-    })
+    shared.retain(|(name, _)| {
+        is_events && !["id", "type", "kind", "status", "name", "title"].contains(&name.as_str())
+    });
+    Ok(JsonLayout::Envelope { key, shared, other_keys })
+}
+
+/// One item with a list of parts, such as its categories, is no envelope.
+fn is_single_item(fields: &JsonFields, list_sizes: &BTreeMap<String, usize>) -> bool {
+    let has_any = |names: &[&str]| names.iter().any(|name| find_field(fields, name).is_some());
+    let has_records = ["items", "products"].iter().any(|key| list_sizes.contains_key(*key));
+    let has_only_parts =
+        list_sizes.keys().all(|key| has_word("categories genres tags attributes authors", key));
+    let is_item = has_any(&["price", "sku"]) || (has_only_parts && has_any(&["id"]));
+    !has_records && is_item && has_any(&["title", "name"])
 }
 
 impl RecordSource for JsonRecords {

@@ -74,14 +74,19 @@ impl ItemLayout {
     /// Returns whether the row's sale holds now, or `None` if a date is not understood. A last day counts in full.
     fn is_sale_on(&self, cells: &StringRecord) -> Option<bool> {
         let [start, end] = read_sale_dates(&self.columns, cells);
-        let measure_since = |time| Some(self.now.duration_since(self.times.resolve_time(time)?));
-        let has_begun = |text| Some(!measure_since(parse_time(text)?)?.is_negative());
-        let has_ended = |text| {
-            let time = parse_time(text)?;
-            let since = measure_since(time)?;
-            Some(if time.is_whole_day() { since.as_hours() >= 24 } else { since.is_positive() })
-        };
-        Some(start.map_or(Some(true), has_begun)? & !end.map_or(Some(false), has_ended)?)
+        let has_begun = start.map_or(Some(true), |text| self.has_begun(text))?;
+        let has_ended = end.map_or(Some(false), |text| self.has_ended(text))?;
+        Some(has_begun && !has_ended)
+    }
+
+    fn has_begun(&self, start: &str) -> Option<bool> {
+        Some(self.now >= self.times.resolve_time(parse_time(start)?)?)
+    }
+
+    fn has_ended(&self, end: &str) -> Option<bool> {
+        let time = parse_time(end)?;
+        let since = self.now.duration_since(self.times.resolve_time(time)?);
+        Some(if time.is_whole_day() { since.as_hours() >= 24 } else { since.is_positive() })
     }
 
     /// Returns the first price in each column of a role, with the column's name. A typed number keeps its mark.

@@ -36,41 +36,50 @@ pub(super) struct StockLayout {
     publication_time: Option<usize>,
 }
 
+/// Returns whether a column's name, in English, is one of `names`.
+fn is_named(table: &Table, column: usize, names: &str) -> bool {
+    has_word(names, &translate_item_name(table.column_name(column)))
+}
+
+fn find_named_column(table: &Table, names: &str) -> Option<usize> {
+    (0..table.names.len()).find(|column| is_named(table, *column, names))
+}
+
+/// Returns whether a column has a number that can't be a flag.
+fn has_counts(table: &Table, column: usize) -> bool {
+    table.sample_values(column).filter_map(parse_number).any(|number| number.abs() > 1.0)
+}
+
 impl StockLayout {
     /// Also decides which column holds the counts.
     pub(super) fn new(table: &Table, options: &ReadOptions, columns: &mut ColumnMap) -> Self {
-        let is_named =
-            |column: usize, words| has_word(words, &translate_item_name(table.column_name(column)));
-        let locate = |words| (0..table.names.len()).find(|column| is_named(*column, words));
         let has_handles = translate_item_name(columns.name_of(table, Item)).contains("handle");
-        let is_inventory = has_handles && locate("location onhand").is_some();
-        let has_counts = |column: &usize| {
-            let mut numbers = table.sample_values(*column).filter_map(parse_number);
-            is_named(*column, COUNT_OR_FLAG)
-                && (is_inventory || numbers.any(|number| number.abs() > 1.0))
-        };
+        let is_inventory = has_handles && find_named_column(table, "location onhand").is_some();
         if !options.is_chosen(Stock) {
-            let counts = columns.columns_of(Available).iter().copied().find(has_counts);
+            let counts = columns.columns_of(Available).iter().copied().find(|column| {
+                is_named(table, *column, COUNT_OR_FLAG)
+                    && (is_inventory || has_counts(table, *column))
+            });
             if let Some(column) = counts
                 && !options.is_chosen(Available)
             {
                 columns.reassign_column(column, Stock);
             }
         }
-        let is_shopify = locate("handle").is_some()
+        let is_shopify = find_named_column(table, "handle").is_some()
             && table.names.iter().any(|name| name.starts_with("variants."));
         Self {
             has_variant_rows: has_handles
-                || locate("displaystatus").is_some()
+                || find_named_column(table, "displaystatus").is_some()
                 || table.names.iter().any(|name| name.contains("variants.")),
             is_inventory,
             prefers_verdict: !options.is_chosen(Stock),
             is_blank_untracked: columns
                 .columns_of(Tracking)
                 .iter()
-                .any(|column| is_named(*column, TRACKERS)),
-            default_tracking: locate("useconfigmanagestock"),
-            publication_time: locate("publishedat")
+                .any(|column| is_named(table, *column, TRACKERS)),
+            default_tracking: find_named_column(table, "useconfigmanagestock"),
+            publication_time: find_named_column(table, "publishedat")
                 .filter(|_| is_shopify && !options.is_chosen(PublishedAt)),
         }
     }

@@ -86,28 +86,29 @@ impl OdsParser {
     }
 
     fn open_element(&mut self, tag: &BytesStart<'_>) {
-        let attribute = |name: &str| find_attribute(tag, name).unwrap_or_default();
-        let count = |name| attribute(name).parse::<u64>().map_or(1, |n| n.min(1 << 30) as u32);
-        let follow = |last: &Range<u32>, name| last.end..last.end.saturating_add(count(name));
         match tag.name().0 {
-            "style:style" => self.style = attribute("style:name"),
-            "style:table-properties" if attribute("table:display") == "false" => {
+            "style:style" => self.style = find_attribute(tag, "style:name").unwrap_or_default(),
+            "style:table-properties"
+                if find_attribute(tag, "table:display").as_deref() == Some("false") =>
+            {
                 self.hidden_styles.insert(std::mem::take(&mut self.style));
             }
             "table:table" => {
                 let is_hidden = find_attribute(tag, "table:style-name")
                     .is_some_and(|style| self.hidden_styles.contains(&style));
                 let visible = if is_hidden { SheetVisible::Hidden } else { SheetVisible::Visible };
-                let name = attribute("table:name");
+                let name = find_attribute(tag, "table:name").unwrap_or_default();
                 self.sheets.push(Sheet { name, typ: SheetType::WorkSheet, visible });
                 self.blocks.push(Vec::new());
                 self.rows = 0..0;
             }
             "table:table-row" => {
-                (self.rows, self.columns) = (follow(&self.rows, "table:number-rows-repeated"), 0..0)
+                self.rows = range_after(&self.rows, read_count(tag, "table:number-rows-repeated"));
+                self.columns = 0..0;
             }
             "table:table-cell" | "table:covered-table-cell" => {
-                self.columns = follow(&self.columns, "table:number-columns-repeated");
+                let count = read_count(tag, "table:number-columns-repeated");
+                self.columns = range_after(&self.columns, count);
                 let value = read_value(tag);
                 self.is_text_cell = value.is_none();
                 self.paragraph_count = 0;
@@ -118,7 +119,9 @@ impl OdsParser {
                 self.push_text(if self.paragraph_count > 0 { "\n" } else { "" });
                 self.paragraph_count += 1;
             }
-            "text:s" => self.push_text(&" ".repeat(count("text:c").min(BLANKS_MAX) as usize)),
+            "text:s" => {
+                self.push_text(&" ".repeat(read_count(tag, "text:c").min(BLANKS_MAX) as usize))
+            }
             "text:tab" => self.push_text("\t"),
             "text:line-break" => self.push_text("\n"),
             _ => {}
@@ -156,6 +159,16 @@ fn is_aside(name: &str) -> bool {
 fn find_attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
     let attribute = tag.try_get_attribute(name).ok()??;
     Some(decode_html_entities(&attribute.value).into_owned())
+}
+
+/// Returns the number of repeats in an attribute, or 1 without one.
+fn read_count(tag: &BytesStart<'_>, name: &str) -> u32 {
+    let count = find_attribute(tag, name).and_then(|text| text.parse::<u64>().ok());
+    count.map_or(1, |count| count.min(1 << 30) as u32)
+}
+
+fn range_after(last: &Range<u32>, count: u32) -> Range<u32> {
+    last.end..last.end.saturating_add(count)
 }
 
 /// Returns the value that the attributes of a cell give. An error is empty.
