@@ -18,6 +18,7 @@ pub mod bytes_codec;
 pub mod call_version;
 pub mod caller;
 pub mod envelope;
+pub mod erasure_store;
 pub mod export;
 pub mod failure;
 pub mod holder_hint;

@@ -124,7 +124,7 @@ impl LocalOperator {
         self.create_line(InviteArgs { location, ..router.into_args(InvitedRole::Router) }).await
     }
 
-    /// Returns a new server key with the scopes of all commands and of the console. That of a lost machine ends.
+    /// Returns a new server key with the scopes of all commands and of the console. Revokes the former key.
     pub(crate) async fn create_operator_key(&self) -> Result<String, OperationError> {
         let of_staff = TokenScope::ALL.into_iter().filter(|scope| scope.is_for_staff());
         let scopes =

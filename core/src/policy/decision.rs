@@ -116,6 +116,19 @@ pub enum EventPlacement {
     Buffer(DomainId),
 }
 
+impl EventPlacement {
+    /// Reads a place as an answer names it, such as `linked@eu`.
+    pub fn from_name(name: &str) -> Option<Self> {
+        match name.split_once('@').unwrap_or((name, "")) {
+            ("none", "") => Some(Self::None),
+            ("aggregate", "") => Some(Self::Aggregate),
+            ("linked", domain) => domain.parse().ok().map(Self::Linked),
+            ("buffer", domain) => domain.parse().ok().map(Self::Buffer),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for EventPlacement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -210,5 +223,20 @@ impl Decision {
     /// Step 8: returns the place of an event that needs these stored signals to be linked.
     pub fn place_event(&self, needed: SignalSet) -> EventPlacement {
         super::decide::place_event(needed, self.trace.storable_signals, &self.linked_placement)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_place_of_an_event_is_read_as_it_is_written() {
+        use EventPlacement as Place;
+        let eu: DomainId = "eu".parse().unwrap();
+        for place in [Place::None, Place::Aggregate, Place::Linked(eu.clone()), Place::Buffer(eu)] {
+            assert_eq!(Place::from_name(&place.to_string()), Some(place));
+        }
+        assert_eq!(Place::from_name("buffer"), None);
     }
 }

@@ -1,5 +1,6 @@
 //! The certificate of an erasure, on one page. It says no more than the signed report does.
 
+use bailiwick_proto::erasure_store::ErasureStore;
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
@@ -7,14 +8,15 @@ use super::{LetterHead, format_day};
 
 /// Returns the line of the table that has a store. A store of a later release counts among the copies.
 fn store_to_key(store: &str) -> &'static str {
-    match store {
-        "rows" | "keys" | "counters" => "certificate.data",
-        "backups" => "certificate.backups",
-        "marks" | "orders" => "certificate.hashes",
-        "tombstone" => "certificate.tombstone",
-        "requests" => "letter.cases",
-        "decisions" => "letter.decisions",
-        _ => "certificate.copies",
+    use ErasureStore as Store;
+    match Store::from_name(store) {
+        Some(Store::Rows | Store::Keys | Store::Counters) => "certificate.data",
+        Some(Store::Buffer | Store::Lists | Store::LogAndSnapshots) | None => "certificate.copies",
+        Some(Store::Backups) => "certificate.backups",
+        Some(Store::Marks | Store::Orders) => "certificate.hashes",
+        Some(Store::Tombstone) => "certificate.tombstone",
+        Some(Store::Requests) => "letter.cases",
+        Some(Store::Decisions) => "letter.decisions",
     }
 }
 

@@ -5,6 +5,7 @@ mod export;
 use std::sync::Arc;
 
 use axum::body::Body;
+use bailiwick_core::policy::EventPlacement;
 use bailiwick_proto::routes::{HttpInput, Operation};
 use bailiwick_proto::{v1, validate};
 use http::header::LOCATION;
@@ -58,15 +59,10 @@ impl RouterState {
     }
 }
 
-/// Returns whether the events wait in one node's buffer. The answer then names the store `buffer@<domain>`.
-fn is_buffered(answer: &v1::RecordEventsResponse) -> bool {
-    answer.stored.starts_with("buffer@")
-}
-
 /// Answers 202 for events that are buffered until their Raft group is available.
 fn build_events_response(answer: &v1::RecordEventsResponse) -> HttpResult {
     let mut response = to_json_response(answer)?;
-    if is_buffered(answer) {
+    if let Some(EventPlacement::Buffer(_)) = EventPlacement::from_name(&answer.stored) {
         *response.status_mut() = StatusCode::ACCEPTED;
     }
     Ok(response)

@@ -5,6 +5,7 @@
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::ErasureProgress;
+use bailiwick_proto::erasure_store::ErasureStore;
 use bailiwick_proto::peer::ErasureAnswer;
 use bailiwick_proto::v1;
 
@@ -15,7 +16,7 @@ pub(super) const MARK_DAYS: u32 = 2;
 
 /// A store with user data: its contents, the test for a finished erasure, and the reason why data is still there.
 struct UserDataStore {
-    name: &'static str,
+    kind: ErasureStore,
     contents: &'static str,
     waits_for: &'static str,
     is_erased: fn(&ErasureAnswer, &ErasureProgress) -> bool,
@@ -46,42 +47,42 @@ fn has_applied(member: &ErasureAnswer, erasure: &ErasureProgress) -> bool {
 
 const STORES: [UserDataStore; 12] = [
     UserDataStore {
-        name: "rows",
+        kind: ErasureStore::Rows,
         contents: "consent, interests, profile, blocks, events, complaints, request facts, visitor slices",
         waits_for: "this member has yet to apply the erasure",
         is_erased: has_applied,
         rule: ErasureRule::Immediate,
     },
     UserDataStore {
-        name: "keys",
+        kind: ErasureStore::Keys,
         contents: "the person's data key, wrapped",
         waits_for: "this member has yet to apply the erasure",
         is_erased: has_applied,
         rule: ErasureRule::Immediate,
     },
     UserDataStore {
-        name: "counters",
+        kind: ErasureStore::Counters,
         contents: "the person in the counts of items",
         waits_for: "this member has yet to apply the erasure",
         is_erased: has_applied,
         rule: ErasureRule::Immediate,
     },
     UserDataStore {
-        name: "marks",
+        kind: ErasureStore::Marks,
         contents: "hashes that detect repeated events, under keys that name no person",
         waits_for: "they keep erased events from counting when they are sent again",
         is_erased: |member, erasure| has_applied(member, erasure) && member.unmarked,
         rule: ErasureRule::Retained(|_| MARK_DAYS),
     },
     UserDataStore {
-        name: "buffer",
+        kind: ErasureStore::Buffer,
         contents: "sealed events waiting for the group; those from before the erasure are dropped",
         waits_for: "the group has yet to check older events, which takes at most 24 h",
         is_erased: |member, _| !member.waits,
         rule: ErasureRule::Deferred(|_, erasure| Some(erasure.erased_at.plus_ms(DAY_MS))),
     },
     UserDataStore {
-        name: "lists",
+        kind: ErasureStore::Lists,
         contents: "lists of items that people take together, in memory",
         waits_for: "they are rebuilt within minutes",
         is_erased: |member, erasure| {
@@ -91,42 +92,42 @@ const STORES: [UserDataStore; 12] = [
         rule: ErasureRule::Deferred(|_, _| None),
     },
     UserDataStore {
-        name: "log_and_snapshots",
+        kind: ErasureStore::LogAndSnapshots,
         contents: "data sealed under the person's data key, and the wrapped key",
         waits_for: "this member's next daily rewrite of its files",
         is_erased: |member, erasure| member.clean_index >= erasure.log_index,
         rule: ErasureRule::Deferred(|member, _| member.rewritten_by_ms.map(UnixMillis)),
     },
     UserDataStore {
-        name: "backups",
+        kind: ErasureStore::Backups,
         contents: "copies of the log and the snapshots, if the domain makes backups; not versions that a bucket keeps",
         waits_for: "the backups from before the erasure have yet to expire",
         is_erased: |member, _| member.backed_up_until_ms.is_none(),
         rule: ErasureRule::Deferred(|member, _| member.backed_up_until_ms.map(UnixMillis)),
     },
     UserDataStore {
-        name: "orders",
+        kind: ErasureStore::Orders,
         contents: "keyed hashes of the lines of orders, if any; they name no person, and no answer to a user shows them",
         waits_for: "they keep an order from counting twice",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.orders),
     },
     UserDataStore {
-        name: "tombstone",
+        kind: ErasureStore::Tombstone,
         contents: "the time of the erasure and any refusal, under a keyed hash of the person; a refusal does not expire",
         waits_for: "it keeps old data and an old consent from coming back",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.tombstone),
     },
     UserDataStore {
-        name: "requests",
+        kind: ErasureStore::Requests,
         contents: "kind, times, reference and staff of the person's requests, if any, under a keyed hash; no text of the person",
         waits_for: "they are kept as proof of the answers",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.tombstone),
     },
     UserDataStore {
-        name: "decisions",
+        kind: ErasureStore::Decisions,
         contents: "the law of each decision; no item, no query. They are unlinked from the person, except those from before anything was stored: these keep a keyed hash",
         waits_for: "it is kept as proof of the decisions; one under another law, as on a journey, is kept for that law's time",
         is_erased: |_, _| false,
@@ -166,7 +167,7 @@ pub(super) fn stores_to_proto(
         let is_erased_at_once = done && matches!(store.rule, ErasureRule::Immediate);
         let at = is_erased_at_once.then_some(erasure.erased_at);
         v1::StoreErasure {
-            store: store.name.to_owned(),
+            store: store.kind.as_str().to_owned(),
             what: store.contents.to_owned(),
             done,
             at: at.and_then(time_to_rfc3339),
@@ -210,7 +211,8 @@ mod tests {
         assert_eq!(found, done, "{answer:?}");
         let waits = |store: &v1::StoreErasure| store.pending.is_some() || store.kept.is_some();
         assert!(stores.iter().all(|store| store.done != waits(store)));
-        assert_eq!(stores.len(), STORES.len());
+        let kinds: Vec<_> = stores.iter().map(|it| ErasureStore::from_name(&it.store)).collect();
+        assert_eq!(kinds, ErasureStore::ALL.map(Some));
     }
 
     #[test]
