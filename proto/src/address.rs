@@ -31,14 +31,10 @@ impl HostAddress {
         if let Ok(ip) = bare.parse::<IpAddr>() {
             return Ok(Self::Ip(SocketAddr::new(ip, port)));
         }
-        let is_label = |label: &str| {
-            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-            (1..64).contains(&label.len()) && label.bytes().all(is_allowed)
-        };
-        let labels = || host.strip_suffix('.').unwrap_or(host).split('.');
+        let mut labels = host.strip_suffix('.').unwrap_or(host).split('.');
         // The system would read `10.0.1` as the address 10.0.0.1.
-        let is_number = labels().all(|label| label.bytes().all(|byte| byte.is_ascii_digit()));
-        if host.len() <= NAME_BYTES_MAX && labels().all(is_label) && !is_number && port != 0 {
+        let is_number = labels.clone().all(|label| label.bytes().all(|byte| byte.is_ascii_digit()));
+        if host.len() <= NAME_BYTES_MAX && labels.all(is_label) && !is_number && port != 0 {
             Ok(Self::Name(host.to_ascii_lowercase(), port))
         } else {
             Err(ParseAddressError)
@@ -53,6 +49,12 @@ impl HostAddress {
             Self::Name(..) => None,
         }
     }
+}
+
+/// Returns whether `label` may stand between the dots of a host name.
+fn is_label(label: &str) -> bool {
+    (1..64).contains(&label.len())
+        && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
 impl From<SocketAddr> for HostAddress {

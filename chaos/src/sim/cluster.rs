@@ -9,7 +9,6 @@ use std::time::Duration;
 use bailiwick_auth::{NewToken, TokenMinter, TokenVerifier};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{Jurisdiction, NodeName, Subject, UnixMillis};
-use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{AgeBand, Service};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
@@ -319,6 +318,11 @@ impl SimCluster {
     }
 }
 
+fn node_to_address(node: &SimNode) -> NodeAddress {
+    let plan = node.setup();
+    NodeAddress { site: plan.identity.to_node_location(), address: plan.config.listen_edge.into() }
+}
+
 fn open_routers(
     files: &ClusterFiles,
     nodes: &BTreeMap<NodeName, SimNode>,
@@ -326,25 +330,17 @@ fn open_routers(
     began: Instant,
     tasks: &TaskSupervisor,
 ) -> Result<BTreeMap<String, Arc<EmbeddedRouter>>, SimError> {
-    let address = |node: &SimNode| {
-        let identity = &node.setup().identity;
-        let name = identity.name.clone();
-        let domain = identity.domain.clone();
-        let site = NodeLocation { name, domain, region: identity.region.clone() };
-        NodeAddress { site, address: node.setup().config.listen_edge.into() }
-    };
     let mut routers = BTreeMap::new();
-    let has_nodes = |domain| nodes.values().any(|node| node.domain() == domain);
-    for (router, domain, location) in
-        ROUTERS.into_iter().filter(|(_, domain, _)| has_nodes(*domain))
-    {
-        let clock = move || read_clock(began);
+    for (router, domain, location) in ROUTERS {
+        if !nodes.values().any(|node| node.domain() == domain) {
+            continue;
+        }
         let tokens = TokenVerifier::open(files.tokens.clone()).map_err(SimError::from_error)?;
         let parts = RouterParts {
             local_domain: domain.parse().map_err(SimError::from_error)?,
             routing: RoutingConfig {
                 location: location.parse().map_err(SimError::from_error)?,
-                seeds: nodes.values().map(address).collect(),
+                seeds: nodes.values().map(node_to_address).collect(),
                 edge_urls: BTreeMap::new(),
                 nodes_file: None,
                 address_places: None,
@@ -356,7 +352,7 @@ fn open_routers(
                 wires: links.clone(),
                 router: parse_node_name(router)?,
             }),
-            clock: Arc::new(clock),
+            clock: Arc::new(move || read_clock(began)),
         };
         routers
             .insert(domain.to_owned(), Arc::new(EmbeddedRouter::open(parts, &tasks.child(router))));

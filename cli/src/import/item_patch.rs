@@ -7,54 +7,78 @@ use bailiwick_import::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::mark_present;
 
+/// Turns the cells of one file into the fields of a change. A blank cell of a table clears its field.
+struct PatchFields<'a>(&'a ItemFile);
+
+impl PatchFields<'_> {
+    fn clears(&self, role: ColumnRole) -> bool {
+        self.0.is_table() && self.0.has_column(role)
+    }
+
+    fn text(&self, role: ColumnRole, value: Option<String>) -> Option<String> {
+        value.or(self.clears(role).then(String::new))
+    }
+
+    fn list(&self, role: ColumnRole, list: Vec<String>) -> Vec<String> {
+        if self.clears(role) { mark_present(list) } else { list }
+    }
+
+    fn number(&self, roles: &[ColumnRole], value: u32) -> Option<u32> {
+        (value > 0 || roles.iter().any(|role| self.clears(*role))).then_some(value)
+    }
+
+    fn attributes(
+        &self,
+        values: BTreeMap<String, Option<ItemValue>>,
+    ) -> BTreeMap<String, v1::AttributeValue> {
+        let mut attributes = BTreeMap::new();
+        for (name, value) in values {
+            // The end of a sale clears the regular price, also in a feed.
+            if value.is_some() || self.0.is_table() || name == REGULAR_PRICE {
+                attributes.insert(name, value.map(value_to_proto).unwrap_or_default());
+            }
+        }
+        attributes
+    }
+}
+
 /// `is_full_export` says that each item of the file is on offer, unless a column says otherwise.
 pub(super) fn row_to_patch(
     row: ItemRow,
     file: &ItemFile,
     is_full_export: bool,
 ) -> v1::PatchItemRequest {
-    // A blank cell of a table clears its field.
-    let is_cleared = |role| file.is_table() && file.has_column(role);
-    let text = |role, value: Option<String>| value.or(is_cleared(role).then(String::new));
-    let list = |role, list| if is_cleared(role) { mark_present(list) } else { list };
-    let number = |roles: &[ColumnRole], value: u32| {
-        Some(value).filter(|value| *value > 0 || roles.iter().copied().any(is_cleared))
+    let fields = PatchFields(file);
+    let skus = if file.is_partial() {
+        Vec::new()
+    } else {
+        fields.list(Sku, row.skus.keys().cloned().collect())
     };
-    let to_attributes = |values: BTreeMap<String, Option<ItemValue>>| {
-        // The end of a sale clears the regular price, also in a feed.
-        let values = values
-            .into_iter()
-            .filter(|(name, value)| value.is_some() || file.is_table() || name == REGULAR_PRICE);
-        values.map(|(name, value)| (name, value.map(value_to_proto).unwrap_or_default())).collect()
-    };
-    let skus =
-        if file.is_partial() { Vec::new() } else { list(Sku, row.skus.keys().cloned().collect()) };
-    let to_details = |(sku, own): (String, bailiwick_import::SkuRow)| {
-        (
-            sku,
-            v1::SkuDetails { available: own.available, attributes: to_attributes(own.attributes) },
-        )
-    };
+    let mut sku_details = BTreeMap::new();
+    for (sku, own) in row.skus {
+        let attributes = fields.attributes(own.attributes);
+        sku_details.insert(sku, v1::SkuDetails { available: own.available, attributes });
+    }
     v1::PatchItemRequest {
         item: row.item,
         create: !file.is_partial(),
         available: row.is_listed.or(is_full_export.then_some(true)),
         title: Some(row.title).filter(|title| !title.is_empty()),
-        description: text(Description, row.description),
-        category: list(Category, row.category),
-        language: text(Language, row.language),
-        creator: text(Creator, row.creator),
-        origin: text(Origin, row.origin),
-        published_at: text(PublishedAt, row.published_at),
-        expires_at: text(ExpiresAt, row.expires_at),
-        min_age: number(&[MinAge, Adult], row.min_age),
-        barred_in: list(BarredIn, row.barred_in),
-        sensitive: list(Sensitive, row.sensitive),
+        description: fields.text(Description, row.description),
+        category: fields.list(Category, row.category),
+        language: fields.text(Language, row.language),
+        creator: fields.text(Creator, row.creator),
+        origin: fields.text(Origin, row.origin),
+        published_at: fields.text(PublishedAt, row.published_at),
+        expires_at: fields.text(ExpiresAt, row.expires_at),
+        min_age: fields.number(&[MinAge, Adult], row.min_age),
+        barred_in: fields.list(BarredIn, row.barred_in),
+        sensitive: fields.list(Sensitive, row.sensitive),
         vector: row.vector,
-        editorial_rank: number(&[EditorialRank], row.editorial_rank.unwrap_or_default()),
-        attributes: to_attributes(row.attributes),
+        editorial_rank: fields.number(&[EditorialRank], row.editorial_rank.unwrap_or_default()),
+        attributes: fields.attributes(row.attributes),
         skus,
-        sku_details: row.skus.into_iter().map(to_details).collect(),
+        sku_details,
     }
 }
 

@@ -50,21 +50,18 @@ impl NodeComponents {
         render_report: ReportRenderer,
     ) -> NodeServices {
         let offload = running.offload;
-        let context = || Arc::clone(&self.context);
-        let users = || Arc::clone(&self.users);
-        let revisions = || Arc::clone(&self.revisions);
         let items = Arc::new(CatalogService {
-            context: context(),
-            revisions: revisions(),
+            context: Arc::clone(&self.context),
+            revisions: Arc::clone(&self.revisions),
             groups: self.groups.clone(),
             signer: Arc::clone(&self.control_client.signer),
         });
         let erasures = Arc::new(self.build_erasure_service());
         let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup));
         let events = Arc::new(EventService {
-            context: context(),
-            users: users(),
-            revisions: revisions(),
+            context: Arc::clone(&self.context),
+            users: Arc::clone(&self.users),
+            revisions: Arc::clone(&self.revisions),
             buffer: Arc::clone(&self.event_buffer),
             unsent_counts: Default::default(),
             offload,
@@ -76,9 +73,9 @@ impl NodeComponents {
         let cluster = Arc::new(self.build_cluster_service());
         let law = Arc::new(self.build_law_service(config, &upkeep, offload));
         let user_service = Arc::new(UserService {
-            context: context(),
-            users: users(),
-            revisions: revisions(),
+            context: Arc::clone(&self.context),
+            users: Arc::clone(&self.users),
+            revisions: Arc::clone(&self.revisions),
             erasures: Arc::clone(&erasures),
             events: Arc::clone(&events),
             control: Arc::clone(&self.control),
@@ -89,7 +86,7 @@ impl NodeComponents {
         let recommendations = Arc::new(self.build_recommend_service(config, &items, &events));
         NodeServices {
             audit: Arc::new(AuditService {
-                context: context(),
+                context: Arc::clone(&self.context),
                 parts: Arc::clone(self),
                 users: Arc::clone(&user_service),
                 recommendations: Arc::clone(&recommendations),

@@ -157,38 +157,44 @@ impl Upkeep {
         Ok(())
     }
 
+    /// Has Raft purge a group's log up to `index`, and waits for that.
+    async fn purge_log(&self, group: &Arc<RaftGroup>, index: u64) -> Result<(), Failure> {
+        let _ = group.raft().trigger().purge_log(index).await;
+        // A leader puts its purge off while a follower reads the entries. If it loses the lead meanwhile, Raft
+        // takes the purge up again only with the next snapshot.
+        let began = Instant::now();
+        let awaited = format!("a follower of {}", group.id());
+        wait_until(&awaited, || {
+            let applied = group.reader().applied_state().last_applied.map(|id| id.index);
+            let needs_snapshot = began.elapsed() > PURGE_TIME_MAX
+                && !group.is_leader()
+                && snapshot_index(group) < applied;
+            needs_snapshot || self.is_purged(group, index)
+        })
+        .await?;
+        if !self.is_purged(group, index) {
+            take_snapshot(group).await?;
+            wait_until(&awaited, || self.is_purged(group, index)).await?;
+        }
+        Ok(())
+    }
+
+    /// A group that has left this node counts as purged.
+    fn is_purged(&self, group: &Arc<RaftGroup>, index: u64) -> bool {
+        let has_left =
+            self.parts.groups.get(group.id()).is_none_or(|now| !Arc::ptr_eq(&now, group));
+        let last = self.log.last_purged(&group.id().to_string());
+        has_left || last.is_ok_and(|last| last.map(|at| at.index) >= Some(index))
+    }
+
     async fn rewrite_log(
         &self,
         groups: &[Weak<RaftGroup>],
         indexes: &BTreeMap<String, u64>,
     ) -> Result<(), Failure> {
         for group in groups.iter().filter_map(Weak::upgrade) {
-            let name = group.id().to_string();
-            let Some(&index) = indexes.get(&name) else { continue };
-            let _ = group.raft().trigger().purge_log(index).await;
-            let has_left =
-                || self.parts.groups.get(group.id()).is_none_or(|now| !Arc::ptr_eq(&now, &group));
-            let is_purged = || {
-                has_left()
-                    || self
-                        .log
-                        .last_purged(&name)
-                        .is_ok_and(|last| last.map(|at| at.index) >= Some(index))
-            };
-            // A leader puts its purge off while a follower reads the entries. If it loses the lead meanwhile, Raft
-            // takes the purge up again only with the next snapshot.
-            let began = Instant::now();
-            let needs_snapshot = || {
-                let applied = group.reader().applied_state().last_applied.map(|id| id.index);
-                began.elapsed() > PURGE_TIME_MAX
-                    && !group.is_leader()
-                    && snapshot_index(&group) < applied
-            };
-            let awaited = format!("a follower of {name}");
-            wait_until(&awaited, || is_purged() || needs_snapshot()).await?;
-            if !is_purged() {
-                take_snapshot(&group).await?;
-                wait_until(&awaited, is_purged).await?;
+            if let Some(&index) = indexes.get(&group.id().to_string()) {
+                self.purge_log(&group, index).await?;
             }
         }
         let machine = &self.parts.machine;

@@ -30,36 +30,49 @@ pub(super) fn parse_time(path: &str, found: Option<&str>) -> ValidationResult<Op
     Ok(Some(UnixMillis(time.as_millisecond())))
 }
 
-fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    let day = || {
-        if text.len() > LAST_DAY.len() {
-            return None;
-        }
-        let day = text.parse::<Date>().ok()?;
-        format!("{day}T00:00Z").parse().ok()
-    };
-    let spaced_zone = || match text.rsplit_once(' ')? {
+fn parse_last_day(text: &str) -> Option<Timestamp> {
+    if !text.starts_with(LAST_DAY) {
+        return None;
+    }
+    Timestamp::from_second(Timestamp::MAX.as_second()).ok()
+}
+
+/// A day without a time begins at midnight in UTC.
+fn parse_bare_day(text: &str) -> Option<Timestamp> {
+    if text.len() > LAST_DAY.len() {
+        return None;
+    }
+    let day = text.parse::<Date>().ok()?;
+    format!("{day}T00:00Z").parse().ok()
+}
+
+/// Reads `2026-11-22 10:00:00 UTC` and `2026-11-22 10:00:00 +0100`.
+fn parse_spaced_zone(text: &str) -> Option<Timestamp> {
+    match text.rsplit_once(' ')? {
         (time, "UTC" | "GMT") => format!("{time}Z").parse().ok(),
         (time, offset) => format!("{time}{offset}").parse().ok(),
-    };
-    let since_1970 = || match text.split('.').next()?.len() {
+    }
+}
+
+/// The number of digits tells seconds from milliseconds.
+fn parse_unix_time(text: &str) -> Option<Timestamp> {
+    if !text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        return None;
+    }
+    match text.split('.').next()?.len() {
         9 | 10 => Timestamp::from_duration(format!("{text}s").parse().ok()?).ok(),
         13 => Timestamp::from_millisecond(text.parse().ok()?).ok(),
         _ => None,
-    };
-    (text.parse().ok())
-        .or_else(|| {
-            if text.starts_with(LAST_DAY) {
-                Timestamp::from_second(Timestamp::MAX.as_second()).ok()
-            } else {
-                None
-            }
-        })
-        .or_else(day)
-        .or_else(spaced_zone)
-        .or_else(|| {
-            text.bytes().all(|b| b.is_ascii_digit() || b == b'.').then(since_1970).flatten()
-        })
+    }
+}
+
+fn parse_timestamp(text: &str) -> Option<Timestamp> {
+    text.parse()
+        .ok()
+        .or_else(|| parse_last_day(text))
+        .or_else(|| parse_bare_day(text))
+        .or_else(|| parse_spaced_zone(text))
+        .or_else(|| parse_unix_time(text))
         .or_else(|| DateTimeParser::new().parse_timestamp(text).ok())
 }
 

@@ -107,9 +107,6 @@ pub(super) fn find_later_version(
 ) -> Option<(LogVersion, &'static str)> {
     let machines = (LogVersion::MACHINES, "host names and changes of machines");
     let hosts = (LogVersion::HOSTED_PLACES, "hosted places");
-    let is_hosting = |statement: StaffStatement| {
-        matches!(statement.action, StaffAction::Draft { change: DraftChange::Host { .. }, .. })
-    };
     let body = StatementBody::decode(statement.body.as_slice()).ok()?;
     if body.can_share_codes {
         return Some((LogVersion::SHARED_CODES, "statements that let packs share a code"));
@@ -147,20 +144,32 @@ pub(super) fn find_later_version(
         Content::Staff(signed) => signed.source?,
         _ => return None,
     };
-    let file = PackFile::parse(&source).ok()?;
-    let is_longer = |kind: LimitKind| {
-        file.limits().iter().any(|limits| limits.values.get(kind) > kind.built_in())
-    };
-    if file.parent().is_none()
-        && (is_longer(LimitKind::ProfileDays) || is_longer(LimitKind::EventsDays))
-    {
+    find_pack_version(&PackFile::parse(&source).ok()?)
+}
+
+fn is_hosting(statement: StaffStatement) -> bool {
+    matches!(statement.action, StaffAction::Draft { change: DraftChange::Host { .. }, .. })
+}
+
+/// Returns the log version that added a limit of the pack, with a name for it.
+fn find_pack_version(file: &PackFile) -> Option<(LogVersion, &'static str)> {
+    let mut keeps_longer = false;
+    let mut names_support = false;
+    for limits in file.limits() {
+        for kind in [LimitKind::ProfileDays, LimitKind::EventsDays] {
+            keeps_longer |= limits.values.get(kind) > kind.built_in();
+        }
+        for kind in [LimitKind::ItemSupportMin, LimitKind::PairSupportMin] {
+            names_support |= limits.values.has_named(kind);
+        }
+    }
+    if keeps_longer && file.parent().is_none() {
         return Some((
             LogVersion::EXPIRY,
             "packs that keep profiles or events longer than the default",
         ));
     }
-    let is_named = |kind| file.limits().iter().any(|limits| limits.values.has_named(kind));
-    (is_named(LimitKind::ItemSupportMin) || is_named(LimitKind::PairSupportMin))
+    names_support
         .then_some((LogVersion::SUPPORTS, "packs with item_support_min or pair_support_min"))
 }
 

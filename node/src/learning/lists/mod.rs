@@ -17,11 +17,13 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::policy::CountFloors;
 use bailiwick_node_cluster::control::is_running;
+use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
+use self::build::ListsDraft;
 use super::FederatedLearning;
 use crate::shards::UserShard;
 
@@ -78,6 +80,46 @@ struct LatestBuild {
     pause: Duration,
 }
 
+impl LatestBuild {
+    /// Returns whether the next build can wait. `is_wanted` ends the pause, if anything has changed.
+    fn is_resting(&self, positions: &(BTreeMap<String, u64>, u64), is_wanted: bool) -> bool {
+        if self.positions == *positions {
+            self.ended_at.elapsed() < LISTS_AGE_MAX
+        } else {
+            !is_wanted && self.ended_at.elapsed() < self.pause
+        }
+    }
+}
+
+impl FederatedLearning {
+    /// Adds the blends and the quality to a draft. Recent blends stay, unless the data have grown by half.
+    fn finish_lists(
+        &self,
+        mut draft: ListsDraft,
+        are_blends_recent: bool,
+    ) -> Result<ServedLists, Failure> {
+        let ListsStamp { interactions, blends_interactions, .. } = draft.lists.stamp;
+        // Orders without consent are no interactions, but their pairs choose blends too.
+        let interactions = interactions + draft.lists.lists.orders.count_pairs() as u64;
+        if !are_blends_recent || interactions > blends_interactions * 3 / 2 {
+            draft.lists.blends = self.learn_blends(&draft)?;
+            let stamp = &mut draft.lists.stamp;
+            stamp.blends_ms = stamp.built_ms;
+            stamp.blends_interactions = interactions;
+            stamp.quality = None;
+        }
+        self.update_quality(draft)
+    }
+
+    async fn serve_lists(self: &Arc<Self>, lists: ServedLists) -> Result<(), Failure> {
+        self.run_blocking(move |learning| {
+            learning.catalog.serve_lists(Arc::new(lists));
+            Ok(())
+        })
+        .await
+    }
+}
+
 /// Decides when this node builds.
 #[derive(Default)]
 struct ListsBuilder {
@@ -102,14 +144,9 @@ impl ListsBuilder {
         let positions = (read_positions(&shards), learning.catalog.applied_index());
         let has_same_terms = self.terms.as_ref() == Some(&terms);
         let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);
-        let is_resting = |latest: &LatestBuild| {
-            !(is_wanted && latest.positions != positions)
-                && latest.ended_at.elapsed()
-                    < if latest.positions == positions { LISTS_AGE_MAX } else { latest.pause }
-        };
-        if has_same_terms && self.latest.as_ref().is_some_and(is_resting)
-            || learning.require_lease().is_err()
-        {
+        let is_resting =
+            self.latest.as_ref().is_some_and(|it| it.is_resting(&positions, is_wanted));
+        if has_same_terms && is_resting || learning.require_lease().is_err() {
             return Ok(());
         }
         let built_ms = (learning.clock)().0.max(served.built_ms + 1);
@@ -124,27 +161,10 @@ impl ListsBuilder {
         let are_blends_recent = has_same_terms && blends_age < BLENDS_AGE_MAX;
         let began = Instant::now();
         let floors = terms.floors;
-        let mut draft = learning.draft_lists(shards, floors, stamp).await?;
+        let draft = learning.draft_lists(shards, floors, stamp).await?;
         let pause = learning.pause_after(began.elapsed());
-        let learn = move |learning: &FederatedLearning| {
-            let ListsStamp { interactions, blends_interactions, .. } = draft.lists.stamp;
-            // Orders without consent are no interactions, but their pairs choose blends too.
-            let interactions = interactions + draft.lists.lists.orders.count_pairs() as u64;
-            if !are_blends_recent || interactions > blends_interactions * 3 / 2 {
-                draft.lists.blends = learning.learn_blends(&draft)?;
-                let stamp = &mut draft.lists.stamp;
-                stamp.blends_ms = built_ms;
-                stamp.blends_interactions = interactions;
-                stamp.quality = None;
-            }
-            learning.update_quality(draft).map(Arc::new)
-        };
-        let lists = learning.run_blocking(learn).await?;
-        let serve = move |learning: &FederatedLearning| {
-            learning.catalog.serve_lists(lists);
-            Ok(())
-        };
-        learning.run_blocking(serve).await?;
+        let finished = learning.run_blocking(move |it| it.finish_lists(draft, are_blends_recent));
+        learning.serve_lists(finished.await?).await?;
         self.terms = Some(terms);
         self.latest = Some(LatestBuild { positions, ended_at: Instant::now(), pause });
         Ok(())

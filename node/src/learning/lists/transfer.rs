@@ -75,28 +75,20 @@ impl FederatedLearning {
         if bytes.is_empty() {
             return Ok(());
         }
-        let decode = move || {
-            let lists = SharedLists::decode(bytes.as_slice()).ok().and_then(lists_from_proto);
-            lists.ok_or_else(|| Failure::broken("the lists are not well-formed"))
-        };
-        let lists = self.run_in_background(decode).await?;
+        let lists = self.run_in_background(move || decode_lists(&bytes)).await?;
         // A new leader has older lists until its first build. They may hold a user who is erased.
-        let is_lower = |(group, index)| lists.stamp.positions.get(group) < Some(index);
-        if own.positions.iter().any(is_lower)
-            && lists.stamp.built_ms < own.built_ms + OVERLAP_MS_MAX
-        {
+        let positions = &lists.stamp.positions;
+        let is_behind =
+            own.positions.iter().any(|(group, index)| positions.get(group) < Some(index));
+        if is_behind && lists.stamp.built_ms < own.built_ms + OVERLAP_MS_MAX {
             return Ok(());
         }
         for group in self.groups.users_groups() {
-            let position = lists.stamp.positions.get(&group.id().to_string());
+            let position = positions.get(&group.id().to_string());
             // A node with all groups takes the popular items from its own replicas.
             group.wait_applied(position.copied().unwrap_or_default(), CALL_TIMEOUT).await?;
         }
-        let serve = move |learning: &Self| {
-            learning.catalog.serve_lists(Arc::new(lists));
-            Ok(())
-        };
-        self.run_blocking(serve).await
+        self.serve_lists(lists).await
     }
 
     async fn receive_lists(&self, built_ms: i64) -> Result<Vec<u8>, Failure> {
@@ -160,30 +152,39 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
     }
 }
 
+fn decode_lists(bytes: &[u8]) -> Result<ServedLists, Failure> {
+    let lists = SharedLists::decode(bytes).ok().and_then(lists_from_proto);
+    lists.ok_or_else(|| Failure::broken("the lists are not well-formed"))
+}
+
+fn trend_from_proto(shared: SharedTrend) -> ItemTrend {
+    let SharedTrend { item, users, rate, liveliness, novelty } = shared;
+    ItemTrend { item, users, rate, liveliness, novelty }
+}
+
+fn blend_from_proto(shared: SharedBlend) -> Option<Blend> {
+    let SharedBlend { weights, stale, powers } = shared;
+    Some(Blend {
+        weights: weights.try_into().ok()?,
+        stale,
+        powers: FitScales(powers.try_into().ok()?),
+    })
+}
+
+fn sales_from_proto(shared: SharedSales) -> ItemSales {
+    let SharedSales { buyers, recent, repeat_rate } = shared;
+    ItemSales { buyers, recent, repeat_rate }
+}
+
 fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
     let read = ItemNeighbors::from_bytes;
-    let to_trend = |SharedTrend { item, users, rate, liveliness, novelty }| ItemTrend {
-        item,
-        users,
-        rate,
-        liveliness,
-        novelty,
-    };
-    let to_blend = |SharedBlend { weights, stale, powers }| {
-        Some(Blend {
-            weights: weights.try_into().ok()?,
-            stale,
-            powers: FitScales(powers.try_into().ok()?),
-        })
-    };
-    let to_sales =
-        |SharedSales { buyers, recent, repeat_rate }| ItemSales { buyers, recent, repeat_rate };
     if shared.trends.iter().any(|trend| trend.item as usize >= shared.items.len()) {
         return None;
     }
     let items = shared.items.into_iter().map(|item| item.parse().ok());
     let kinds = shared.kinds.into_iter().map(|kind| (kind != NO_KIND).then_some(kind));
-    let blends: Vec<Blend> = shared.blends.into_iter().map(to_blend).collect::<Option<_>>()?;
+    let blends: Vec<Blend> =
+        shared.blends.into_iter().map(blend_from_proto).collect::<Option<_>>()?;
     Some(ServedLists {
         numbering: Arc::new(ItemNumbering::new(items.collect::<Option<_>>()?)),
         lists: DomainLists {
@@ -200,14 +201,16 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
             adjacent: read(&shared.adjacent)?,
             orders: read(&shared.orders)?,
             baskets: read(&shared.baskets)?,
-            sales: DomainSales::from_items(shared.sales.into_iter().map(to_sales).collect()),
+            sales: DomainSales::from_items(
+                shared.sales.into_iter().map(sales_from_proto).collect(),
+            ),
             rough: RoughCounts::from_parts(
                 shared.rough_users,
                 kinds.collect(),
                 read(&shared.kind_pairs)?,
             ),
         },
-        trends: ItemTrends::new(shared.trends.into_iter().map(to_trend).collect()),
+        trends: ItemTrends::new(shared.trends.into_iter().map(trend_from_proto).collect()),
         blends: Blends(blends.try_into().ok()?),
         stamp: shared.stamp?,
         popular: shared.popular,

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::{PackSet, Signal, decide_with};
+use bailiwick_core::policy::{ApplicableLaw, PackSet, Signal, decide_with};
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_learning::{
     CircleTerms, InteractionMatrix, ItemNumbering, ProbeSampler, TasteGroups, TextIndex,
@@ -22,7 +22,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 
 use super::domain::TrainingSession;
-use crate::learning::circles::terms_from_proto;
+use crate::learning::circles::{CircleView, terms_from_proto};
 use crate::learning::learner::CALL_TIMEOUT;
 use crate::learning::{FederatedLearning, PrivacyTerms, training_options};
 use crate::shards::UserShard;
@@ -37,6 +37,60 @@ struct ModelOrigin {
     learned_at: UnixMillis,
     packs: PackSet,
     terms: CircleTerms,
+}
+
+/// Decides for each user whether a run may read their history.
+struct TrainingJudge<'a> {
+    learning: &'a FederatedLearning,
+    view: CircleView,
+    audience: Option<&'a RunAudience>,
+    /// The law of each home on the day when the served model was learned.
+    former_laws: RefCell<BTreeMap<Jurisdiction, ApplicableLaw>>,
+}
+
+impl TrainingJudge<'_> {
+    fn find_permission(&self, person: &TrainingProfile) -> TrainingPermission {
+        let is_lawful = self.may_train_under(&self.resolve_law(person), person);
+        if is_lawful && self.audience.is_none_or(|run| self.can_join(&run.terms, person)) {
+            TrainingPermission::Granted
+        } else if let Some(model) = self.audience.and_then(|run| run.served.as_ref())
+            && self.was_lawful(model, person)
+            && (!is_lawful || self.can_join(&model.terms, person))
+        {
+            TrainingPermission::Ended
+        } else {
+            TrainingPermission::Denied
+        }
+    }
+
+    fn has_sensitive_signal(&self, person: &TrainingProfile) -> bool {
+        let facts = person.facts.to_request_facts(&person.consent);
+        decide_with(&self.resolve_law(person), &facts).granted_signals.contains(Signal::Sensitive)
+    }
+
+    fn resolve_law(&self, person: &TrainingProfile) -> Arc<ApplicableLaw> {
+        let home = &person.facts.home;
+        let policy = &self.learning.policy;
+        policy.apply_leases(&policy.resolve(home, home, self.view.now), home, home)
+    }
+
+    fn was_lawful(&self, model: &ModelOrigin, person: &TrainingProfile) -> bool {
+        let home = &person.facts.home;
+        let day = model.learned_at.utc_date().unwrap_or_default();
+        let mut laws = self.former_laws.borrow_mut();
+        let law =
+            laws.entry(home.clone()).or_insert_with(|| model.packs.resolve_law(home, home, day));
+        self.may_train_under(law, person)
+    }
+
+    fn may_train_under(&self, law: &ApplicableLaw, person: &TrainingProfile) -> bool {
+        let epsilon = self.audience.and_then(|run| run.total_epsilon);
+        may_train_on(law, person, &self.learning.local_domain, epsilon)
+    }
+
+    fn can_join(&self, terms: &CircleTerms, person: &TrainingProfile) -> bool {
+        self.view.law().may_take_part(terms, &person.facts.home)
+    }
 }
 
 /// The conditions of a run on the users that it reads.
@@ -200,36 +254,11 @@ impl FederatedLearning {
         numbering: &ItemNumbering,
         audience: Option<&RunAudience>,
     ) -> Result<DomainHistories, TrainingDataError> {
-        let view = self.circle_view();
-        let resolve_law = |person: &TrainingProfile| {
-            let home = &person.facts.home;
-            self.policy.apply_leases(&self.policy.resolve(home, home, view.now), home, home)
-        };
-        let epsilon = audience.and_then(|run| run.total_epsilon);
-        let former_laws = RefCell::new(BTreeMap::new());
-        let was_lawful = |model: &ModelOrigin, person: &TrainingProfile| {
-            let home = &person.facts.home;
-            let day = model.learned_at.utc_date().unwrap_or_default();
-            let mut laws = former_laws.borrow_mut();
-            let law = laws
-                .entry(home.clone())
-                .or_insert_with(|| model.packs.resolve_law(home, home, day));
-            may_train_on(law, person, &self.local_domain, epsilon)
-        };
-        let permits = |person: &TrainingProfile| {
-            let is_lawful = may_train_on(&resolve_law(person), person, &self.local_domain, epsilon);
-            let can_join =
-                |terms: &CircleTerms| view.law().may_take_part(terms, &person.facts.home);
-            if is_lawful && audience.is_none_or(|run| can_join(&run.terms)) {
-                TrainingPermission::Granted
-            } else if let Some(model) = audience.and_then(|run| run.served.as_ref())
-                && was_lawful(model, person)
-                && (!is_lawful || can_join(&model.terms))
-            {
-                TrainingPermission::Ended
-            } else {
-                TrainingPermission::Denied
-            }
+        let judge = TrainingJudge {
+            learning: self,
+            view: self.circle_view(),
+            audience,
+            former_laws: RefCell::default(),
         };
         let sensitive: BTreeSet<_> = self
             .catalog
@@ -238,16 +267,12 @@ impl FederatedLearning {
             .filter(|(_, item)| item.is_sensitive)
             .map(|(_, item)| item.id.clone())
             .collect();
-        let has_sensitive_signal = |person: &TrainingProfile| {
-            let facts = person.facts.to_request_facts(&person.consent);
-            decide_with(&resolve_law(person), &facts).granted_signals.contains(Signal::Sensitive)
-        };
         DomainHistories::read_group(
             GroupRows { reader: rows, cipher, group_count: self.shards.parts.len() },
             &self.local_domain,
             numbering,
-            &permits,
-            &|person, item| !sensitive.contains(item) || has_sensitive_signal(person),
+            &|person| judge.find_permission(person),
+            &|person, item| !sensitive.contains(item) || judge.has_sensitive_signal(person),
             audience.map(RunAudience::departed),
         )
     }

@@ -60,6 +60,11 @@ fn name_groups(user: &UserHistory, items: &ItemGroups) -> Vec<String> {
     groups.into_iter().flatten().collect()
 }
 
+/// Returns the model's number of each item, or `None` for an item that the model lacks.
+fn renumber(items: &[u32], numbers: &[Option<u32>]) -> impl Iterator<Item = Option<u32>> {
+    items.iter().map(|item| numbers.get(*item as usize).copied().flatten())
+}
+
 impl FederatedLearning {
     /// Returns the figures of all users and of each group. They are empty if too few users can be tested.
     pub(super) async fn compare_models(
@@ -118,31 +123,31 @@ impl FederatedLearning {
     ) -> Result<Vec<RankingQuality>, Failure> {
         let numbers: Vec<_> =
             numbering.item_ids().iter().map(|item| model.numbering().number_of(item)).collect();
-        let renumber = |item: &u32| numbers.get(*item as usize).copied().flatten();
-        let list_known =
-            |split: &HistorySplit| split.known.iter().filter_map(renumber).collect::<Vec<_>>();
-        let users = build_matrix(model.numbering(), (0..).zip(splits.iter().map(list_known)))?;
+        let known = splits
+            .iter()
+            .map(|split| renumber(&split.known, &numbers).flatten().collect::<Vec<_>>());
+        let users = build_matrix(model.numbering(), (0..).zip(known))?;
         let users = users.with_support_floor(self.domain_floors().support);
         let neighbors = self.block_on_background(|| HomeNeighbors::build(&users))?;
         let texts = self.index_texts(model.numbering());
         let scorer = CatalogScorer::new(model.embeddings(), model.embeddings().score_weights());
-        let measure = |batch: &[&HistorySplit]| -> Vec<RankingQuality> {
-            let known: Vec<_> = batch.iter().map(|split| list_known(split)).collect();
-            let users = known.iter().map(|taken| UserItems {
-                taken,
-                seen: taken,
-                neighbors: Some((&neighbors, &texts)),
-            });
-            let scored = batch.iter().zip(scorer.score_users(&users.collect::<Vec<_>>()));
-            let hidden =
-                |split: &HistorySplit| split.hidden.iter().map(renumber).collect::<Vec<_>>();
-            scored
-                .map(|(split, scores)| RankingQuality::from_scores(&scores, &hidden(split)))
-                .collect()
-        };
         let tested: Vec<_> = splits.iter().filter(|split| !split.hidden.is_empty()).collect();
         self.block_on_background(|| {
-            tested.chunks(CatalogScorer::BATCH_USERS).flat_map(measure).collect()
+            let mut results = Vec::with_capacity(tested.len());
+            for batch in tested.chunks(CatalogScorer::BATCH_USERS) {
+                let known: Vec<Vec<_>> = batch
+                    .iter()
+                    .map(|split| renumber(&split.known, &numbers).flatten().collect())
+                    .collect();
+                let neighbors = Some((&neighbors, &texts));
+                let users: Vec<_> =
+                    known.iter().map(|taken| UserItems { taken, seen: taken, neighbors }).collect();
+                for (split, scores) in batch.iter().zip(scorer.score_users(&users)) {
+                    let hidden: Vec<_> = renumber(&split.hidden, &numbers).collect();
+                    results.push(RankingQuality::from_scores(&scores, &hidden));
+                }
+            }
+            results
         })
     }
 }

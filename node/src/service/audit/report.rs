@@ -1,12 +1,13 @@
 //! The regulator's report on one domain, and the alerts that follow from it.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::ids::Jurisdiction;
-use bailiwick_core::report::{day_to_month, release_cells};
+use bailiwick_core::report::{CensusCell, CensusPeriod, day_to_month, release_cells};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::{RowReader, read_census};
 use bailiwick_proto::failure::Failure;
@@ -51,6 +52,22 @@ impl ReportScope {
     fn has_written_time(&self, at: &str) -> bool {
         at.parse().is_ok_and(|at: jiff::Timestamp| self.has_time(at.as_millisecond()))
     }
+}
+
+/// Returns the cells of these days that rest on `k_min` people, by period and encoded label.
+fn release_census(
+    reader: &RowReader,
+    days: &RangeInclusive<u32>,
+    last_closed_day: u32,
+    k_min: u32,
+) -> Result<BTreeMap<(CensusPeriod, Vec<u8>), CensusCell>, Failure> {
+    let mut cells = Vec::new();
+    for day in last_closed_day.saturating_sub(DAYS_MAX).max(*days.start())..=*days.end() {
+        for (label, cell) in read_census(reader, day)? {
+            cells.push((day, CensusLabel { day: 0, ..label }.encode_to_vec(), cell));
+        }
+    }
+    Ok(release_cells(cells, days, k_min))
 }
 
 impl AuditService {
@@ -155,20 +172,11 @@ impl AuditService {
         let k_min = context.policy.find_floors(context.now()).k_min;
         let last = self.count_days(CLOSING_MS).saturating_sub(1);
         let days = *scope.days.start()..=last.min(*scope.days.end());
-        let release = move |reader: RowReader, days: std::ops::RangeInclusive<u32>| {
-            let mut cells = Vec::new();
-            for day in last.saturating_sub(DAYS_MAX).max(*days.start())..=*days.end() {
-                let to_name = |label| CensusLabel { day: 0, ..label }.encode_to_vec();
-                let stored = read_census(&reader, day)?.into_iter();
-                cells.extend(stored.map(|(label, cell)| (day, to_name(label), cell)));
-            }
-            Ok::<_, Failure>(release_cells(cells, &days, k_min))
-        };
-        let scan = |reader| {
+        let scan = shard.group.scan(|reader| {
             let days = days.clone();
-            self.scans.try_scan(move || release(reader, days))
-        };
-        let released = shard.group.scan(scan).await?.into_iter();
+            self.scans.try_scan(move || release_census(&reader, &days, last, k_min))
+        });
+        let released = scan.await?.into_iter();
         let released = released.filter_map(|((period, name), cell)| {
             let label = CensusLabel::decode(name.as_slice()).ok()?;
             scope.has_place(&label.place).then_some((period, label, cell))

@@ -18,6 +18,7 @@ use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_languages::{Language, TextCatalog};
+use bailiwick_learning::RoughCounts;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
@@ -364,34 +365,39 @@ impl RecommendService {
         let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
         let rough = lists.as_ref().filter(|it| it.lists.has_floor(floors.for_ordinary_items()));
         let rough = rough.map(|it| (&it.lists.rough, it.numbering.item_ids()));
-        let release = || {
+        let built_ms = lists.as_ref().map_or(0, |lists| lists.stamp.built_ms);
+        self.popularity_cache.get_or_compute(k_min, rough.is_some(), built_ms, || {
             let mut released = match self.users.shards.list_popularity() {
                 Some(groups) => release_popular_items(groups.iter().map(Arc::as_ref), k_min),
                 None => release_shared_counts(lists.as_ref().map_or(&[], |it| &it.popular), k_min),
             };
             if let Some((rough, ids)) = rough {
-                let catalog = self.catalog.view();
-                // An item may have become sensitive since the lists were built.
-                let is_plain = |id: &&ItemId| {
-                    catalog.find_row(id).is_some_and(|row| !catalog.is_sensitive(row))
-                };
-                let to_count = |item: &u32| {
-                    Some((ids.get(*item as usize).filter(is_plain)?, rough.count_users(*item)))
-                };
                 append_rough_items(
                     &mut released,
-                    rough.popular_items().iter().filter_map(to_count),
+                    self.list_rough_items(rough, ids).into_iter(),
                     k_min,
                 );
             }
             released
-        };
-        self.popularity_cache.get_or_compute(
-            k_min,
-            rough.is_some(),
-            lists.as_ref().map_or(0, |lists| lists.stamp.built_ms),
-            release,
-        )
+        })
+    }
+
+    /// Returns the popular items of the rough counts, with their users.
+    fn list_rough_items<'a>(
+        &self,
+        rough: &RoughCounts,
+        ids: &'a [ItemId],
+    ) -> Vec<(&'a ItemId, u32)> {
+        let catalog = self.catalog.view();
+        let mut items = Vec::new();
+        for &item in rough.popular_items() {
+            let Some(id) = ids.get(item as usize) else { continue };
+            // An item may have become sensitive since the lists were built.
+            if catalog.find_row(id).is_some_and(|row| !catalog.is_sensitive(row)) {
+                items.push((id, rough.count_users(item)));
+            }
+        }
+        items
     }
 
     fn home_edge_url(&self, home: Option<&DomainId>) -> Option<String> {

@@ -1,4 +1,4 @@
-//! The outbox: the messages that must reach another id, group or domain. The command that erases a user, or changes a
+//! The outbox: the messages that must reach another id, group or domain. The command that erases a user, or changes their
 //! choices, also queues its messages. So no crash comes between the two.
 
 use bailiwick_core::ids::UnixMillis;

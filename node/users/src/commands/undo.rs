@@ -97,6 +97,31 @@ pub(super) struct UndoRequest<'a> {
     pub(super) target: &'a UndoTarget,
 }
 
+impl UndoRequest<'_> {
+    fn is_of_kind(&self, event: &UserEvent) -> bool {
+        event.item == self.undo.item && event.kind == self.target.kind
+    }
+
+    /// Returns the stored line of the order that is taken back, or else the purchase that is nearest in time.
+    fn find_order_line<'e>(&self, events: &'e [UserEvent]) -> Option<&'e UserEvent> {
+        let lines =
+            events.iter().filter(|event| self.is_of_kind(event) && self.is_same_line(event));
+        lines.min_by_key(|event| (event.order_line.is_none(), self.gap_ms(event)))
+    }
+
+    /// A purchase from before log version 14 is known only by its time.
+    fn is_same_line(&self, event: &UserEvent) -> bool {
+        match event.order_line.zip(self.undo.order_line) {
+            Some((own, meant)) => own == meant,
+            None => self.undo.is_by_order && self.gap_ms(event) <= DAY_MS.unsigned_abs(),
+        }
+    }
+
+    fn gap_ms(&self, event: &UserEvent) -> u64 {
+        event.at.0.abs_diff(self.undo.at.0)
+    }
+}
+
 /// The events about the items that one command's undos name.
 pub(super) struct UndoableEvents<'a> {
     items: BTreeSet<&'a ItemId>,
@@ -141,23 +166,15 @@ impl<'a> UndoableEvents<'a> {
                 Some(writer.select_events(batch, |event| self.items.contains(&event.item))?);
         }
         let events = self.events.get_or_insert_default();
-        let is_of_kind = |event: &UserEvent| (&event.item, event.kind) == (&undo.item, target.kind);
         let mut meant_id = target.event.clone();
         if is_stored == Some(false) {
-            let gap_ms = |event: &&UserEvent| event.at.0.abs_diff(undo.at.0);
-            // A purchase from before log version 14 is known only by its time.
-            let is_same_line = |event: &&UserEvent| match event.order_line.zip(undo.order_line) {
-                Some((own, meant)) => own == meant,
-                None => undo.is_by_order && gap_ms(event) <= DAY_MS.unsigned_abs(),
-            };
-            let found = events.iter().filter(|event| is_of_kind(event)).filter(is_same_line);
-            let nearest = found.min_by_key(|event| (event.order_line.is_none(), gap_ms(event)));
-            meant_id = nearest.map(|event| event.id.clone()).or(meant_id);
+            meant_id = request.find_order_line(events).map(|event| event.id.clone()).or(meant_id);
         }
-        let is_meant = |event: &mut UserEvent| {
-            is_of_kind(event) && meant_id.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
-        };
-        let undone: Vec<_> = events.extract_if(.., is_meant).collect();
+        let undone = events.extract_if(.., |event| {
+            request.is_of_kind(event)
+                && meant_id.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
+        });
+        let undone: Vec<_> = undone.collect();
         // An entry outlives its events.
         let has_entry = batch.log_version() >= LogVersion::CHOICE_RECORD
             && target.event.is_none()
@@ -195,15 +212,16 @@ impl<'a> UndoableEvents<'a> {
             .filter(|event| event.kind == EventKind::Unblock)
             .map(|event| event.at)
             .max();
-        let holds =
-            |event: &&UserEvent| !event.kind.is_instruction() || Some(event.at) > unblocked_at;
+        let holding = left
+            .iter()
+            .filter(|event| !event.kind.is_instruction() || Some(event.at) > unblocked_at);
         if profile.remove_entry(undo.item.as_str(), target.kind, left) {
-            let is_in_entry = |event: &&UserEvent| {
-                event.kind != EventKind::Block
+            for event in holding.clone() {
+                if event.kind != EventKind::Block
                     && profile_section(event.kind) == profile_section(target.kind)
-            };
-            for event in left.iter().filter(is_in_entry).filter(holds) {
-                profile.add_event(event);
+                {
+                    profile.add_event(event);
+                }
             }
         }
         if target.kind == EventKind::Follow
@@ -215,12 +233,11 @@ impl<'a> UndoableEvents<'a> {
             let undoes_all_blocks = target.kind == EventKind::Block && target.event.is_none();
             let since = if undoes_all_blocks { i64::MIN } else { oldest.0 };
             blocks.remove_block(batch, &undo.item, since..=i64::MAX)?;
-            let is_block =
-                |event: &&UserEvent| matches!(event.kind, EventKind::Block | EventKind::Dislike);
-            left.iter()
-                .filter(holds)
-                .filter(is_block)
-                .try_for_each(|block| blocks.add_block(batch, block))?;
+            for event in holding {
+                if matches!(event.kind, EventKind::Block | EventKind::Dislike) {
+                    blocks.add_block(batch, event)?;
+                }
+            }
         }
         Ok(())
     }

@@ -168,19 +168,21 @@ impl ErasureRecord {
         {
             return Some(event.at) <= self.forgotten_at();
         }
-        let is_reset = |until_ms| event.at.0 <= until_ms || asked_at == BEFORE_ANY_CHOICE;
+        let is_reset = row
+            .reset_ms
+            .is_some_and(|until_ms| event.at.0 <= until_ms || asked_at == BEFORE_ANY_CHOICE);
         let outlasts_reset = matches!(event.kind, EventKind::Block | EventKind::Unblock);
-        if row.reset_ms.is_some_and(is_reset) && !outlasts_reset {
+        if is_reset && !outlasts_reset || event.at.0 <= row.erased_ms {
             return true;
         }
-        let hash_key = || self.dedup_key.as_ref().zip(dedup_day(row));
+        let Some((key, day)) = self.dedup_key.as_ref().zip(dedup_day(row)) else { return false };
         // Deduplication hashes of an erasure on the day before still exist, under a day of their own.
-        let marked = |(key, day): (&DataKey, u32)| {
-            let of = |day| has(&erased_event_hash_key(key, day, &event.id));
-            let has_earlier_hashes = log_version >= LogVersion::REPEATED_ERASURES;
-            of(day) || has_earlier_hashes && day.checked_sub(1).is_some_and(of)
-        };
-        event.at.0 <= row.erased_ms || hash_key().is_some_and(marked)
+        let day_before =
+            day.checked_sub(1).filter(|_| log_version >= LogVersion::REPEATED_ERASURES);
+        [Some(day), day_before]
+            .into_iter()
+            .flatten()
+            .any(|day| has(&erased_event_hash_key(key, day, &event.id)))
     }
 
     /// Returns the key of the deduplication hash by which an event from before the erasure is recognized if it is sent
