@@ -10,7 +10,7 @@ use super::plays::check_play;
 use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
-use crate::formats::LIST_SEPARATOR;
+use crate::formats::{LIST_SEPARATOR, RowCells};
 use crate::values::id::{is_formatted_id, unwrap_id};
 use crate::values::kind::RowAction;
 use crate::values::number::{is_positive_count, parse_rating};
@@ -49,7 +49,7 @@ impl<'a> EventConverter<'a> {
     pub(super) fn convert_row(
         &mut self,
         line: u64,
-        cells: &StringRecord,
+        cells: &RowCells<'_>,
     ) -> Result<Vec<EventRow>, String> {
         let layout = &self.file.layout;
         self.follow_order(cells);
@@ -152,7 +152,7 @@ impl<'a> EventConverter<'a> {
         }
     }
 
-    fn read_amount(&mut self, line: u64, cells: &StringRecord) -> LineAmount {
+    fn read_amount(&mut self, line: u64, cells: &RowCells<'_>) -> LineAmount {
         let (amount, remark) = self.file.read_amount(cells, self.read_value(cells, Currency));
         if let Some(remark) = remark
             && self.find_undone_state(cells).is_none()

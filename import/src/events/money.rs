@@ -9,10 +9,10 @@ use csv::StringRecord;
 use super::EventFile;
 use crate::ColumnRole::*;
 use crate::columns::ColumnMap;
-use crate::formats::ColumnNaming;
+use crate::formats::{CellKind, ColumnNaming, RowCells};
 use crate::values::currency::{MILLI_CURRENCIES, find_currency};
-use crate::values::number::{TYPED_MARK, parse_number, parse_price};
-use crate::values::text::has_word;
+use crate::values::number::{parse_number, parse_price};
+use crate::values::text::{has_word, present_value};
 
 const QUANTITY_MAX: f64 = limits::QUANTITY_MAX as f64;
 /// The most orders whose currency is remembered. In later ones, it passes only from the first row to those below.
@@ -94,7 +94,7 @@ impl EventFile {
     /// Returns a purchase's amount, and a remark on it. `order_currency` is the cell of this row or of its order's first.
     pub(super) fn read_amount(
         &self,
-        cells: &StringRecord,
+        cells: &RowCells<'_>,
         order_currency: Option<&str>,
     ) -> (LineAmount, Option<&'static str>) {
         let count = self.layout.columns.read_value(cells, Quantity).map(|text| {
@@ -114,7 +114,7 @@ impl EventFile {
 
     fn read_price(
         &self,
-        cells: &StringRecord,
+        cells: &RowCells<'_>,
         count: f64,
         order_currency: Option<&str>,
     ) -> Result<(LineAmount, Option<&'static str>), &'static str> {
@@ -133,10 +133,13 @@ impl EventFile {
             .decide_currency(cells, order_currency)?
             .or_else(by_name)
             .or(self.layout.options.currency);
-        let mut raw_cells = columns.columns_of(role).iter().filter_map(|column| cells.get(*column));
-        let is_typed = raw_cells.any(|cell| cell.ends_with(TYPED_MARK));
+        let column = columns
+            .columns_of(role)
+            .iter()
+            .find(|column| cells.get(**column).and_then(present_value).is_some());
+        let is_number = column.is_some_and(|column| cells.kind_of(*column) == CellKind::Number);
         // Programs write no marks for thousands into JSON.
-        let has_three_decimals = is_typed
+        let has_three_decimals = is_number
             || currency.is_some_and(|code| has_word(MILLI_CURRENCIES, code))
             || (self.table.naming == ColumnNaming::Paths && text.parse::<f64>().is_ok());
         let amount = if written.is_ambiguous && has_three_decimals {

@@ -6,7 +6,7 @@ use csv::StringRecord;
 
 use super::header::guess_header;
 use super::input::{InputFile, is_remark};
-use super::{ColumnNaming, RowSource, RowVisitor, Table};
+use super::{ColumnNaming, RowCells, RowSource, RowVisitor, Table};
 use crate::columns::FileContent;
 use crate::text::{RowSplitter, Separator, TextLine};
 use crate::{ReadError, ReadOptions};
@@ -117,7 +117,7 @@ impl RowSource for DelimitedRows {
                 }
                 None => {
                     endings.add_row(rows.cells());
-                    visit(line, Ok(rows.cells()))
+                    visit(line, Ok(&RowCells::from_texts(rows.cells())))
                 }
                 Some(_) if is_remark(rows.cells().as_slice()) => continue,
                 Some(problem) => visit(line, Err(&format!("{problem}; {}", problem.advice()))),

@@ -25,7 +25,9 @@ struct FeedCategory {
 /// Returns the text of an element. Of several, the first counts.
 fn read_text(value: &NestedValue) -> Option<&str> {
     match value {
-        NestedValue::Text(text) => Some(text.as_str()).filter(|text| !text.is_empty()),
+        NestedValue::Text(text) | NestedValue::Number(text) => {
+            Some(text.as_str()).filter(|text| !text.is_empty())
+        }
         NestedValue::List(list) => read_text(list.first()?),
         NestedValue::Object(fields) => {
             read_text(&fields.iter().find(|(name, _)| name.is_empty())?.1)

@@ -12,7 +12,6 @@ use super::{continue_if, list_names};
 use crate::ReadError;
 use crate::columns::FileContent;
 use crate::text::{LINE_BYTES_MAX, TextLine, TextReader};
-use crate::values::number::mark_typed_number;
 use crate::values::text::has_word;
 
 /// Keys of lists that are parts of one record.
@@ -171,7 +170,7 @@ fn scan_envelope(
     visit: RecordVisitor<'_>,
 ) -> Result<(), ReadError> {
     let mut blocked: BTreeSet<&str> = match find_field(shared, "blocked") {
-        Some(NestedValue::List(items)) => items.iter().filter_map(value_to_text).collect(),
+        Some(NestedValue::List(items)) => items.iter().filter_map(NestedValue::as_text).collect(),
         _ => BTreeSet::new(),
     };
     let complete = |mut fields: JsonFields| {
@@ -191,7 +190,7 @@ fn scan_envelope(
             });
         }
         let fields = parse_fields(piece.bytes);
-        let text_of = |name| value_to_text(find_field(fields.as_ref().ok()?, name)?);
+        let text_of = |name| find_field(fields.as_ref().ok()?, name)?.as_text();
         if let (Some("block"), Some(item)) = (text_of("kind"), text_of("item")) {
             blocked.remove(item);
         }
@@ -201,10 +200,6 @@ fn scan_envelope(
 
 fn find_field<'a>(fields: &'a JsonFields, name: &str) -> Option<&'a NestedValue> {
     fields.iter().find(|(found, _)| found == name).map(|(_, value)| value)
-}
-
-fn value_to_text(value: &NestedValue) -> Option<&str> {
-    if let NestedValue::Text(text) = value { Some(text) } else { None }
 }
 
 fn parse_fields(bytes: &[u8]) -> Result<JsonFields, &'static str> {
@@ -232,6 +227,6 @@ fn parse_value(json: &str, depth: usize) -> serde_json::Result<NestedValue> {
             NestedValue::List(parts.into_iter().map(parse_part).collect::<Result<_, _>>()?)
         }
         Some(b'"') => NestedValue::Text(serde_json::from_str(json)?),
-        _ => NestedValue::Text(mark_typed_number(json.to_owned())),
+        _ => NestedValue::Number(json.to_owned()),
     })
 }

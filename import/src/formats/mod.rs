@@ -1,5 +1,6 @@
 //! Shows every format as one table: named columns, and rows of text.
 
+mod cells;
 mod delimited;
 mod encoding;
 mod feed_fields;
@@ -21,6 +22,7 @@ use std::path::Path;
 
 use csv::StringRecord;
 
+pub(crate) use self::cells::{CellKind, RowCells};
 use self::input::InputFile;
 use self::nested::open_nested;
 pub use self::preview::FilePreview;
@@ -38,7 +40,7 @@ const SAMPLE_BYTES_MAX: usize = 16 << 20;
 
 /// A function that takes the line of a row, and its cells or the reason why it has none.
 pub(crate) type RowVisitor<'a> =
-    &'a mut dyn FnMut(u64, Result<&StringRecord, &str>) -> ControlFlow<()>;
+    &'a mut dyn FnMut(u64, Result<&RowCells<'_>, &str>) -> ControlFlow<()>;
 
 /// A format that can pass over its rows any number of times.
 trait RowSource: Send {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use csv::StringRecord;
 
 use super::feed_fields::name_listed_parameters;
-use super::{ColumnNaming, LIST_SEPARATOR, RowSource, RowVisitor, Table};
+use super::{CellKind, ColumnNaming, LIST_SEPARATOR, RowCells, RowSource, RowVisitor, Table};
 use crate::columns::{FileContent, is_like_limit, is_list_of_events};
 use crate::{ReadError, ReadOptions};
 
@@ -24,9 +24,46 @@ const VARIANTS_MAX: usize = 2048;
 #[derive(Debug, Clone)]
 pub(super) enum NestedValue {
     Text(String),
+    /// A number with the digits that the file gives it.
+    Number(String),
     List(Vec<Self>),
     /// The fields in their order. A field with an empty name stands for the object itself.
     Object(Vec<(String, Self)>),
+}
+
+impl NestedValue {
+    /// Returns a text, or the digits of a number.
+    pub(super) fn as_text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) | Self::Number(text) => Some(text),
+            Self::List(_) | Self::Object(_) => None,
+        }
+    }
+}
+
+/// A row whose cells are still being filled.
+#[derive(Clone)]
+struct RowDraft {
+    texts: Vec<String>,
+    kinds: Vec<CellKind>,
+}
+
+impl RowDraft {
+    fn new(width: usize) -> Self {
+        Self { texts: vec![String::new(); width], kinds: vec![CellKind::Text; width] }
+    }
+
+    /// Adds a value to a cell. A second value makes the cell a list.
+    #[expect(clippy::indexing_slicing, reason = "a row is as wide as the map of columns")]
+    fn add_value(&mut self, column: usize, text: &str, kind: CellKind) {
+        let cell = &mut self.texts[column];
+        if cell.is_empty() {
+            self.kinds[column] = kind;
+        } else {
+            cell.push(LIST_SEPARATOR);
+        }
+        cell.push_str(text);
+    }
 }
 
 /// A function that takes the line of a record, and the record or the reason why it can't be read.
@@ -63,7 +100,7 @@ pub(super) fn open_nested(
         match record.map(|record| select_record(record, content)) {
             Ok(None) => {}
             Ok(Some(record)) => walk_value(&record, &mut String::new(), &mut |path, value| {
-                if matches!(value, NestedValue::Text(_))
+                if value.as_text().is_some()
                     && !columns.contains_key(path)
                     && has_room(names.len(), path)
                 {
@@ -119,7 +156,7 @@ impl<S: RecordSource> RowSource for NestedRows<S> {
         {
             Ok(None) => ControlFlow::Continue(()),
             Ok(Some(record)) => {
-                let cells = vec![String::new(); self.columns.len()];
+                let cells = RowDraft::new(self.columns.len());
                 self.flatten_value(&record, String::new(), cells, &mut |row| visit(line, Ok(row)))
             }
             Err(reason) => visit(line, Err(reason)),
@@ -145,8 +182,8 @@ impl<S> NestedRows<S> {
         &self,
         value: &NestedValue,
         mut path: String,
-        mut cells: Vec<String>,
-        visit: &mut dyn FnMut(&StringRecord) -> ControlFlow<()>,
+        mut cells: RowDraft,
+        visit: &mut dyn FnMut(&RowCells<'_>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         let mut parts = Vec::new();
         walk_value(value, &mut path, &mut |path, value| match value {
@@ -154,17 +191,18 @@ impl<S> NestedRows<S> {
                 parts.extend(list.iter().map(|part| (path.to_owned(), part)));
                 false
             }
-            NestedValue::Text(text) if !text.is_empty() => {
-                if let Some(cell) = self.columns.get(path).and_then(|at| cells.get_mut(*at)) {
-                    cell.extend((!cell.is_empty()).then_some(LIST_SEPARATOR));
-                    cell.push_str(text);
+            NestedValue::Text(text) | NestedValue::Number(text) if !text.is_empty() => {
+                let is_number = matches!(value, NestedValue::Number(_));
+                let kind = if is_number { CellKind::Number } else { CellKind::Text };
+                if let Some(column) = self.columns.get(path) {
+                    cells.add_value(*column, text, kind);
                 }
                 false
             }
             _ => true,
         });
         if parts.is_empty() {
-            return visit(&cells.into());
+            return visit(&RowCells::new(&cells.texts.into(), &cells.kinds));
         }
         parts
             .into_iter()
@@ -192,7 +230,7 @@ fn walk_value<'a>(
         path.truncate(length);
     };
     match value {
-        NestedValue::Text(_) => {}
+        NestedValue::Text(_) | NestedValue::Number(_) => {}
         NestedValue::List(list) => {
             for part in list {
                 walk_field("", part);
@@ -201,7 +239,7 @@ fn walk_value<'a>(
         NestedValue::Object(fields) => match fields.as_slice() {
             // Google Analytics writes `{"key": "item_id", "value": {"string_value": "a"}}`, and Metarank
             // the same with `name`.
-            [(key, NestedValue::Text(name)), (value, field)]
+            [(key, NestedValue::Text(name) | NestedValue::Number(name)), (value, field)]
                 if (key == "key" || key == "name") && value == "value" =>
             {
                 walk_field(name, field)

@@ -11,7 +11,7 @@ use parquet::schema::types::Type;
 use super::input::InputFile;
 use super::nested::{NestedValue, RecordSource, RecordVisitor};
 use crate::ReadError;
-use crate::values::number::{float_to_text, mark_typed_number};
+use crate::values::number::float_to_text;
 
 pub(super) struct ParquetRecords(pub(super) InputFile);
 
@@ -66,6 +66,9 @@ fn field_to_value(field: &Field, schema: &Type) -> NestedValue {
                 .map(|(key, value)| (field_to_text(key, None), field_to_value(value, schema)))
                 .collect(),
         ),
+        Field::Float(_) | Field::Double(_) | Field::Decimal(_) => {
+            NestedValue::Number(field_to_text(field, None))
+        }
         other => {
             let leaf = unwrap_type(schema).last().unwrap_or(schema);
             NestedValue::Text(field_to_text(other, leaf.get_basic_info().logical_type_ref()))
@@ -91,9 +94,9 @@ fn field_to_text(field: &Field, logical_type: Option<&LogicalType>) -> String {
         Field::Null => String::new(),
         Field::Str(text) => text.clone(),
         Field::Bytes(bytes) => bytes_to_text(bytes.data()),
-        Field::Float(number) => mark_typed_number(number.to_string()),
+        Field::Float(number) => number.to_string(),
         Field::Double(number) => float_to_text(*number),
-        Field::Decimal(_) => mark_typed_number(field.to_string().trim_end_matches('.').to_owned()),
+        Field::Decimal(_) => field.to_string().trim_end_matches('.').to_owned(),
         Field::Date(days) => time_to_text(Timestamp::from_second(i64::from(*days) * 86_400)),
         Field::TimestampMillis(time) => time_to_text(Timestamp::from_millisecond(*time)),
         Field::TimestampMicros(time) => time_to_text(Timestamp::from_microsecond(*time)),

@@ -53,7 +53,8 @@ impl FilePreview {
         let mut bytes = 0;
         self.table.scan_rows(&mut |line, cells| {
             if lines.binary_search_by_key(&line, |(own, _)| *own).is_ok() {
-                let cells = cells.map(StringRecord::from_iter).unwrap_or_default();
+                let cells =
+                    cells.map(|cells| cells.iter().collect::<StringRecord>()).unwrap_or_default();
                 bytes += cells.as_slice().len() + cells.len() * size_of::<usize>();
                 // JSON can have several records in one line. Then the line does not identify the rejected one.
                 rows.entry(line).and_modify(StringRecord::clear).or_insert(cells);

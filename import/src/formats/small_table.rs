@@ -9,7 +9,6 @@ use super::continue_if;
 use super::input::{InputFile, is_remark};
 use super::workbook::{COLUMNS_MAX, Workbook, weigh_row};
 use crate::text::{Container, RowProblem, RowSplitter, Separator, TextLine};
-use crate::values::number::TYPED_MARK;
 use crate::{ReadError, ReadOptions};
 
 /// The most memory of the rows, about.
@@ -73,12 +72,7 @@ fn read_text(input: &InputFile, rate: fn(&[String]) -> usize) -> Result<SmallTab
 fn read_workbook(input: &InputFile, rate: fn(&[String]) -> usize) -> Result<SmallTable, ReadError> {
     // A spreadsheet stores a day as its midnight.
     let to_cells = |record: &StringRecord| -> Vec<String> {
-        record
-            .iter()
-            .map(|cell| {
-                cell.trim_end_matches("T00:00:00.000").trim_end_matches(TYPED_MARK).to_owned()
-            })
-            .collect()
+        record.iter().map(|cell| cell.trim_end_matches("T00:00:00.000").to_owned()).collect()
     };
     let mut workbook = Workbook::open(input)?;
     let (sheet, (top, header)) = workbook.choose_sheet(None, |head| {
@@ -88,7 +82,7 @@ fn read_workbook(input: &InputFile, rate: fn(&[String]) -> usize) -> Result<Smal
     let mut rows = RowCollector::default();
     workbook.scan_sheet(sheet, COLUMNS_MAX, &mut |line, row| {
         if line > top {
-            rows.add_row(line, row, to_cells);
+            rows.add_row(line, row.map(|cells| &**cells), to_cells);
         }
         continue_if(rows.has_room())
     })?;

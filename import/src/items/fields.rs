@@ -13,10 +13,10 @@ use super::{ItemLayout, ItemRow, ItemValue};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
 use crate::columns::{AGE_LIMITS, translate_item_name};
-use crate::formats::LIST_SEPARATOR;
+use crate::formats::{LIST_SEPARATOR, RowCells};
 use crate::values::age_limit::{is_age_label, parse_age_limit};
 use crate::values::id::unwrap_id;
-use crate::values::number::{TYPED_MARK, parse_number};
+use crate::values::number::parse_number;
 use crate::values::text::{fold_text, has_word, present_value, to_plain_line, to_plain_text};
 use crate::values::time::{parse_time, parse_year};
 use crate::values::words::{parse_flag, parse_language};
@@ -55,7 +55,7 @@ impl ItemLayout {
     pub(super) fn read_facts(
         &self,
         number: u64,
-        cells: &StringRecord,
+        cells: &RowCells<'_>,
         product: &mut Option<String>,
     ) -> Result<RowFacts, String> {
         if self.is_internal_post(cells) {
@@ -233,11 +233,10 @@ impl ItemLayout {
             if is_offer() {
                 continue;
             }
-            let cell = cell.replace(TYPED_MARK, "");
             let value = if cell.contains(LIST_SEPARATOR) {
                 ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect())
             } else {
-                ItemValue::Text(cell)
+                ItemValue::Text(cell.to_owned())
             };
             attributes.insert(name.trim_start_matches("param.").to_owned(), Some(value));
         }

@@ -18,14 +18,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use csv::StringRecord;
 use serde::{Serialize, Serializer};
 
 use self::layout::ItemLayout;
 use self::options::OptionColumns;
 use self::variants::{ProductGroups, RowFacts};
 use crate::ColumnRole::{self, *};
-use crate::formats::ColumnNaming;
+use crate::formats::{ColumnNaming, RowCells};
 use crate::{Interpretation, ReadError, ReadOptions, ReadSummary, RowReport};
 
 /// One item, with the fields of `PUT /v1/items`.
@@ -273,7 +272,7 @@ impl ItemFile {
         &self,
         facts: RowFacts,
         line: u64,
-        cells: &StringRecord,
+        cells: &RowCells<'_>,
         remarks: &mut RowReport,
     ) -> Result<Option<ItemRow>, String> {
         if facts.parent.is_none() && self.restricted_ids.contains(&facts.id) {

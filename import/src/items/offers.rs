@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use csv::StringRecord;
-
 use super::prices::REGULAR_PRICE;
 use super::variants::{Offer, ProductGroup, ProductGroups};
 use super::{ItemLayout, ItemRow, ItemValue, SkuRow};
 use crate::RowReport;
-use crate::formats::LIST_SEPARATOR;
+use crate::formats::{LIST_SEPARATOR, RowCells};
 use crate::values::text::to_plain_text;
 
 /// Of a product with more SKUs, only the stock of each is kept. Their attributes would not fit into one item.
@@ -39,7 +37,7 @@ fn collect_options<'a>(
 impl ItemLayout {
     pub(super) fn read_offer(
         &self,
-        cells: &StringRecord,
+        cells: &RowCells<'_>,
         sku: Option<&String>,
     ) -> Result<Offer, String> {
         let (price, regular_price) = self.read_prices(cells);

@@ -8,7 +8,7 @@ use super::ItemLayout;
 use crate::ColumnRole::*;
 use crate::RowReport;
 use crate::columns::{ColumnMap, SALE_PRICES, translate_leaf};
-use crate::formats::{ColumnNaming, LIST_SEPARATOR, Table};
+use crate::formats::{CellKind, ColumnNaming, LIST_SEPARATOR, RowCells, Table};
 use crate::values::currency::{MILLI_CURRENCIES, WHOLE_CURRENCIES, find_currency};
 use crate::values::number::{self, parse_number, parse_price};
 use crate::values::text::{has_word, present_value};
@@ -70,6 +70,14 @@ fn is_sale_price(name: &str) -> bool {
     has_word(SALE_PRICES, &translate_leaf(name))
 }
 
+/// The first value in a cell with a price.
+#[derive(Clone, Copy)]
+struct PriceCell<'a> {
+    text: &'a str,
+    kind: CellKind,
+    column_name: &'a str,
+}
+
 impl ItemLayout {
     /// Returns whether the row's sale holds now, or `None` if a date is not understood. A last day counts in full.
     fn is_sale_on(&self, cells: &StringRecord) -> Option<bool> {
@@ -89,24 +97,33 @@ impl ItemLayout {
         Some(if time.is_whole_day() { since.as_hours() >= 24 } else { since.is_positive() })
     }
 
-    /// Returns the first price in each column of a role, with the column's name. A typed number keeps its mark.
+    /// Returns the first price in each column of a role.
     fn list_price_cells<'a>(
         &'a self,
-        cells: &'a StringRecord,
+        cells: &'a RowCells<'_>,
         role: crate::ColumnRole,
-    ) -> impl Iterator<Item = (&'a str, &'a str)> {
+    ) -> impl Iterator<Item = PriceCell<'a>> {
         self.columns.columns_of(role).iter().filter_map(|column| {
             let text = cells.get(*column)?.split(LIST_SEPARATOR).next()?;
-            present_value(text).map(|_| (text, self.table.column_name(*column)))
+            let column_name = self.table.column_name(*column);
+            present_value(text).map(|_| PriceCell {
+                text,
+                kind: cells.kind_of(*column),
+                column_name,
+            })
         })
     }
 
     /// Parses a price of a row. It stays ambiguous only if neither its currency nor the file decides.
-    fn resolve_price(&self, cells: &StringRecord, text: &str) -> Option<number::Price> {
-        let mut price = parse_price(text)?;
-        if price.is_ambiguous {
+    fn resolve_price(&self, cells: &RowCells<'_>, cell: PriceCell<'_>) -> Option<number::Price> {
+        let mut price = parse_price(cell.text)?;
+        if price.is_ambiguous && cell.kind == CellKind::Number {
+            price.is_ambiguous = false;
+            price.amount /= 1000.0;
+        } else if price.is_ambiguous {
             // Programs write no marks for thousands into JSON or XML.
-            let is_plain = self.table.naming == ColumnNaming::Paths && text.parse::<f64>().is_ok();
+            let is_plain =
+                self.table.naming == ColumnNaming::Paths && cell.text.parse::<f64>().is_ok();
             let is_decimal = self
                 .decimal_signs
                 .is_decimal_sign(price.decimal_sign?, self.read_currency(cells))
@@ -124,34 +141,34 @@ impl ItemLayout {
     /// Returns the prices that hold now, the sale price first. BigCommerce writes 0 for "no sale".
     fn list_valid_prices<'a>(
         &'a self,
-        cells: &'a StringRecord,
-    ) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.list_price_cells(cells, Price).filter(move |(text, name)| {
-            let is_zero = || parse_price(text).is_some_and(|price| price.amount == 0.0);
-            !is_sale_price(name) || (!is_zero() && self.is_sale_on(cells) == Some(true))
+        cells: &'a RowCells<'_>,
+    ) -> impl Iterator<Item = PriceCell<'a>> {
+        self.list_price_cells(cells, Price).filter(move |cell| {
+            let is_zero = || parse_price(cell.text).is_some_and(|price| price.amount == 0.0);
+            !is_sale_price(cell.column_name) || (!is_zero() && self.is_sale_on(cells) == Some(true))
         })
     }
 
     /// Returns the price, and the price before a discount if that is higher.
-    pub(super) fn read_prices(&self, cells: &StringRecord) -> (Option<f64>, Option<f64>) {
-        let parse = |text: &str| Some(self.resolve_price(cells, text)?.amount);
+    pub(super) fn read_prices(&self, cells: &RowCells<'_>) -> (Option<f64>, Option<f64>) {
+        let parse = |cell| Some(self.resolve_price(cells, cell)?.amount);
         let mut prices =
-            self.list_valid_prices(cells).filter_map(|(text, name)| Some((parse(text)?, name)));
+            self.list_valid_prices(cells).filter_map(|cell| Some((parse(cell)?, cell.column_name)));
         let Some((price, name)) = prices.next() else { return (None, None) };
         let others = prices
             .filter(|(_, other)| is_sale_price(name) || translate_leaf(other) == "regularprice");
         let mut regular = others
             .map(|(amount, _)| amount)
-            .chain(self.list_price_cells(cells, RegularPrice).filter_map(|(text, _)| parse(text)));
+            .chain(self.list_price_cells(cells, RegularPrice).filter_map(parse));
         (Some(price), regular.find(|amount| *amount > price))
     }
 
     /// Returns the currency in the price's cell, in a column of its own, or in the price's header.
-    pub(super) fn read_currency(&self, cells: &StringRecord) -> Option<&'static str> {
-        let (text, name) = self.list_valid_prices(cells).next()?;
+    pub(super) fn read_currency(&self, cells: &RowCells<'_>) -> Option<&'static str> {
+        let PriceCell { text, column_name, .. } = self.list_valid_prices(cells).next()?;
         find_currency(text)
             .or_else(|| self.read_values(cells, Currency).find_map(find_currency))
-            .or_else(|| find_currency(name))
+            .or_else(|| find_currency(column_name))
     }
 
     /// Returns whether the file can tell of a discount, and so of its end.
@@ -160,7 +177,7 @@ impl ItemLayout {
     }
 
     /// Remarks on a price that is left out, or may be misread.
-    pub(super) fn check_price(&self, line: u64, cells: &StringRecord, remarks: &mut RowReport) {
+    pub(super) fn check_price(&self, line: u64, cells: &RowCells<'_>, remarks: &mut RowReport) {
         if self.read_named_values(cells, Price).any(|(_, name)| is_sale_price(name)) {
             match self.is_sale_on(cells) {
                 Some(true) => {}
@@ -175,7 +192,7 @@ impl ItemLayout {
             }
         }
         let first = self.list_valid_prices(cells).next();
-        match first.map(|(text, _)| self.resolve_price(cells, text)) {
+        match first.map(|cell| self.resolve_price(cells, cell)) {
             Some(None) => remarks.add_row(line, "the price is no number, and is left out"),
             Some(Some(price)) if price.is_ambiguous => {
                 remarks.add_row(

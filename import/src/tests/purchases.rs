@@ -136,3 +136,17 @@ fn an_order_needs_a_customer_or_a_number() {
         (file, "", "ann a purchase; ann b purchase; !4; !5; !6"),
     ]);
 }
+
+#[test]
+fn a_figure_space_does_not_turn_a_text_into_a_number() {
+    let file = "user,item,qty,price\na,p,1,1.125\u{2007}\n";
+    let (events, _) = with_file(file, |path| read_events(path, "currency:EUR")).unwrap();
+    assert_eq!(events[0].price, Some(1125.0));
+
+    let [text, number] = [r#""1.125\u2007""#, "1.125"].map(|price| {
+        let file = format!(r#"[{{"id":1,"price":{price}}},{{"id":2,"price":"9,50"}}]"#);
+        with_file(file, read_items).unwrap().0.remove(0).attributes.remove("price").flatten()
+    });
+    assert_eq!(text, Some(ItemValue::Number(1125.0)));
+    assert_eq!(number, Some(ItemValue::Number(1.125)));
+}

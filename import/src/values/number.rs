@@ -2,17 +2,6 @@
 
 use super::text::{fold_text, has_word, narrow_char};
 
-/// The blank after a number such as 1.125 that the file stores as a number, not as text. Its point is a decimal sign.
-pub(crate) const TYPED_MARK: char = '\u{2007}';
-
-/// Adds [`TYPED_MARK`] to a number whose point could be taken for a mark of thousands.
-pub(crate) fn mark_typed_number(mut number: String) -> String {
-    if number.split_once('.').is_some_and(|(whole, fraction)| is_like_thousands(whole, fraction)) {
-        number.push(TYPED_MARK);
-    }
-    number
-}
-
 fn is_like_thousands(whole: &str, fraction: &str) -> bool {
     fraction.len() == 3 && whole.len() <= 3 && !whole.starts_with(['0', '-'])
 }
@@ -36,7 +25,7 @@ pub(crate) struct Price {
 /// Parses `1.299,00 €`, `$1,299.00`, `CHF 1'299.–` or `129.50 EUR`. The last mark is the decimal sign, unless it
 /// stands before each group of three digits.
 pub(crate) fn parse_price(text: &str) -> Option<Price> {
-    if text.contains(['e', 'E', TYPED_MARK])
+    if text.contains(['e', 'E'])
         && let Some(amount) = parse_number(text)
     {
         return (amount >= 0.0).then_some(Price {
@@ -107,11 +96,7 @@ pub(crate) fn is_positive_count(text: &str) -> Option<bool> {
 
 /// Writes a float. Beyond 15 digits it has an exponent, which shows that an id has lost digits.
 pub(crate) fn float_to_text(number: f64) -> String {
-    if number.abs() < 1e15 {
-        mark_typed_number(number.to_string())
-    } else {
-        format!("{number:E}").replace('E', "E+")
-    }
+    if number.abs() < 1e15 { number.to_string() } else { format!("{number:E}").replace('E', "E+") }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use calamine::{Cell, Data, DataRef};
 
+use crate::formats::CellKind;
 use crate::values::number::float_to_text;
 
 /// A rectangle of cells with one text. Only ods has blocks of more than one cell. Rows and columns count from 0.
@@ -12,29 +13,42 @@ pub(super) struct CellBlock<'a> {
     pub(super) rows: Range<u32>,
     pub(super) columns: Range<u32>,
     pub(super) text: Cow<'a, str>,
+    pub(super) kind: CellKind,
 }
 
 impl<'a> CellBlock<'a> {
-    pub(super) fn new(row: u32, column: u32, text: Cow<'a, str>) -> Self {
-        Self { rows: row..row.saturating_add(1), columns: column..column.saturating_add(1), text }
+    fn new(row: u32, column: u32, text: Cow<'a, str>, kind: CellKind) -> Self {
+        Self {
+            rows: row..row.saturating_add(1),
+            columns: column..column.saturating_add(1),
+            text,
+            kind,
+        }
+    }
+
+    pub(super) fn from_value(row: u32, column: u32, value: &Data) -> Self {
+        let is_number = matches!(value, Data::Float(_) | Data::Int(_));
+        let kind = if is_number { CellKind::Number } else { CellKind::Text };
+        Self::new(row, column, value_to_text(value).into(), kind)
     }
 
     pub(super) fn from_cell(cell: &Cell<DataRef<'a>>) -> Self {
         let (row, column) = cell.get_position();
-        let text = match cell.get_value() {
-            DataRef::SharedString(text) => Cow::Borrowed(*text),
-            other => value_to_text(&other.clone().into()).into(),
-        };
-        Self::new(row, column, text)
+        match cell.get_value() {
+            DataRef::SharedString(text) => {
+                Self::new(row, column, Cow::Borrowed(*text), CellKind::Text)
+            }
+            other => Self::from_value(row, column, &other.clone().into()),
+        }
     }
 
     pub(super) fn to_borrowed(&self) -> CellBlock<'_> {
         let text = Cow::Borrowed(self.text.as_ref());
-        CellBlock { rows: self.rows.clone(), columns: self.columns.clone(), text }
+        CellBlock { rows: self.rows.clone(), columns: self.columns.clone(), text, kind: self.kind }
     }
 }
 
-pub(super) fn value_to_text(value: &Data) -> String {
+fn value_to_text(value: &Data) -> String {
     match value {
         Data::Error(_) => String::new(),
         Data::Float(number) => float_to_text(*number),

@@ -177,10 +177,10 @@ impl Workbook {
         let mut long_line = None;
         self.assemble_rows(sheet, COLUMNS_MAX, &mut |line, row| {
             match row {
-                Ok(cells) => head.push((line, cells.clone())),
+                Ok(cells) => head.push((line, StringRecord::clone(cells))),
                 Err(_) => _ = long_line.get_or_insert(line),
             }
-            weight += row.map_or(0, weigh_row);
+            weight += row.map_or(0, |cells| weigh_row(cells));
             continue_if(head.len() < HEAD_ROWS && weight < 2 * LINE_BYTES_MAX)
         })?;
         match long_line {

@@ -15,6 +15,7 @@ use zip::ZipArchive;
 use super::cells::{CellBlock, seconds_to_clock};
 use super::{LoadedSheets, UNREADABLE};
 use crate::ReadError;
+use crate::formats::CellKind;
 use crate::text::LINE_BYTES_MAX;
 use crate::values::number::float_to_text;
 
@@ -31,6 +32,7 @@ struct OdsParser {
     rows: Range<u32>,
     columns: Range<u32>,
     text: String,
+    kind: CellKind,
     /// Whether the paragraphs of the open cell are its value. Otherwise they are only its display.
     is_text_cell: bool,
     paragraph_count: usize,
@@ -112,7 +114,7 @@ impl OdsParser {
                 let value = read_value(tag);
                 self.is_text_cell = value.is_none();
                 self.paragraph_count = 0;
-                self.text = value.unwrap_or_default();
+                (self.text, self.kind) = value.unwrap_or_default();
             }
             "text:p" => {
                 self.is_in_paragraph = true;
@@ -136,7 +138,7 @@ impl OdsParser {
                 let columns = self.columns.clone();
                 let text = std::mem::take(&mut self.text).into();
                 if let Some(blocks) = self.blocks.last_mut() {
-                    blocks.push(CellBlock { rows, columns, text });
+                    blocks.push(CellBlock { rows, columns, text, kind: self.kind });
                 }
             }
             _ => {}
@@ -172,13 +174,14 @@ fn range_after(last: &Range<u32>, count: u32) -> Range<u32> {
 }
 
 /// Returns the value that the attributes of a cell give. An error is empty.
-fn read_value(tag: &BytesStart<'_>) -> Option<String> {
+fn read_value(tag: &BytesStart<'_>) -> Option<(String, CellKind)> {
     let mut value = None;
+    let mut kind = CellKind::Text;
     for attribute in tag.attributes().with_checks(false).map_while(Result::ok) {
         let text = &*attribute.value;
         value = match attribute.key.0 {
             "office:value-type" | "calcext:value-type" if text == "error" => {
-                return Some(String::new());
+                return Some((String::new(), CellKind::Text));
             }
             "office:value" => text.parse().ok().map(float_to_text),
             "office:time-value" => parse_duration(text).map(seconds_to_clock),
@@ -186,10 +189,11 @@ fn read_value(tag: &BytesStart<'_>) -> Option<String> {
             "office:date-value" => Some(text.trim_start_matches("1899-12-30T").to_owned()),
             "office:boolean-value" => Some(text.to_lowercase()),
             "office:string-value" => Some(decode_html_entities(text).into_owned()),
-            _ => value,
+            _ => continue,
         };
+        kind = if attribute.key.0 == "office:value" { CellKind::Number } else { CellKind::Text };
     }
-    value
+    Some((value?, kind))
 }
 
 /// Returns the seconds of a text such as `PT14H30M00S`.

@@ -6,6 +6,7 @@ use csv::StringRecord;
 
 use super::cells::CellBlock;
 use crate::ReadError;
+use crate::formats::{CellKind, RowCells};
 use crate::text::{LINE_BYTES_MAX, RowProblem};
 
 /// The most columns of a sheet in Excel.
@@ -16,7 +17,7 @@ const ROW_WEIGHT: usize = 1000;
 
 /// A function that takes the line of a row, and its cells or the reason why it has none.
 pub(super) type SheetVisitor<'a> =
-    &'a mut dyn FnMut(u64, Result<&StringRecord, RowProblem>) -> ControlFlow<()>;
+    &'a mut dyn FnMut(u64, Result<&RowCells<'_>, RowProblem>) -> ControlFlow<()>;
 
 /// Returns the weight of rows that a file of this size may hold.
 pub(super) fn compute_budget(file_bytes: u64) -> u64 {
@@ -35,13 +36,23 @@ pub(super) struct RowAssembler<'a> {
     /// The rows that have the cells of `record`.
     rows: Range<u32>,
     record: StringRecord,
+    /// The kind of each cell of `record`.
+    kinds: Vec<CellKind>,
     /// The text of the row so far, blank cells included.
     row_bytes: usize,
 }
 
 impl<'a> RowAssembler<'a> {
     pub(super) fn new(sheet: &'a str, width: usize, budget: &'a mut u64) -> Self {
-        Self { sheet, width, budget, rows: 0..0, record: StringRecord::new(), row_bytes: 0 }
+        Self {
+            sheet,
+            width,
+            budget,
+            rows: 0..0,
+            record: StringRecord::new(),
+            kinds: Vec::new(),
+            row_bytes: 0,
+        }
     }
 
     pub(super) fn visit_rows<'b>(
@@ -63,7 +74,7 @@ impl<'a> RowAssembler<'a> {
         u64::from(self.rows.start) + 1
     }
 
-    fn add_block(&mut self, CellBlock { rows, columns, text }: CellBlock<'_>) {
+    fn add_block(&mut self, CellBlock { rows, columns, text, kind }: CellBlock<'_>) {
         self.rows = rows;
         let start = self.record.len().max(columns.start as usize);
         let count = columns.len().min(self.width.saturating_sub(start));
@@ -71,6 +82,8 @@ impl<'a> RowAssembler<'a> {
         if count > 0 && self.row_bytes <= LINE_BYTES_MAX && !text.trim().is_empty() {
             self.record.extend((self.record.len()..start).map(|_| ""));
             self.record.extend(std::iter::repeat_n(&*text, count));
+            self.kinds.resize(start, CellKind::Text);
+            self.kinds.resize(start + count, kind);
         }
     }
 
@@ -79,8 +92,9 @@ impl<'a> RowAssembler<'a> {
         if bytes == 0 {
             return Ok(ControlFlow::Continue(()));
         }
-        let row = if bytes > LINE_BYTES_MAX { Err(RowProblem::TooLong) } else { Ok(&self.record) };
-        let is_blank = row.is_ok_and(StringRecord::is_empty);
+        let cells = RowCells::new(&self.record, &self.kinds);
+        let row = if bytes > LINE_BYTES_MAX { Err(RowProblem::TooLong) } else { Ok(&cells) };
+        let is_blank = row.is_ok_and(|cells| cells.is_empty());
         let count = if is_blank { 1 } else { self.rows.len() as u64 };
         let weight = ROW_WEIGHT + bytes.min(LINE_BYTES_MAX) + self.record.len() * CELL_WEIGHT;
         let budget = self.budget.checked_sub(weight as u64 * count);
@@ -91,6 +105,7 @@ impl<'a> RowAssembler<'a> {
         let mut lines = (self.line()..=self.rows.end.into()).take_while(|_| !is_blank);
         let flow = lines.try_for_each(|line| visit(line, row));
         self.record.clear();
+        self.kinds.clear();
         Ok(flow)
     }
 }

@@ -7,7 +7,7 @@ use std::io::{BufRead, Cursor, Read as _, Seek as _, Write as _};
 use calamine::{Reader as _, Xls, XlsError, XlsOptions};
 use cfb::CompoundFile;
 
-use super::cells::{CellBlock, value_to_text};
+use super::cells::CellBlock;
 use super::{LoadedSheets, UNREADABLE};
 use crate::ReadError;
 
@@ -58,7 +58,7 @@ pub(super) fn load_sheets(mut file: impl BufRead) -> Result<Option<LoadedSheets>
         let cells = range.used_cells().filter_map(|(row, column, value)| {
             let row = rows.get(top as usize + row)?;
             let column = columns.get(left as usize + column)?;
-            Some(CellBlock::new(*row as u32, *column as u32, value_to_text(value).into()))
+            Some(CellBlock::from_value(*row as u32, *column as u32, value))
         });
         cells.collect()
     });
