@@ -74,6 +74,13 @@ impl IndexGeneration {
     pub(crate) fn is_live_at(&self, slot: u32, sequence: SequenceNumber) -> bool {
         self.tombstones.is_live_at(slot, sequence)
     }
+
+    /// Returns whether a slot is live, and the filter accepts its row.
+    #[inline(always)]
+    fn accepts_slot(&self, slot: u32, sequence: SequenceNumber, filter: Filter<'_>) -> bool {
+        self.is_live_at(slot, sequence)
+            && self.frozen.row_map.row_of_slot(slot).is_some_and(|row| filter.accepts(row, None))
+    }
 }
 
 impl IndexSnapshot {
@@ -122,27 +129,24 @@ impl IndexSnapshot {
         filter: Filter<'_>,
     ) -> Vec<SearchOutput> {
         let generation = &*self.generation;
-        let row_map = &generation.frozen.row_map;
-        let alive = |slot: u32| generation.is_live_at(slot, self.sequence);
-        let accepts = |slot: u32| {
-            alive(slot) && row_map.row_of_slot(slot).is_some_and(|row| filter.accepts(row, None))
-        };
         let frozen = &generation.frozen;
+        let accepts = |slot| generation.accepts_slot(slot, self.sequence, filter);
         match filter {
-            Filter::All => frozen.search_batch(params, queries, self.all_rows_hint(), &alive),
+            Filter::All => frozen.search_batch(params, queries, self.all_rows_hint(), &|slot| {
+                generation.is_live_at(slot, self.sequence)
+            }),
             Filter::Rows(rows) => {
                 frozen.search_batch(params, queries, MatchHint::Rows(rows), &accepts)
             }
             Filter::Prepared(set) => match set.matching_nodes(&self.generation) {
-                Some((nodes, matches)) if row_map.is_one_to_one() => {
-                    let accepts = |slot: u32| is_bit_set(nodes, slot) && alive(slot);
-                    frozen.search_batch(params, queries, matches, &accepts)
+                Some((nodes, matches)) if frozen.row_map.is_one_to_one() => {
+                    frozen.search_batch(params, queries, matches, &|slot| {
+                        is_bit_set(nodes, slot) && generation.is_live_at(slot, self.sequence)
+                    })
                 }
-                Some((nodes, matches)) => {
-                    let among = |slot: u32| is_bit_set(nodes, row_map.node_of_slot(slot));
-                    let accepts = |slot: u32| among(slot) && accepts(slot);
-                    frozen.search_batch(params, queries, matches, &accepts)
-                }
+                Some((nodes, matches)) => frozen.search_batch(params, queries, matches, &|slot| {
+                    is_bit_set(nodes, frozen.row_map.node_of_slot(slot)) && accepts(slot)
+                }),
                 None => frozen.search_batch(params, queries, MatchHint::Rows(set.rows()), &accepts),
             },
             // `Matching` does not get here: `search_compiled` handles predicates.
