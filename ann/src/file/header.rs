@@ -120,8 +120,9 @@ pub(crate) struct FileHeader {
 }
 
 impl FileHeader {
+    #[expect(clippy::indexing_slicing, reason = "there is an entry for each kind")]
     pub(crate) fn section(&self, kind: SectionKind) -> SectionEntry {
-        self.sections.get(kind as usize).copied().unwrap_or_default()
+        self.sections[kind as usize]
     }
 
     /// Sets the offset of each section from the lengths of all. Returns the end of the last section.

@@ -50,6 +50,7 @@ impl SectionContent<'_> {
     }
 }
 
+#[expect(clippy::indexing_slicing, reason = "the buffer holds the longest chunk")]
 fn write_4_byte_values<T: Copy>(
     values: &[T],
     bytes: fn(T) -> [u8; 4],
@@ -57,7 +58,7 @@ fn write_4_byte_values<T: Copy>(
 ) -> std::io::Result<()> {
     let mut some = vec![0; CHUNK.min(values.len() * 4)];
     for values in values.chunks(CHUNK / 4) {
-        let part = some.get_mut(..values.len() * 4).unwrap_or_default();
+        let part = &mut some[..values.len() * 4];
         for (slot, &v) in part.as_chunks_mut().0.iter_mut().zip(values) {
             *slot = bytes(v);
         }

@@ -73,6 +73,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
     /// Puts the best of all matching nodes into the candidate list. While it compares one block, the codes of the
     /// next block arrive.
     #[inline(always)]
+    #[expect(clippy::indexing_slicing, reason = "a full block is emptied at once")]
     pub(crate) fn scan_matches(&self, budget: usize, scratch: &mut SearchScratch) -> SearchStats {
         let graph = &self.frozen.graph;
         let query = graph.quantizer.encode_query(self.params.query);
@@ -93,21 +94,19 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
             }
         };
         let whole = self.visit_candidates(|node| {
-            if let Some(slot) = next.get_mut(filled) {
-                *slot = node;
-            }
+            next[filled] = node;
             filled += 1;
             compared += 1;
             if filled == BLOCK {
-                compare(now.get(..waiting).unwrap_or(&now), &next);
+                compare(&now[..waiting], &next);
                 now = next;
                 waiting = BLOCK;
                 filled = 0;
             }
             compared < budget
         });
-        let rest = next.get(..filled).unwrap_or(&next);
-        compare(now.get(..waiting).unwrap_or(&now), rest);
+        let rest = &next[..filled];
+        compare(&now[..waiting], rest);
         compare(rest, &[]);
         SearchStats { compared, expanded: 0, budget_exhausted: !whole }
     }

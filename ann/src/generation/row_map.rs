@@ -162,6 +162,7 @@ fn has_valid_bounds(bounds: &[u32], slots: usize) -> bool {
 }
 
 impl SlotByRow {
+    #[expect(clippy::indexing_slicing, reason = "the table reaches to the highest row")]
     fn new(rows: &[RowId]) -> Result<Self, AnnError> {
         let length = Self::table_len(rows);
         if !Self::is_dense(length, rows.len()) {
@@ -170,9 +171,7 @@ impl SlotByRow {
         let mut table = HugePageBuf::zeros(length)?;
         table.fill(NONE);
         for (&row, slot) in rows.iter().zip(0..) {
-            if let Some(entry) = table.get_mut(row as usize) {
-                *entry = slot;
-            }
+            table[row as usize] = slot;
         }
         Ok(Self::Dense(table.into()))
     }

@@ -219,6 +219,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
 
     /// Runs interleaved graph searches for all queries, if that is the cheapest plan. Returns `None` for each query
     /// that needs another plan.
+    #[expect(clippy::indexing_slicing, reason = "a batch reports only places of its queries")]
     fn run_batch(
         &self,
         queries: &[&[f32]],
@@ -240,12 +241,9 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
             FilterMode::PostFilter,
         );
         let on_finished = |index: usize, scratch: &SearchScratch, stats: beam::SearchStats| {
-            let query = queries.get(index).copied().unwrap_or_default();
-            let found = self.rescore_output(query, plan, stats, scratch, accepts);
-            if let Some(slot) = all.get_mut(index)
-                && found.best.len() == self.params.k
-            {
-                *slot = Some(found);
+            let found = self.rescore_output(queries[index], plan, stats, scratch, accepts);
+            if found.best.len() == self.params.k {
+                all[index] = Some(found);
             }
         };
         let graph = &self.frozen.graph;

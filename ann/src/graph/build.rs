@@ -59,6 +59,7 @@ struct GraphBuilder<'a> {
     lists: Vec<Vec<u32>>,
 }
 
+#[expect(clippy::indexing_slicing, reason = "a node gets its list before it is linked")]
 impl GraphBuilder<'_> {
     fn build(&mut self) -> Result<(), AnnError> {
         let old_count = self.lists.len();
@@ -116,14 +117,12 @@ impl GraphBuilder<'_> {
         let choose = |(search, prune): &mut (SearchScratch, PruneScratch), &node: &u32| {
             let query = graph.quantizer.encode_query(self.rows.row(node as usize));
             let mut near = collect_candidates(graph, &query, ef, search);
-            near.extend(self.lists.get(node as usize).into_iter().flatten());
+            near.extend(&self.lists[node as usize]);
             prune.choose_links(graph, node, &near, self.options.links_max)
         };
         let found: Vec<Vec<u32>> = nodes.par_iter().map_init(Default::default, choose).collect();
         for (&node, found) in nodes.iter().zip(found) {
-            if let Some(list) = self.lists.get_mut(node as usize) {
-                *list = found;
-            }
+            self.lists[node as usize] = found;
         }
         self.add_reverse_links(graph, nodes);
     }
@@ -132,7 +131,7 @@ impl GraphBuilder<'_> {
     fn add_reverse_links(&mut self, graph: &QuantizedGraph, nodes: &[u32]) {
         let mut incoming: Vec<Vec<u32>> = vec![Vec::new(); self.lists.len()];
         for &node in nodes {
-            for &link in self.lists.get(node as usize).into_iter().flatten() {
+            for &link in &self.lists[node as usize] {
                 let into = incoming.get_mut(link as usize).filter(|i| i.len() < INCOMING_MAX);
                 if let Some(into) = into {
                     into.push(node);

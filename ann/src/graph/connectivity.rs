@@ -63,6 +63,7 @@ fn count_incoming_links(lists: &[Vec<u32>]) -> Vec<u32> {
 
 /// Adds a link to `node` from the nearest possible node of `near`. That node needs room, or a link to drop whose
 /// target has other incoming links.
+#[expect(clippy::indexing_slicing, reason = "`node` has a list, and `dropped` has a count above 1")]
 fn link_from_nearest(
     lists: &mut [Vec<u32>],
     incoming: &mut [u32],
@@ -77,14 +78,10 @@ fn link_from_nearest(
             let spare = list.iter().rposition(|&link| count(incoming, link) > 1);
             let Some(spare) = spare else { continue };
             let dropped = list.remove(spare);
-            if let Some(count) = incoming.get_mut(dropped as usize) {
-                *count -= 1;
-            }
+            incoming[dropped as usize] -= 1;
         }
         list.push(node);
-        if let Some(count) = incoming.get_mut(node as usize) {
-            *count += 1;
-        }
+        incoming[node as usize] += 1;
         return;
     }
 }

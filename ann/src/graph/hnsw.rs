@@ -35,15 +35,15 @@ pub(crate) fn build_neighbors(rows: MatrixView<'_>, options: &IndexOptions) -> V
 }
 
 /// Reads the lists of the bottom layer. Every point is in it, whatever its own level.
+#[expect(clippy::indexing_slicing, reason = "the id of a point is its row")]
 fn read_bottom_layer(hnsw: &Hnsw<'_, f32, SquaredDistance>, rows: usize) -> Vec<Vec<u32>> {
     let mut lists = vec![Vec::new(); rows];
     let points = hnsw.get_point_indexation();
     for layer in 0..LAYERS {
         for point in points.get_layer_iterator(layer) {
             let bottom = point.get_neighborhood_id().into_iter().next().unwrap_or_default();
-            if let Some(list) = lists.get_mut(point.get_origin_id()) {
-                *list = bottom.iter().filter_map(|n| u32::try_from(n.d_id).ok()).collect();
-            }
+            lists[point.get_origin_id()] =
+                bottom.iter().filter_map(|n| u32::try_from(n.d_id).ok()).collect();
         }
     }
     lists

@@ -1,5 +1,7 @@
 //! The renumbering of nodes, so that nodes that are read together lie together.
 
+#![expect(clippy::indexing_slicing, reason = "an order has only nodes with a list")]
+
 /// The old numbers in their new, breadth-first order. The neighbours of a node then lie near each other.
 pub(crate) fn breadth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
     let mut order: Vec<u32> = Vec::with_capacity(lists.len());
@@ -9,7 +11,7 @@ pub(crate) fn breadth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
         append_unplaced(start, &mut placed, &mut order);
         while let Some(&node) = order.get(done) {
             done += 1;
-            for &link in lists.get(node as usize).into_iter().flatten() {
+            for &link in &lists[node as usize] {
                 append_unplaced(link, &mut placed, &mut order);
             }
         }
@@ -26,7 +28,7 @@ pub(crate) fn depth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
         path.push(start);
         append_unplaced(start, &mut placed, &mut order);
         while let Some(&node) = path.last() {
-            let mut links = lists.get(node as usize).into_iter().flatten().copied();
+            let mut links = lists[node as usize].iter().copied();
             match links.find(|&link| placed.get(link as usize) == Some(&false)) {
                 Some(next) => {
                     path.push(next);
@@ -49,13 +51,11 @@ fn append_unplaced(node: u32, placed: &mut [bool], order: &mut Vec<u32>) {
 pub(crate) fn renumber_links(lists: &[Vec<u32>], order: &[u32]) -> Vec<Vec<u32>> {
     let mut new = vec![0u32; lists.len()];
     for (&old, number) in order.iter().zip(0..) {
-        if let Some(slot) = new.get_mut(old as usize) {
-            *slot = number;
-        }
+        new[old as usize] = number;
     }
     let renamed =
         |list: &Vec<u32>| list.iter().filter_map(|&l| new.get(l as usize)).copied().collect();
-    order.iter().map(|&old| lists.get(old as usize).map(renamed).unwrap_or_default()).collect()
+    order.iter().map(|&old| renamed(&lists[old as usize])).collect()
 }
 
 #[cfg(test)]

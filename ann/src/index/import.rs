@@ -102,6 +102,7 @@ fn renumber_rows(frozen: FrozenIndex, rows: &[Option<RowId>]) -> Result<FrozenIn
 
 /// Deletes each slot that has no row here, or whose vector differs from that of its row in `input`. Returns for each
 /// row of `input` whether it has a slot.
+#[expect(clippy::indexing_slicing, reason = "`at` reaches to the highest row of the input")]
 fn tombstone_mismatches(
     generation: &IndexGeneration,
     rows: &[Option<RowId>],
@@ -110,9 +111,7 @@ fn tombstone_mismatches(
     let length = input.rows.iter().max().map_or(0, |&row| row as usize + 1);
     let mut at = vec![NONE; length];
     for (&row, place) in input.rows.iter().zip(0u32..) {
-        if let Some(entry) = at.get_mut(row as usize) {
-            *entry = place;
-        }
+        at[row as usize] = place;
     }
     let mut kept = vec![false; input.rows.len()];
     let row_map = &generation.frozen.row_map;

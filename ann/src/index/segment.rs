@@ -380,12 +380,13 @@ impl<'a> SegmentScan<'a> {
             .max(self.score_min)
     }
 
+    #[expect(clippy::indexing_slicing, reason = "a chunk has at most CHUNK_MAX rows")]
     fn scan_chunk(
         &mut self,
         chunk: &'a SegmentChunk,
         counts: impl Fn(RowId, &Tombstone, usize) -> bool,
     ) {
-        let ids = self.ids.get(..chunk.rows.len()).unwrap_or_default();
+        let ids = &self.ids[..chunk.rows.len()];
         let mut scored_ids = std::mem::take(&mut self.scored_ids);
         let above = self.code_product_min(&chunk.bounds).saturating_sub(1);
         score_bytes_above(&chunk.codes, &self.query_code, ids, above, &mut scored_ids);

@@ -16,14 +16,13 @@ impl Bitmap {
     }
 
     /// Adds a row.
+    #[expect(clippy::indexing_slicing, reason = "the bitmap has just grown to the row")]
     pub fn insert(&mut self, row: RowId) {
         let (word, bit) = bit_position(row);
         if word >= self.words.len() {
             self.words.resize(word + 1, 0);
         }
-        if let Some(w) = self.words.get_mut(word) {
-            *w |= bit;
-        }
+        self.words[word] |= bit;
     }
 
     /// Removes a row.

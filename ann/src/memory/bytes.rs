@@ -113,6 +113,7 @@ impl<R: Read> HashingReader<R> {
         String::from_utf8(self.read_bytes(bytes)?).map_err(|_| file_error("a name is not text"))
     }
 
+    #[expect(clippy::indexing_slicing, reason = "the buffer holds the longest chunk")]
     fn read_4_byte_values<T>(
         &mut self,
         mut slots: &mut [T],
@@ -122,7 +123,7 @@ impl<R: Read> HashingReader<R> {
         while !slots.is_empty() {
             let now = slots.len().min(CHUNK / 4);
             let (head, tail) = slots.split_at_mut(now);
-            let part = bytes.get_mut(..now * 4).unwrap_or_default();
+            let part = &mut bytes[..now * 4];
             self.read_exact(part)?;
             for (slot, &b) in head.iter_mut().zip(part.as_chunks().0) {
                 *slot = value(b);

@@ -31,7 +31,8 @@ impl Deref for SharedBytes {
     type Target = [u8];
 
     #[inline]
+    #[expect(clippy::indexing_slicing, reason = "each range is a part of the whole table")]
     fn deref(&self) -> &[u8] {
-        self.table.get(self.range.clone()).unwrap_or_default()
+        &self.table[self.range.clone()]
     }
 }
