@@ -177,36 +177,33 @@ impl ItemColumns {
         filter: AttributeFilter,
         items: &dyn ItemLookup,
     ) -> PassingRows {
-        let take_kept = || {
-            let mut kept = self.kept_filters.lock();
-            let place = kept.iter().position(|(own, _)| *own == filter)?;
-            let found = kept.remove(place)?;
-            kept.push_front(found);
-            kept.front().map(|(_, passing)| passing.clone())
-        };
-        if let Some(passing) = take_kept() {
+        if let Some(passing) = self.find_kept_rows(&filter) {
             return passing;
         }
         let mut rows = self.narrow_rows(self.available.clone(), filter.conditions.iter().cloned());
         let mut of_sku = filter.conditions.iter().filter(|condition| condition.is_about_sku());
-        let has_minimum = |it: &AttributeCondition| it.range.is_some_and(|[min, _]| min > f64::MIN);
         if of_sku.clone().count() > 1 || of_sku.any(has_minimum) {
-            let widen = |condition: &AttributeCondition| AttributeCondition {
-                range: condition.range.map(|[_, max]| [f64::NEG_INFINITY, max]),
-                ..condition.clone()
-            };
             let doubtful =
-                self.narrow_rows(self.varying.clone(), filter.conditions.iter().map(widen));
-            let passes =
-                |row: &RowId| items.metadata(*row).is_some_and(|it| filter.is_allowed(*row, it));
+                self.narrow_rows(self.varying.clone(), filter.conditions.iter().map(drop_minimum));
             rows -= &self.varying;
-            rows.extend(doubtful.iter().filter(passes));
+            rows.extend(doubtful.iter().filter(|row| {
+                items.metadata(*row).is_some_and(|item| filter.is_allowed(*row, item))
+            }));
         }
         let passing = PassingRows(Arc::new(rows));
         let mut kept = self.kept_filters.lock();
         kept.push_front((filter, passing.clone()));
         kept.truncate(KEPT_FILTERS_MAX);
         passing
+    }
+
+    /// Returns the rows of a filter that was used lately, and marks it as the latest.
+    fn find_kept_rows(&self, filter: &AttributeFilter) -> Option<PassingRows> {
+        let mut kept = self.kept_filters.lock();
+        let place = kept.iter().position(|(own, _)| own == filter)?;
+        let found = kept.remove(place)?;
+        kept.push_front(found);
+        kept.front().map(|(_, passing)| passing.clone())
     }
 
     fn narrow_rows(
@@ -231,6 +228,15 @@ impl ItemColumns {
     pub(super) fn list_names(&self) -> impl Iterator<Item = &str> {
         self.columns.keys().map(String::as_str)
     }
+}
+
+fn has_minimum(condition: &AttributeCondition) -> bool {
+    condition.range.is_some_and(|[min, _]| min > f64::MIN)
+}
+
+fn drop_minimum(condition: &AttributeCondition) -> AttributeCondition {
+    let range = condition.range.map(|[_, max]| [f64::NEG_INFINITY, max]);
+    AttributeCondition { range, ..condition.clone() }
 }
 
 /// Returns the values of `item` that `other` does not have.

@@ -180,15 +180,19 @@ fn patch_item(
     let values = values.ok_or_else(|| refuse_item("the change has no values"))?;
     let old =
         read_item(&values.item, view).or_else(|| read_item(&find_owner(&values.item, view)?, view));
-    let new = || ItemRow {
-        format: FORMAT,
-        item: values.item.clone(),
-        added_ms: now_ms,
-        ..Default::default()
+    let mut item = match &old {
+        Some(old) => old.clone(),
+        None if create => ItemRow {
+            format: FORMAT,
+            item: values.item.clone(),
+            added_ms: now_ms,
+            ..Default::default()
+        },
+        None => {
+            let missing = Failure::new(ErrorKind::NotFound, NO_SUCH_ITEM);
+            return Err(missing.with_code(FailureCode::NoSuchItem));
+        }
     };
-    let missing =
-        || Failure::new(ErrorKind::NotFound, NO_SUCH_ITEM).with_code(FailureCode::NoSuchItem);
-    let mut item = old.clone().or_else(|| create.then(new)).ok_or_else(missing)?;
     let has_field = |name: &str| fields.iter().any(|field| field == name);
     let is_sku = item.item != values.item;
     if is_sku {

@@ -74,27 +74,13 @@ pub fn list_notices(
     let row = RequestedRow::resolve(request, catalog);
     let granted = request.decision.variant.required_signals();
     let mut notices = Vec::new();
-    let mut add = |key: &str, text: String| notices.push(v1::Notice { key: key.into(), text });
-    let is_missing = |signal: &Signal| match signal {
-        Signal::Behavior => !can_show_history(request),
-        _ => !granted.contains(*signal),
-    };
-    let wanted = leading_signal(row.definition.kind)
-        .into_iter()
-        .chain(query.words.as_ref().map(|_| Signal::Context))
-        .chain(
-            query
-                .hide
-                .filter(|kinds| *kinds != EventKindSet::default() && would_hiding_tell(request))
-                .map(|_| Signal::Behavior),
-        );
-    if let Some(signal) = wanted.into_iter().find(is_missing) {
-        add(
+    if let Some(signal) = find_missing_signal(request, row.definition.kind) {
+        notices.push(build_notice(
             "signal_missing",
             format!(
                 "the signal `{signal}` may not be used here, so this is the best list without it"
             ),
-        );
+        ));
     }
     for (field, ids) in [
         ("context.item", query.item.as_slice()),
@@ -103,10 +89,10 @@ pub fn list_notices(
     ] {
         let unknown = ids.iter().filter(|id| catalog.find_row(id).is_none()).count();
         if unknown > 0 {
-            add(
+            notices.push(build_notice(
                 "unknown_items",
                 format!("{unknown} of {} ids in {field} are not in the catalog", ids.len()),
-            );
+            ));
         }
     }
     let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
@@ -114,50 +100,86 @@ pub fn list_notices(
         && granted.contains(Signal::Context)
         && !scores.any(|(score, _)| score.source == source_table::QUERY)
     {
-        add("no_match", "no item of this list has a word of context.query".into());
+        notices.push(build_notice(
+            "no_match",
+            "no item of this list has a word of context.query".into(),
+        ));
     }
     if row.kind == row.definition.kind && lacks_users(request, row.kind, ranking) {
         let floor = request.floors.for_ordinary_items();
         let items = floor.item_min;
         let pairs = floor.pair_min;
-        add(
+        notices.push(build_notice(
             "too_few_users",
             format!("this row has no data yet: an item needs {items} users, and a pair {pairs}"),
-        );
+        ));
     } else if lacks_pairs(query, row.kind, ranking) {
-        add(
+        notices.push(build_notice(
             "no_pairs",
             "too few orders have any of these items together with those in view".into(),
-        );
+        ));
     }
+    add_attribute_notices(query, &row, catalog, &mut notices);
+    notices
+}
+
+fn build_notice(key: &str, text: String) -> v1::Notice {
+    v1::Notice { key: key.into(), text }
+}
+
+/// Returns the first signal that a request needs and may not use.
+fn find_missing_signal(request: &RecommendationInput<'_>, kind: RowKind) -> Option<Signal> {
+    let query = request.query;
+    let granted = request.decision.variant.required_signals();
+    let hidden =
+        query.hide.filter(|kinds| *kinds != EventKindSet::default() && would_hiding_tell(request));
+    let wanted = [
+        leading_signal(kind),
+        query.words.as_ref().map(|_| Signal::Context),
+        hidden.map(|_| Signal::Behavior),
+    ];
+    wanted.into_iter().flatten().find(|signal| match signal {
+        Signal::Behavior => !can_show_history(request),
+        _ => !granted.contains(*signal),
+    })
+}
+
+/// Adds a notice for each attribute that no item has, and for each range over values that are no numbers.
+fn add_attribute_notices(
+    query: &RecommendQuery,
+    row: &RequestedRow<'_>,
+    catalog: &CatalogView<'_>,
+    notices: &mut Vec<v1::Notice>,
+) {
     let access = query.attribute_access;
     let mask = catalog.attribute_mask(access);
     let of_row = row.definition.filter.conditions.iter().filter(|own| mask.is_visible(&own.name));
-    let conditions = || query.filter.attributes.iter().chain(of_row.clone());
-    let is_unknown = |name: &str| {
-        !ItemMetadata::FIELD_NAMES.contains(&name) && catalog.count_values(name, access).items == 0
-    };
+    let conditions = query.filter.attributes.iter().chain(of_row);
     let included = query.include.iter().filter(|name| *name != "description");
-    for name in included.chain(conditions().map(|own| &own.name)).filter(|name| is_unknown(name)) {
+    for name in included.chain(conditions.clone().map(|own| &own.name)) {
+        if ItemMetadata::FIELD_NAMES.contains(&name.as_str())
+            || catalog.count_values(name, access).items > 0
+        {
+            continue;
+        }
         let known =
             catalog.attribute_names(access).take(LISTED_NAMES_MAX).collect::<Vec<_>>().join(", ");
-        add(
+        notices.push(build_notice(
             "unknown_attribute",
             format!("no item has the attribute `{name}`; the catalog has: {known}"),
-        );
+        ));
     }
-    for name in conditions().filter(|own| own.range.is_some()).map(|own| &own.name) {
+    for name in conditions.filter(|own| own.range.is_some()).map(|own| &own.name) {
         let counts = catalog.count_values(name, access);
         if counts.items > counts.numbers {
             let texts = counts.items - counts.numbers;
-            add(
+            notices.push(build_notice(
                 "not_a_number",
                 format!(
                     "`{name}` is no number in {texts} of {} items, and those pass no range",
                     counts.items
                 ),
-            );
+            ));
         }
     }
-    notices
 }

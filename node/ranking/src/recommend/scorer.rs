@@ -156,11 +156,12 @@ impl BlendScorer<'_> {
         candidates: &[(RowId, ScoreSums)],
     ) -> BTreeMap<RowId, f32> {
         let id_of = |row| self.plan.evidence.catalog.metadata(row).map(|it| it.id.stable_hash());
-        let weigh = |&(row, sums): &(RowId, ScoreSums)| {
-            let (kind, fit) = self.weigh_complement(table, row, sums.fits)?;
-            Some(Complement { row, kind, fit, claim: fit })
-        };
-        let mut turns: Vec<_> = candidates.iter().filter_map(weigh).collect();
+        let mut turns = Vec::new();
+        for &(row, sums) in candidates {
+            if let Some((kind, fit)) = self.weigh_complement(table, row, sums.fits) {
+                turns.push(Complement { row, kind, fit, claim: fit });
+            }
+        }
         turns.sort_by(|a, b| b.fit.total_cmp(&a.fit).then_with(|| id_of(a.row).cmp(&id_of(b.row))));
         let fits: Vec<_> = turns.iter().map(|turn| turn.fit).collect();
         let mut counts = BTreeMap::<u32, u32>::new();
@@ -173,10 +174,10 @@ impl BlendScorer<'_> {
             }
         }
         turns.sort_by(|a, b| b.claim.total_cmp(&a.claim));
-        let swap = |((turn, fit), place): ((Complement, f32), i32)| {
-            (turn.row, fit * TURN_FACTOR.powi(place) / turn.fit)
-        };
-        turns.into_iter().zip(fits).zip(0..).map(swap).collect()
+        let places = turns.into_iter().zip(fits).zip(0..);
+        places
+            .map(|((turn, fit), place)| (turn.row, fit * TURN_FACTOR.powi(place) / turn.fit))
+            .collect()
     }
 
     fn fit_factor(&self, row: RowId) -> f32 {

@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::Signal;
-use bailiwick_core::ranking::{Occasion, RowId};
+use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowId};
 
 use super::fit::SeedSums;
 use super::history::PastInteraction;
@@ -50,10 +50,12 @@ impl SeedItems {
         catalog: &CatalogView<'_>,
         now: UnixMillis,
     ) -> Self {
-        let find = |taken: &PastInteraction| {
-            Some((catalog.find_row(&taken.item)?, taken.weight, taken.at))
-        };
-        let mut rows: Vec<_> = interactions.filter_map(find).collect();
+        let mut rows = Vec::new();
+        for taken in interactions {
+            if let Some(row) = catalog.find_row(&taken.item) {
+                rows.push((row, taken.weight, taken.at));
+            }
+        }
         rows.sort_by_key(|(row, ..)| *row);
         rows.dedup_by(|(row, weight, at), (kept_row, kept_weight, kept_at)| {
             if row == kept_row {
@@ -64,23 +66,25 @@ impl SeedItems {
             row == kept_row
         });
         // Rows differ between nodes, so the ids order the items of one moment.
-        let id_of =
-            |row| bailiwick_core::ranking::ItemLookup::metadata(catalog, row).map(|item| &item.id);
         rows.sort_unstable_by(|a, b| {
-            Reverse(a.2).cmp(&Reverse(b.2)).then_with(|| id_of(a.0).cmp(&id_of(b.0)))
+            Reverse(a.2)
+                .cmp(&Reverse(b.2))
+                .then_with(|| find_id(catalog, a.0).cmp(&find_id(catalog, b.0)))
         });
+        rows.truncate(INTERACTIONS_MAX);
+        let mut items = Vec::with_capacity(rows.len());
         let mut taken = 0;
         let mut place = 0;
         let mut moment = None;
-        let to_seed = |(row, weight, at): (RowId, f32, UnixMillis)| {
+        for (row, weight, at) in rows {
             if moment.replace(at) != Some(at) {
                 place = taken;
             }
             taken += u16::from(weight > 0.0);
             let age = now.0.saturating_sub(at.0).max(0) as f32;
-            SeedItem { row, weight: weight * (-age / HALF_LIFE_MS).exp2().max(0.05), place }
-        };
-        let items = rows.into_iter().take(INTERACTIONS_MAX).map(to_seed).collect();
+            let weight = weight * (-age / HALF_LIFE_MS).exp2().max(0.05);
+            items.push(SeedItem { row, weight, place });
+        }
         Self::new(Occasion::Profile, signal, items)
     }
 
@@ -115,4 +119,8 @@ impl SeedItems {
             .map(move |seed| (seed.row, fade(seed.place.into())))
             .take_while(|(_, weight)| *weight > 0.01)
     }
+}
+
+fn find_id<'a>(catalog: &'a CatalogView<'_>, row: RowId) -> Option<&'a ItemId> {
+    catalog.metadata(row).map(|item| &item.id)
 }

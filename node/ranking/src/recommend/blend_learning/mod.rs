@@ -57,14 +57,15 @@ impl TrialQuestion<'_> {
     }
 }
 
+#[expect(clippy::indexing_slicing, reason = "there is a score for each part")]
 fn add_scores(mut parts: PartScores, candidate: &Candidate) -> PartScores {
     for score in &candidate.source_scores {
         let part = match SourceKind::from_name(score.source).map(|kind| kind.weight) {
             Some(SourceWeight::Learned(part)) => Some(part),
             _ => FitKind::from_name(score.source).map(|kind| kind.part),
         };
-        if let Some(own) = part.and_then(|part| parts.scores.get_mut(part as usize)) {
-            *own = score.score;
+        if let Some(part) = part {
+            parts.scores[part as usize] = score.score;
         }
     }
     parts

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::OnceLock;
 
+use bailiwick_ann::AnnError;
 use bailiwick_core::ranking::{BlendPart, RowFilter, RowId, ScoreWeights};
 use bailiwick_learning::{BestItems, NeighborScores};
 
@@ -67,40 +68,59 @@ impl<'a> ListScores<'a> {
     ) -> Option<Self> {
         let served = evidence.lists?;
         let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
-        let number = |(row, weight)| Some((served.row_to_number(row)?, weight));
-        let sum_latest = |kept: &'a OnceLock<SortedSums>, kind, most, fade| {
-            let latest = seeds.latest_rows(most, fade).filter_map(number);
-            let sums = kept.get_or_init(|| SortedSums::new(served.sum_lists(kind, latest), seeds));
+        let (sums, unit) = if let Some(sums) = sum_latest_lists(part, served, seeds) {
             let best = sums.select_shown(1, &shown).pop();
             (Cow::Borrowed(sums), best.map_or(f32::INFINITY, |(_, sum)| sum))
-        };
-        let ListSums { next, adjacent, orders, baskets, taste } = &seeds.sums.lists;
-        let (sums, unit) = match part {
-            BlendPart::Next => sum_latest(next, NeighborKind::Next, 30, |place| {
-                0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()
-            }),
-            BlendPart::Adjacent => {
-                sum_latest(adjacent, NeighborKind::Adjacent, 10, |place| (-2.0 * place).exp())
-            }
-            BlendPart::Orders => {
-                sum_latest(orders, NeighborKind::Orders, 10, |place| (-place / 2.0).exp())
-            }
-            BlendPart::Baskets => sum_latest(baskets, NeighborKind::Baskets, usize::MAX, |_| 1.0),
-            _ => {
-                let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
-                let weights = learned.unwrap_or(ScoreWeights::DEFAULT);
-                let taken = seeds.weighted_rows().filter_map(number);
-                let mix = served.score_taste(weights, taken, taste, shown);
-                (Cow::Owned(SortedSums::new(mix, seeds)), 1.0)
-            }
+        } else {
+            let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
+            let weights = learned.unwrap_or(ScoreWeights::DEFAULT);
+            let taken = rows_to_numbers(served, seeds.weighted_rows());
+            let mix = served.score_taste(weights, taken, &seeds.sums.lists.taste, shown);
+            (Cow::Owned(SortedSums::new(mix, seeds)), 1.0)
         };
         // An infinite unit makes every score 0.
         unit.is_finite().then_some(Self { lists: served, sums, unit })
     }
 }
 
+/// Returns the sum of the latest seeds' lists, or `None` for a part that reads the whole taste.
+fn sum_latest_lists<'a>(
+    part: BlendPart,
+    served: ReleasedLists<'_>,
+    seeds: &'a SeedItems,
+) -> Option<&'a SortedSums> {
+    let ListSums { next, adjacent, orders, baskets, .. } = &seeds.sums.lists;
+    let (cache, kind, latest) = match part {
+        BlendPart::Next => (
+            next,
+            NeighborKind::Next,
+            seeds.latest_rows(30, |place| 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()),
+        ),
+        BlendPart::Adjacent => {
+            (adjacent, NeighborKind::Adjacent, seeds.latest_rows(10, |place| (-2.0 * place).exp()))
+        }
+        BlendPart::Orders => {
+            (orders, NeighborKind::Orders, seeds.latest_rows(10, |place| (-place / 2.0).exp()))
+        }
+        BlendPart::Baskets => {
+            (baskets, NeighborKind::Baskets, seeds.latest_rows(usize::MAX, |_| 1.0))
+        }
+        _ => return None,
+    };
+    let latest = rows_to_numbers(served, latest);
+    Some(cache.get_or_init(|| SortedSums::new(served.sum_lists(kind, latest), seeds)))
+}
+
+/// Gives weighted rows their numbers in the lists, and drops those without one.
+fn rows_to_numbers(
+    served: ReleasedLists<'_>,
+    rows: impl Iterator<Item = (RowId, f32)> + Clone,
+) -> impl Iterator<Item = (u32, f32)> + Clone {
+    rows.filter_map(move |(row, weight)| Some((served.row_to_number(row)?, weight)))
+}
+
 impl RowScores for ListScores<'_> {
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
         let shown = |item| self.lists.number_to_row(item).is_some_and(|row| filter.allows(row));
         let best = self.sums.select_shown(wanted, &shown).into_iter();
         Ok(best.filter_map(|(item, _)| self.lists.number_to_row(item)).collect())

@@ -1,5 +1,6 @@
 //! The expensive scores and explanations of a history, kept for its next request.
 
+use bailiwick_ann::AnnError;
 use bailiwick_core::ranking::{RowFilter, RowId, ScoreCell, SourceScore};
 use parking_lot::Mutex;
 
@@ -51,7 +52,7 @@ pub(super) struct MemoizedScores<'a> {
 }
 
 impl RowScores for MemoizedScores<'_> {
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
         self.inner.find_best(wanted, filter)
     }
 

@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::sync::OnceLock;
 
+use bailiwick_ann::AnnError;
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
     BlendPart, CandidateSource, Occasion, RowFilter, RowId, ScoreCell, SourceError, SourceScore,
@@ -55,7 +56,7 @@ fn attach_score(label: &SourceScore, score: f32) -> Option<SourceScore> {
 /// The scores of all rows by one part, for one set of seeds.
 trait RowScores {
     /// Returns at most `wanted` rows that pass the filter, best first.
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String>;
+    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError>;
 
     /// Returns the score of a row, from 0 to about 1.
     fn score(&self, row: RowId) -> f32;
@@ -72,7 +73,7 @@ trait RowScores {
 }
 
 impl RowScores for TextScores<'_> {
-    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
         Ok(self.top_items().iter().map(|(row, _)| *row).collect())
     }
 
@@ -86,7 +87,7 @@ impl RowScores for TextScores<'_> {
 }
 
 impl RowScores for AlternativeScores<'_> {
-    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
         Ok(self.top_items().iter().map(|(row, _)| *row).collect())
     }
 
@@ -218,7 +219,10 @@ impl CandidateSource for FitSource<'_> {
             return Ok(Vec::new());
         };
         let rows = scores.find_best(wanted, filter);
-        let rows = rows.map_err(|reason| SourceError { source_name: self.kind.name, reason })?;
+        let rows = rows.map_err(|error| SourceError {
+            source_name: self.kind.name,
+            reason: error.to_string(),
+        })?;
         let mut found = Vec::with_capacity(rows.len());
         found.extend(rows.into_iter().filter_map(|row| Some((row, self.score(row)?))));
         self.lowest_score.get_or_init(|| found.iter().map(|(_, own)| own.score).reduce(f32::min));

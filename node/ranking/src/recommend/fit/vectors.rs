@@ -2,13 +2,13 @@
 
 use std::cell::OnceCell;
 
-use bailiwick_ann::VectorSpace;
+use bailiwick_ann::{AnnError, VectorSpace};
 use bailiwick_core::math::{add_scaled, dot, normalize_vector};
 use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowFilter, RowId};
 use bailiwick_learning::{PooledHistory, SimilarityScorer};
 
 use super::RowScores;
-use super::search::{IndexSearch, KeptHits, SearchBounds};
+use super::search::{CachedHits, IndexSearch, SearchBounds};
 use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedModel;
 use crate::recommend::evidence::{Evidence, NeighborKind};
@@ -23,7 +23,7 @@ pub(super) struct ModelQuery {
     pooled: PooledHistory,
     /// The seeds with their weights, ascending by row.
     seeds: Vec<(RowId, f32)>,
-    hits: KeptHits,
+    hits: CachedHits,
 }
 
 impl ModelQuery {
@@ -33,13 +33,13 @@ impl ModelQuery {
         let pooled = SimilarityScorer::from_history(model.embeddings(), taken)?.into_pooled();
         let mut seeds: Vec<_> = seeds.weighted_rows().collect();
         seeds.sort_unstable_by_key(|(row, _)| *row);
-        Some(Self { pooled, seeds, hits: KeptHits::default() })
+        Some(Self { pooled, seeds, hits: CachedHits::default() })
     }
 
     pub(super) fn count_bytes(&self) -> usize {
         self.pooled.count_bytes()
             + self.seeds.capacity() * size_of::<(RowId, f32)>()
-            + KeptHits::BYTES_MAX
+            + CachedHits::BYTES_MAX
     }
 }
 
@@ -68,6 +68,7 @@ impl<'a> ModelScores<'a> {
     }
 
     /// Returns the seeds that enough users took together with a row. No reason may name another one.
+    #[expect(clippy::indexing_slicing, reason = "a binary search found the place")]
     fn list_joined_seeds(&self, row: RowId) -> Option<Vec<(u32, f32)>> {
         let served = self.evidence.lists?;
         let joined = served.list_neighbors(NeighborKind::Taste, served.row_to_number(row)?);
@@ -76,7 +77,7 @@ impl<'a> ModelScores<'a> {
                 .query
                 .seeds
                 .binary_search_by_key(&served.number_to_row(item)?, |(row, _)| *row);
-            let &(row, weight) = self.query.seeds.get(place.ok()?)?;
+            let (row, weight) = self.query.seeds[place.ok()?];
             Some((self.evidence.model_number(row)?, weight))
         };
         Some(joined.filter_map(to_seed).take(EXPLAINING_PAIRS_MAX).collect())
@@ -84,16 +85,16 @@ impl<'a> ModelScores<'a> {
 }
 
 impl RowScores for ModelScores<'_> {
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
         let to_number = |row| self.evidence.model_number(row);
         let to_row =
             |number| self.model.number_to_row(number).filter(|row| to_number(*row).is_some());
         let index = self.model.index();
         let query = self.scorer.index_query();
         let catalog = self.evidence.catalog;
-        let kept = &self.query.hits;
-        IndexSearch { catalog, index, query, kept, bounds: self.bounds }
-            .find_nearest(wanted, filter, to_number, to_row)
+        let cache = &self.query.hits;
+        IndexSearch { catalog, index, query, cache, bounds: self.bounds, to_number, to_row }
+            .find_nearest(wanted, filter)
     }
 
     fn score(&self, row: RowId) -> f32 {
@@ -119,7 +120,7 @@ pub(super) struct VectorQuery {
     mean_products: [f32; 2],
     /// The newest seeds, each with its weight and the product of its vector with the mean.
     seeds: Vec<(RowId, f32, f32)>,
-    hits: KeptHits,
+    hits: CachedHits,
 }
 
 impl VectorQuery {
@@ -140,13 +141,13 @@ impl VectorQuery {
         add_scaled(&mut direction, &mean, -total);
         let has_direction = normalize_vector(&mut direction) > f32::EPSILON;
         let mean_products = [dot(&mean, &direction), dot(&mean, &mean)];
-        let hits = KeptHits::default();
+        let hits = CachedHits::default();
         has_direction.then_some(Self { mean, direction, mean_products, seeds: newest, hits })
     }
 
     pub(super) fn count_bytes(&self) -> usize {
         let seeds = self.seeds.capacity() * size_of::<(RowId, f32, f32)>();
-        2 * size_of_val(&*self.mean) + seeds + KeptHits::BYTES_MAX
+        2 * size_of_val(&*self.mean) + seeds + CachedHits::BYTES_MAX
     }
 }
 
@@ -175,11 +176,19 @@ impl<'a> VectorScores<'a> {
 
 impl RowScores for VectorScores<'_> {
     /// The index has the vectors as they were sent. The mean lowers all their products with the query alike.
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
+    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
         let Self { catalog, query, bounds, .. } = *self;
         let Some(index) = catalog.item_index() else { return Ok(Vec::new()) };
-        IndexSearch { catalog, index, query: &query.direction, kept: &query.hits, bounds }
-            .find_nearest(wanted, filter, Some, Some)
+        IndexSearch {
+            catalog,
+            index,
+            query: &query.direction,
+            cache: &query.hits,
+            bounds,
+            to_number: Some,
+            to_row: Some,
+        }
+        .find_nearest(wanted, filter)
     }
 
     fn score(&self, row: RowId) -> f32 {
