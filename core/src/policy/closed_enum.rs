@@ -51,25 +51,25 @@ pub trait ClosedEnum: Copy + Ord + fmt::Debug + 'static {
 }
 
 /// Declares an enum with a text for each variant. Values are ordered as their variants are declared.
-macro_rules! words {
+macro_rules! closed_enum {
     ($(#[$doc:meta])* $visibility:vis $name:ident, $field:literal {
-        $($(#[$word_doc:meta])* $word:ident = $text:literal,)+
+        $($(#[$variant_doc:meta])* $variant:ident = $text:literal,)+
     }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[derive(serde::Serialize, serde::Deserialize)]
         #[serde(try_from = "String", into = "String")]
         $visibility enum $name {
-            $($(#[$word_doc])* $word,)+
+            $($(#[$variant_doc])* $variant,)+
         }
 
         impl $crate::policy::closed_enum::ClosedEnum for $name {
             const FIELD: &'static str = $field;
-            const ALL: &'static [Self] = &[$(Self::$word,)+];
+            const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
             fn as_str(self) -> &'static str {
                 match self {
-                    $(Self::$word => $text,)+
+                    $(Self::$variant => $text,)+
                 }
             }
 
@@ -105,7 +105,7 @@ macro_rules! words {
         }
     };
 }
-pub(crate) use words;
+pub(crate) use closed_enum;
 
 /// A set of values of one enum. It iterates in the enum's order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,7 +8,7 @@ use std::fmt;
 
 use super::domains::DomainSet;
 use super::signal::SignalSet;
-use crate::policy::closed_enum::words;
+use crate::policy::closed_enum::closed_enum;
 use crate::policy::terms::ProcessingBasis;
 
 /// A value that can be compared and combined by strictness. Mathematically it is a meet-semilattice.
@@ -215,7 +215,7 @@ impl fmt::Display for OriginQuotas {
     }
 }
 
-words! {
+closed_enum! {
     /// The change of strictness from an old policy to a new one.
     pub StrictnessChange, "change" {
         /// Both are equal.

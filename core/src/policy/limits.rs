@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::closed_enum::words;
+use super::closed_enum::closed_enum;
 use super::{ClosedEnum as _, LegalSource, PrivacyEpsilon, Strictness};
 
 /// The most days that a pack may name.
 pub(crate) const DAYS_MAX: u32 = 36_500;
 
-words! {
+closed_enum! {
     /// A limit that is a whole number.
     pub LimitKind, "limit" {
         /// The days to answer a request for access.

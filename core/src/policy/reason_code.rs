@@ -1,8 +1,8 @@
 //! The reasons for a decision.
 
-use crate::policy::closed_enum::{EnumSet, words};
+use crate::policy::closed_enum::{EnumSet, closed_enum};
 
-words! {
+closed_enum! {
     /// A reason for a decision. The codes are ordered by text.
     pub ReasonCode, "reason code" {
         /// A rule for minors matches only because the age is not sure enough.

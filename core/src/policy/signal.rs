@@ -1,8 +1,8 @@
 //! The signals that a policy grants, and the algorithm variant that follows from them.
 
-use crate::policy::closed_enum::{ClosedEnum, EnumSet, words};
+use crate::policy::closed_enum::{ClosedEnum, EnumSet, closed_enum};
 
-words! {
+closed_enum! {
     /// A kind of data that a ranking may read.
     pub Signal, "signal" {
         /// The catalog, and the items that editors put first.
@@ -43,7 +43,7 @@ impl SignalSet {
     }
 }
 
-words! {
+closed_enum! {
     /// A kind of ranking, by the data that it uses. The variant that uses the most comes first.
     pub AlgorithmVariant, "variant" {
         /// Uses all stored data, including sensitive attributes.

@@ -1,8 +1,8 @@
 //! The enums that packs and requests use. Ordered ones are declared from strict to lax.
 
-use crate::policy::closed_enum::{EnumSet, ParseEnumError, words};
+use crate::policy::closed_enum::{EnumSet, ParseEnumError, closed_enum};
 
-words! {
+closed_enum! {
     /// The basis that the use of stored data needs, from strict to lax.
     pub ProcessingBasis, "basis" {
         /// Use needs a guardian's consent.
@@ -15,7 +15,7 @@ words! {
         Free = "free",
     }
 }
-words! {
+closed_enum! {
     /// The kind of service that sends the request.
     pub Service, "service" {
         /// Any other service.
@@ -28,7 +28,7 @@ words! {
         VideoOnDemand = "vod",
     }
 }
-words! {
+closed_enum! {
     /// The use that an app makes of a list.
     pub ListPurpose, "purpose" {
         /// The user asked for the list.
@@ -39,7 +39,7 @@ words! {
         Advertising = "advertising",
     }
 }
-words! {
+closed_enum! {
     /// The certainty of an age, from unsure to sure.
     pub AgeAssurance, "age_assurance" {
         /// A guess.
@@ -52,7 +52,7 @@ words! {
         Verified = "verified",
     }
 }
-words! {
+closed_enum! {
     /// The age band of the user, as the token claims it.
     pub AgeBand, "age_band" {
         /// Below 12.
@@ -73,7 +73,7 @@ words! {
         Unknown = "unknown",
     }
 }
-words! {
+closed_enum! {
     /// The user's consent to the use of stored data.
     pub Consent, "consent" {
         /// The user was never asked or never answered.
@@ -88,7 +88,7 @@ words! {
         Parental = "parental",
     }
 }
-words! {
+closed_enum! {
     /// The user's switch for personalization. Switching it on is not consent.
     pub PersonalizationToggle, "toggle" {
         /// The user never touched the switch.
@@ -99,7 +99,7 @@ words! {
         Off = "off",
     }
 }
-words! {
+closed_enum! {
     /// The user's consent to the use of sensitive attributes.
     pub SensitiveConsent, "sensitive_consent" {
         /// No sensitive attribute is known.
@@ -112,7 +112,7 @@ words! {
         No = "no",
     }
 }
-words! {
+closed_enum! {
     /// The place where the stored profile may be read.
     pub ProfileRead, "profile_read" {
         /// At the request's location.
@@ -123,7 +123,7 @@ words! {
         Nowhere = "no",
     }
 }
-words! {
+closed_enum! {
     /// The legal certainty of a rule.
     pub LegalStatus, "status" {
         /// The reading of the law is settled.

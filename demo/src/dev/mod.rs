@@ -73,9 +73,9 @@ async fn run_cluster(args: RunArgs, importer: FileImporter) -> Result<(), DevErr
     let layout = StateLayout::new(&args.dir);
     // Every check comes before the first change, so that no mistake costs the earlier state.
     if bailiwick_cli_client::ServeFolder::find(&args.dir).is_some() {
-        let words =
+        let message =
             "this is the folder of `bailiwick serve`, with real keys: run `dev` in another one";
-        return Err(DevError::Config(words.to_owned()));
+        return Err(DevError::Config(message.to_owned()));
     }
     plan::check_netns(&args.places)?;
     configs::format_provider_section(&args)?;

@@ -62,8 +62,9 @@ mod tests {
         let netns: Netns = text.parse().unwrap();
         assert_eq!(netns.to_string(), text);
         let there = Netns::build_command(Some(&netns), Path::new("/bin/true"));
-        let words: Vec<_> = std::iter::once(there.get_program()).chain(there.get_args()).collect();
-        assert_eq!(words, ["nsenter", "--net=/run/netns/eu", "/bin/true"]);
+        let arguments: Vec<_> =
+            std::iter::once(there.get_program()).chain(there.get_args()).collect();
+        assert_eq!(arguments, ["nsenter", "--net=/run/netns/eu", "/bin/true"]);
         let here = Netns::build_command(None, Path::new("/bin/true"));
         assert_eq!(here.get_program(), "/bin/true");
         assert_eq!(Netns::find_by_domain(std::slice::from_ref(&netns), "eu"), Some(&netns));

@@ -130,8 +130,9 @@ mod tests {
 
     #[test]
     fn a_small_run_ends_with_a_report() {
-        let words = ["ann", "--rows", "500", "--dimensions", "8", "--plain", "0", "--rounds", "1"];
-        let args = Line::try_parse_from(words).unwrap().ann;
+        let arguments =
+            ["ann", "--rows", "500", "--dimensions", "8", "--plain", "0", "--rounds", "1"];
+        let args = Line::try_parse_from(arguments).unwrap().ann;
         let report = run_recall_bench(&args.to_bench_config(), &|_| ()).unwrap();
         assert!(report.rows.iter().all(|row| row.engine.starts_with("bailiwick")));
         assert!(report.rows.iter().any(|row| row.recall > 0.99));

@@ -171,8 +171,8 @@ async fn put_user(
             retry(|| client.post("/v1/events", &request)).await?;
         let kept = ["linked@", "buffer@"].iter().any(|way| answer.stored.starts_with(way));
         if !kept {
-            let words = format!("events of {} are stored as {}", router.home, answer.stored);
-            return Err(EvalError::ClusterRefused(words));
+            let message = format!("events of {} are stored as {}", router.home, answer.stored);
+            return Err(EvalError::ClusterRefused(message));
         }
     }
     Ok(())

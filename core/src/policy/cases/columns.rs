@@ -129,15 +129,15 @@ impl CaseColumns {
             homes: row.read_places("home"),
             locations: row.read_places("location"),
             facts: FactGrid {
-                service: row.read_words("service", all.service),
-                purpose: row.read_words("purpose", all.purpose),
-                local_hour: row.read_words("local_hour", all.local_hour),
-                age_band: row.read_words("age_band", all.age_band),
-                age_assurance: row.read_words("age_assurance", all.age_assurance),
-                consent: row.read_words("consent", all.consent),
-                toggle: row.read_words("toggle", all.toggle),
+                service: row.parse_column("service", all.service),
+                purpose: row.parse_column("purpose", all.purpose),
+                local_hour: row.parse_column("local_hour", all.local_hour),
+                age_band: row.parse_column("age_band", all.age_band),
+                age_assurance: row.parse_column("age_assurance", all.age_assurance),
+                consent: row.parse_column("consent", all.consent),
+                toggle: row.parse_column("toggle", all.toggle),
                 gpc: row.read_flags("gpc", all.gpc),
-                sensitive_consent: row.read_words("sensitive_consent", all.sensitive_consent),
+                sensitive_consent: row.parse_column("sensitive_consent", all.sensitive_consent),
                 home_status: row.read_flags("home_reachable", all.home_status),
             },
             expected: ExpectedAnswer::from_cells(
@@ -191,7 +191,7 @@ impl<'a> RowReader<'a> {
         Some(values.map_err(|error| self.errors.push(error)).unwrap_or_default())
     }
 
-    fn read_words<T: FromStr<Err: Display>>(&mut self, column: &str, all: Vec<T>) -> Vec<T> {
+    fn parse_column<T: FromStr<Err: Display>>(&mut self, column: &str, all: Vec<T>) -> Vec<T> {
         self.read_values(column, |text| text.parse().map_err(|error: T::Err| error.to_string()))
             .unwrap_or(all)
     }

@@ -181,8 +181,8 @@ fn read_consent_age(reader: &mut PackReader<'_>, root: &PackSection<'_, '_>) -> 
 
 fn read_rule(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) -> Option<Arc<PackRule>> {
     let conditions = RuleConditions {
-        service: read_word_set(reader, section, "service"),
-        purpose: read_word_set(reader, section, "purpose"),
+        service: read_enum_set(reader, section, "service"),
+        purpose: read_enum_set(reader, section, "purpose"),
         below: reader.parse_optional(section, "below", parse_age_bound),
         proof_needed: reader.parse_optional(section, "proof_needed", value::enum_value),
         hours: reader.parse_optional(section, "hours", parse_hours),
@@ -226,7 +226,7 @@ fn read_rule(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) -> Opti
     Some(Arc::new(PackRule { conditions, terms, source: read_source(reader, section)? }))
 }
 
-fn read_word_set<T: ClosedEnum>(
+fn read_enum_set<T: ClosedEnum>(
     reader: &mut PackReader<'_>,
     section: &PackSection<'_, '_>,
     key: &str,

@@ -90,5 +90,5 @@ fn a_suspended_variant_gives_way_to_the_next_without_its_signals() {
             (left, left == "profile_std")
         );
     }
-    assert!(["editorial", "silent"].iter().all(|word| word.parse::<SuspensionTarget>().is_err()));
+    assert!(["editorial", "silent"].iter().all(|name| name.parse::<SuspensionTarget>().is_err()));
 }

@@ -58,7 +58,7 @@ fn a_change_names_the_places_that_it_leaves_strict_or_misses() {
     let without_code = edit_union(("\"AT\", ", ""));
     let add_austria = |packs, more| add_pack(packs, write_child("EU-AT", "EU", more));
     let withdrawn = old.packs().filter(|file| file.pack().as_str() != "EU-DE").cloned();
-    for (before, after, words) in [
+    for (before, after, message) in [
         (&old, without_code.clone(), "Austria (AT) would be STRICT from 2027-01-01"),
         (&without_code, add_austria(&without_code, ""), "Austria (AT) would be STRICT"),
         (&old, add_austria(&old, ""), "would not hold for apps that write \"AT\""),
@@ -67,6 +67,6 @@ fn a_change_names_the_places_that_it_leaves_strict_or_misses() {
         (&old, edit_union(("domain = \"eu\"", "domain = \"ch\"")), "STRICT until all nodes"),
     ] {
         let warnings = describe_gaps(before, &after, TODAY).join("\n");
-        assert!(warnings.contains(words), "{words}: {warnings}");
+        assert!(warnings.contains(message), "{message}: {warnings}");
     }
 }

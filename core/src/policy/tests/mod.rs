@@ -61,9 +61,9 @@ fn add_pack(packs: &PackSet, file: PackFile) -> PackSet {
 
 /// Parses `date home location service age consent toggle gpc sensitive reachable`, separated by spaces.
 fn inputs(text: &str) -> DecisionInput {
-    let words: Vec<&str> = text.split_whitespace().collect();
+    let fields: Vec<&str> = text.split_whitespace().collect();
     let [date, home, location, service, age, consent, toggle, gpc, sensitive, reachable] =
-        words[..]
+        fields[..]
     else {
         panic!("ten inputs: {text}");
     };

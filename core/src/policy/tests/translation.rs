@@ -11,7 +11,7 @@ fn old_files() -> Vec<PackFile> {
 fn no_answer_is_laxer_than_in_the_first_release() {
     let packs = PackSet::compile(old_files()).unwrap();
     let rank =
-        |store: &str| ["none", "aggregate"].iter().position(|word| *word == store).unwrap_or(2);
+        |store: &str| ["none", "aggregate"].iter().position(|name| *name == store).unwrap_or(2);
     for line in include_str!("../../../tests/first_release/answers.txt").lines() {
         let (case, old) = line.split_once(" => ").unwrap();
         let old: Vec<_> = old.split(' ').collect();

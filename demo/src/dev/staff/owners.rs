@@ -23,8 +23,8 @@ pub(in crate::dev) fn write_owners(
         let mut domains = OwnersFile::parse(&text).unwrap_or_default().domains.into_values();
         if wait_seconds.is_some() && domains.any(|owners| owners.trial_wait_seconds != wait_seconds)
         {
-            let words = "--policy-wait: this cluster began with another wait; add --fresh, or choose another --dir";
-            return Err(DevError::Config(words.to_owned()));
+            let message = "--policy-wait: this cluster began with another wait; add --fresh, or choose another --dir";
+            return Err(DevError::Config(message.to_owned()));
         }
         return Ok(());
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::read::{PackBody, PackHeader};
 use super::rules::{AgeRule, AgeRuleCell, DelegatedValues, StartAge, find_age_rule};
 use super::schema::CITED_SECTIONS;
-use super::words::{FirstService, FirstServiceSet};
+use super::terms::{FirstService, FirstServiceSet};
 use crate::policy::file::reader::{PackReader, PackSection};
 use crate::policy::{ADULT_AGE, ClosedEnum, Strictness};
 

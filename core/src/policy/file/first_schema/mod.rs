@@ -7,9 +7,9 @@ mod read;
 mod rules;
 mod schema;
 mod sections;
+mod terms;
 mod translate;
 mod translate_ages;
-mod words;
 
 use toml::de::DeTable;
 

@@ -8,7 +8,7 @@ use toml::de::DeValue;
 use super::checks;
 use super::rules::{AgeRule, AgeRuleCell, DelegatedField, LegalBasis, StartAge, TransferMechanism};
 use super::sections::{self, PolicyFields};
-use super::words::{ConnectingFactor, FirstService, FirstSignalSet};
+use super::terms::{ConnectingFactor, FirstService, FirstSignalSet};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::EnumSet;
 use crate::policy::file::reader::{PackReader, PackSection, describe_type_mismatch};

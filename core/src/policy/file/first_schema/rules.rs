@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::civil::Date;
 
-use super::words::{
+use super::terms::{
     EventClass, FirstBasis, FirstService, FirstServiceSet, FirstSignalSet, TransferMechanismKind,
 };
 use crate::policy::{DomainSet, LegalStatus, Strictness};

@@ -3,7 +3,7 @@
 use toml::de::DeValue;
 
 use super::read::parse_signals;
-use super::words::{
+use super::terms::{
     FirstService, FirstServiceSet, FirstSignalSet, Oversight, SensitiveBasis, Transparency,
     UnknownAge,
 };

@@ -7,8 +7,8 @@ use jiff::ToSpan as _;
 use jiff::civil::Date;
 
 use super::read::{PackBody, PackHeader};
+use super::terms::SensitiveBasis;
 use super::translate_ages::{CONSENT_AGE_NAME, translate_services, translate_signals};
-use super::words::SensitiveBasis;
 use crate::policy::file::entries::{PackContent, SchemaTranslation};
 use crate::policy::file::read::has_terms_for_everybody;
 use crate::policy::file::value::PROSE_MAX;
@@ -61,9 +61,9 @@ fn translate_review(header: &PackHeader) -> Option<Date> {
     header.review_by.map(|day| day.saturating_sub(1.day())).into_iter().chain(by_end).min()
 }
 
-fn words_to_duties<T: ClosedEnum>(words: &[T]) -> RuleTerms {
+fn values_to_duties<T: ClosedEnum>(values: &[T]) -> RuleTerms {
     RuleTerms {
-        duties: words.iter().map(|word| word.as_str().replace('_', " ")).collect(),
+        duties: values.iter().map(|value| value.as_str().replace('_', " ")).collect(),
         ..RuleTerms::default()
     }
 }
@@ -159,8 +159,8 @@ impl PackTranslator<'_> {
                     ..RuleTerms::default()
                 },
             ),
-            ("transparency", words_to_duties(&fields.transparency)),
-            ("oversight", words_to_duties(&fields.oversight)),
+            ("transparency", values_to_duties(&fields.transparency)),
+            ("oversight", values_to_duties(&fields.oversight)),
         ]);
         sections.retain(|(_, terms)| *terms != RuleTerms::default());
         let to_rule = |(name, terms)| {

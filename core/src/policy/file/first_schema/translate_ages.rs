@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::rules::{AgeRule, StartAge};
-use super::translate::PackTranslator;
-use super::words::{
+use super::terms::{
     EventClass, FirstBasis, FirstService, FirstServiceSet, FirstSignal, FirstSignalSet,
 };
+use super::translate::PackTranslator;
 use crate::policy::terms::UNKNOWN_MINOR_AGE;
 use crate::policy::{
     ADULT_AGE, AgeAssurance, AgeBound, AlgorithmVariant, ClosedEnum as _, LegalSource, PackRule,

@@ -1,8 +1,8 @@
-//! The words of schema 1.
+//! The terms of schema 1.
 
-use crate::policy::closed_enum::{EnumSet, words};
+use crate::policy::closed_enum::{EnumSet, closed_enum};
 
-words! {
+closed_enum! {
     /// The basis that the use of stored data needs (`age_rules.basis`), from strict to lax.
     pub(super) FirstBasis, "basis" {
         /// No use is allowed.
@@ -17,7 +17,7 @@ words! {
         Free = "free",
     }
 }
-words! {
+closed_enum! {
     /// The kind of service that sends the request.
     pub(super) FirstService, "service" {
         /// Any other service.
@@ -28,7 +28,7 @@ words! {
         VeryLargePlatform = "vlop",
     }
 }
-words! {
+closed_enum! {
     /// The allowed use of an event, from strict to lax.
     pub(super) EventClass, "event class" {
         /// The event may not be used.
@@ -39,7 +39,7 @@ words! {
         Linked = "linked",
     }
 }
-words! {
+closed_enum! {
     /// The age group that a user of unknown age counts as, from strict to lax.
     pub(super) UnknownAge, "unknown_age" {
         /// The user counts as 13 years old.
@@ -48,7 +48,7 @@ words! {
         Adult = "adult",
     }
 }
-words! {
+closed_enum! {
     /// The basis that the use of sensitive attributes needs, from strict to lax.
     pub(super) SensitiveBasis, "sensitive.basis" {
         /// They are never used.
@@ -59,7 +59,7 @@ words! {
         OptOut = "opt_out",
     }
 }
-words! {
+closed_enum! {
     /// The connecting factor: the reason why a pack applies to a request.
     pub(super) ConnectingFactor, "applies" {
         /// The user lives in the jurisdiction.
@@ -68,7 +68,7 @@ words! {
         Present = "present",
     }
 }
-words! {
+closed_enum! {
     /// The legal ground for sending data to another domain.
     pub(super) TransferMechanismKind, "mechanism" {
         /// The destination is recognized as protecting data well enough.
@@ -89,7 +89,7 @@ words! {
         Unrestricted = "unrestricted",
     }
 }
-words! {
+closed_enum! {
     /// The information and options that users must get.
     pub(super) Transparency, "transparency" {
         /// A notice of purposes and of the kinds of data used.
@@ -118,7 +118,7 @@ words! {
         RetentionNotice = "retention_notice",
     }
 }
-words! {
+closed_enum! {
     /// The operator's duties towards the authorities.
     pub(super) Oversight, "oversight" {
         /// Records of processing.
@@ -161,7 +161,7 @@ words! {
         Registration = "registration",
     }
 }
-words! {
+closed_enum! {
     /// A kind of data that a ranking may read.
     pub(super) FirstSignal, "signal" {
         /// Counts over at least `k_min` users.
