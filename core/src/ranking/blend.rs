@@ -1,5 +1,7 @@
 //! The blend: the weight of each kind of evidence in a score. Each domain learns one for each occasion.
 
+#![expect(clippy::indexing_slicing, reason = "each array has a value for each variant of its enum")]
+
 /// The share of its prior weight that a part keeps in any blend.
 const PRIOR_SHARE_MIN: f32 = 0.1;
 /// The largest factor by which scales raise a fit. The words of a search must still outweigh it.
@@ -134,15 +136,13 @@ pub struct FitScales(pub [f32; FitScale::ALL.len()]);
 impl FitScales {
     /// Returns the number of a scale.
     pub fn get(&self, scale: FitScale) -> f32 {
-        self.0.get(scale as usize).copied().unwrap_or_default()
+        self.0[scale as usize]
     }
 
     /// Replaces the number of a scale.
     #[must_use]
     pub fn with(mut self, scale: FitScale, value: f32) -> Self {
-        if let Some(own) = self.0.get_mut(scale as usize) {
-            *own = value;
-        }
+        self.0[scale as usize] = value;
         self
     }
 }
@@ -225,7 +225,7 @@ impl Blend {
 
     /// Returns the weight of a part.
     pub fn weight(&self, part: BlendPart) -> f32 {
-        self.weights.get(part as usize).copied().unwrap_or_default()
+        self.weights[part as usize]
     }
 
     /// Returns the factor of an item's fits. `currency` is 1 for an item that is new or taken right now, and 0 for a
@@ -267,13 +267,11 @@ impl Default for Blends {
 impl Blends {
     /// Returns the blend of an occasion.
     pub fn get(&self, occasion: Occasion) -> Blend {
-        self.0.get(occasion as usize).copied().unwrap_or_else(|| Blend::prior(occasion))
+        self.0[occasion as usize]
     }
 
     /// Replaces the blend of an occasion.
     pub fn set(&mut self, occasion: Occasion, blend: Blend) {
-        if let Some(own) = self.0.get_mut(occasion as usize) {
-            *own = blend;
-        }
+        self.0[occasion as usize] = blend;
     }
 }

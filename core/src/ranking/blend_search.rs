@@ -72,43 +72,30 @@ impl BlendTrial {
 
     /// Returns the best blend near `prior`. It starts at `rival` instead if that is clearly better.
     pub fn search_blend(&self, prior: Blend, rival: Option<Blend>) -> Blend {
-        let measure = |blend: &Blend| self.measure(&self.score_all(blend));
-        let first = rival.filter(|rival| measure(rival) > measure(&prior) + 1.0).unwrap_or(prior);
-        let judge = |blend: &Blend, scores: &[f32]| {
-            self.measure(scores) - distance_cost(&first, blend) - time_cost(blend)
+        let first = match rival {
+            Some(rival) if self.measure_blend(&rival) > self.measure_blend(&prior) + 1.0 => rival,
+            _ => prior,
         };
-        let mut best = (first, judge(&first, &self.score_all(&first)));
+        let mut search = BlendSearch::new(self, first);
         for _ in 0..SWEEPS_MAX {
-            let before = best.1;
-            for stale in STALE_SHARES {
-                let tried = Blend { stale, ..best.0 };
-                keep_better(&mut best, tried, judge(&tried, &self.score_all(&tried)));
-            }
-            let is_known = |scale: &FitScale| self.scales.iter().any(|own| own.get(*scale) != 0.0);
-            for scale in FitScale::ALL.into_iter().filter(is_known) {
-                for power in POWERS {
-                    let tried = Blend { powers: best.0.powers.with(scale, power), ..best.0 };
-                    keep_better(&mut best, tried, judge(&tried, &self.score_all(&tried)));
-                }
-            }
-            let parts = BlendPart::ALL.into_iter().zip(&self.columns);
-            for (part, _) in parts.filter(|(_, column)| column.iter().any(|score| *score > 0.0)) {
-                let others = with_weight(best.0, part, 0.0).normalized();
-                let alone = with_weight(Blend { weights: [0.0; PART_COUNT], ..others }, part, 1.0);
-                let rest = self.score_all(&others);
-                let own = self.score_all(&alone);
-                for weight in WEIGHTS {
-                    let tried = with_weight(others, part, weight).normalized();
-                    let mut scores = rest.clone();
-                    add_scaled(&mut scores, &own, weight);
-                    keep_better(&mut best, tried, judge(&tried, &scores));
-                }
-            }
-            if best.1 <= before {
+            let before = search.best_worth;
+            search.sweep_stale_shares();
+            search.sweep_powers();
+            search.sweep_weights();
+            if search.best_worth <= before {
                 break;
             }
         }
-        move_blend(&first, &best.0, self.trust_gain(&first, &best.0))
+        move_blend(&first, &search.best, self.trust_gain(&first, &search.best))
+    }
+
+    fn measure_blend(&self, blend: &Blend) -> f32 {
+        self.measure(&self.score_all(blend))
+    }
+
+    /// Returns the worth of a blend with these scores, less its costs in a search that began at `first`.
+    fn judge_blend(&self, first: &Blend, blend: &Blend, scores: &[f32]) -> f32 {
+        self.measure(scores) - distance_cost(first, blend) - time_cost(blend)
     }
 
     /// Returns the share of the gain from `first` to `found` that is more than chance.
@@ -149,12 +136,12 @@ impl BlendTrial {
 
     /// Returns the worth of each case's hits. An item gets the middle place among its equals. Each hit in an order of
     /// `n` items counts `1 / sqrt(n)`, so that a few large orders don't decide.
+    #[expect(clippy::indexing_slicing, reason = "there is a score for each candidate")]
     fn list_worths<'a>(&'a self, scores: &'a [f32]) -> impl Iterator<Item = f32> + 'a {
         let worth = move |candidates: &Range<usize>, taken: &usize| {
             let own = *scores.get(*taken).filter(|own| **own > 0.0)?;
             let halves = |score: &f32| u32::from(*score > own) + u32::from(*score >= own);
-            let halves =
-                scores.get(candidates.clone())?.iter().map(halves).fold(0, u32::wrapping_add);
+            let halves = scores[candidates.clone()].iter().map(halves).fold(0, u32::wrapping_add);
             let place = (halves - 1) as f32 / 2.0;
             Some((1.0 / (place + 2.0).log2() + HIT_WORTH) / (1.0 + (place / SLATE_END).powi(4)))
         };
@@ -165,10 +152,70 @@ impl BlendTrial {
     }
 }
 
-fn with_weight(mut blend: Blend, part: BlendPart, weight: f32) -> Blend {
-    if let Some(own) = blend.weights.get_mut(part as usize) {
-        *own = weight;
+/// A coordinate ascent from the blend `first`.
+struct BlendSearch<'a> {
+    trial: &'a BlendTrial,
+    first: Blend,
+    best: Blend,
+    best_worth: f32,
+}
+
+impl<'a> BlendSearch<'a> {
+    fn new(trial: &'a BlendTrial, first: Blend) -> Self {
+        let best_worth = trial.judge_blend(&first, &first, &trial.score_all(&first));
+        Self { trial, first, best: first, best_worth }
     }
+
+    fn sweep_stale_shares(&mut self) {
+        for stale in STALE_SHARES {
+            let tried = Blend { stale, ..self.best };
+            self.keep_better(tried, &self.trial.score_all(&tried));
+        }
+    }
+
+    fn sweep_powers(&mut self) {
+        for scale in FitScale::ALL {
+            if self.trial.scales.iter().all(|own| own.get(scale) == 0.0) {
+                continue;
+            }
+            for power in POWERS {
+                let tried = Blend { powers: self.best.powers.with(scale, power), ..self.best };
+                self.keep_better(tried, &self.trial.score_all(&tried));
+            }
+        }
+    }
+
+    fn sweep_weights(&mut self) {
+        let trial = self.trial;
+        for (part, column) in BlendPart::ALL.into_iter().zip(&trial.columns) {
+            if !column.iter().any(|score| *score > 0.0) {
+                continue;
+            }
+            let others = with_weight(self.best, part, 0.0).normalized();
+            let alone = with_weight(Blend { weights: [0.0; PART_COUNT], ..others }, part, 1.0);
+            let rest = trial.score_all(&others);
+            let own = trial.score_all(&alone);
+            for weight in WEIGHTS {
+                let tried = with_weight(others, part, weight).normalized();
+                let mut scores = rest.clone();
+                add_scaled(&mut scores, &own, weight);
+                self.keep_better(tried, &scores);
+            }
+        }
+    }
+
+    fn keep_better(&mut self, tried: Blend, scores: &[f32]) {
+        let worth = self.trial.judge_blend(&self.first, &tried, scores);
+        if worth > self.best_worth {
+            self.best = tried;
+            self.best_worth = worth;
+        }
+    }
+}
+
+#[expect(clippy::indexing_slicing, reason = "a blend has a weight for each part")]
+fn with_weight(mut blend: Blend, part: BlendPart, weight: f32) -> Blend {
+    blend.weights[part as usize] = weight;
     blend
 }
 
@@ -186,12 +233,6 @@ fn move_blend(first: &Blend, found: &Blend, share: f32) -> Blend {
         .map(|scale| (1.0 - share) * first.powers.get(scale) + share * found.powers.get(scale));
     Blend { weights, stale: between(first.stale, found.stale), powers: FitScales(powers) }
         .normalized()
-}
-
-fn keep_better(best: &mut (Blend, f32), tried: Blend, worth: f32) {
-    if worth > best.1 {
-        *best = (tried, worth);
-    }
 }
 
 fn time_cost(blend: &Blend) -> f32 {

@@ -99,6 +99,7 @@ pub(super) struct CalibrationState {
     weight: f64,
 }
 
+#[expect(clippy::indexing_slicing, reason = "an item's categories index the same distribution")]
 impl CalibrationState {
     pub(super) fn new(target: &CategoryDistribution) -> Self {
         let category = |(_, share): &(String, f64)| CategoryFill { share: *share, filled: 0.0 };
@@ -111,9 +112,7 @@ impl CalibrationState {
         let weight = position_weight(self.places);
         self.weight += weight;
         for (at, share) in categories {
-            if let Some(category) = self.categories.get_mut(*at) {
-                category.filled += share * weight;
-            }
+            self.categories[*at].filled += share * weight;
         }
     }
 
@@ -128,10 +127,9 @@ impl CalibrationState {
     pub(super) fn calibration_gain(&self, categories: &[ItemCategories]) -> f64 {
         let weight = position_weight(self.places + 1);
         let after = self.weight + weight;
-        let fills =
-            categories.iter().filter_map(|(at, share)| Some((self.categories.get(*at)?, share)));
-        let gains = fills.map(|(category, share)| {
-            let with = CategoryFill { filled: category.filled + share * weight, ..*category };
+        let gains = categories.iter().map(|(at, share)| {
+            let category = self.categories[*at];
+            let with = CategoryFill { filled: category.filled + share * weight, ..category };
             category.divergence_term(after) - with.divergence_term(after)
         });
         gains.sum::<f64>() * after / weight

@@ -56,6 +56,7 @@ pub struct CandidateTable {
     cells: Vec<ScoreCell>,
 }
 
+#[expect(clippy::indexing_slicing, reason = "each column has a cell for each row")]
 impl CandidateTable {
     /// Creates the table of the rows that sources have found. Cheap sources score the rows that only others brought.
     /// Expensive ones give them their bound, until [`Self::replace_bounds`].
@@ -71,8 +72,8 @@ impl CandidateTable {
             let Some((_, first)) = run.first() else { continue };
             let (rows, cells) = table.open_column(first.source);
             for (row, score) in run {
-                if let Some(cell) = rows.binary_search(row).ok().and_then(|at| cells.get_mut(at)) {
-                    cell.fill_with(|| Some(score.clone()));
+                if let Ok(at) = rows.binary_search(row) {
+                    cells[at].fill_with(|| Some(score.clone()));
                 }
             }
         }
@@ -98,7 +99,7 @@ impl CandidateTable {
             self.source_names.push(source);
             self.cells.resize(end, ScoreCell::default());
         }
-        (&self.rows, self.cells.get_mut(start..end).unwrap_or_default())
+        (&self.rows, &mut self.cells[start..end])
     }
 
     fn list_columns(&self) -> impl Iterator<Item = (&'static str, &[ScoreCell])> {
@@ -119,7 +120,7 @@ impl CandidateTable {
         let places: Vec<_> = rows.iter().map(|row| self.rows.binary_search(row).ok()).collect();
         let mut cells = Vec::with_capacity(self.source_names.len() * rows.len());
         for (_, column) in self.list_columns() {
-            let selected = places.iter().map(|place| column.get((*place)?).copied());
+            let selected = places.iter().map(|place| place.map(|at| column[at]));
             cells.extend(selected.map(Option::unwrap_or_default));
         }
         Self { rows, source_names: self.source_names.clone(), cells }
@@ -146,7 +147,7 @@ impl CandidateTable {
     pub fn list_scores(&self, row: RowId) -> impl Iterator<Item = SourceScore> {
         let place = self.rows.binary_search(&row).ok();
         self.list_columns().filter_map(move |(source, cells)| {
-            let ScoreCell { score, signal, has_score } = *cells.get(place?)?;
+            let ScoreCell { score, signal, has_score } = cells[place?];
             has_score.then_some(SourceScore { source, signal, score, explanation_item: None })
         })
     }

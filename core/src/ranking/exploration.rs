@@ -69,31 +69,56 @@ impl ExplorationOptions {
             return Vec::new();
         }
         let fresh = self.rows.iter().copied().filter(|row| !rows.contains(row) && keep(*row));
-        let mut pool: Vec<RowId> = fresh.take(POOL_MAX).collect();
-        let missed = constraints.find_unmet(catalog, rows).len();
+        let mut pool = ExplorationPool {
+            catalog,
+            constraints,
+            rows: fresh.take(POOL_MAX).collect(),
+            unmet_max: constraints.find_unmet(catalog, rows).len(),
+        };
         let mut explored: Vec<ExploredRow> = Vec::new();
         for draw in 0..places {
-            let taken: Vec<usize> = explored.iter().map(|earlier| earlier.place).collect();
-            let free = (1..=rows.len()).rev().filter(|place| !taken.contains(place));
-            let may_stand = |place: usize| {
-                let with = |row: &RowId| replace_row(rows, place, *row);
-                let kept =
-                    |row: &RowId| constraints.find_unmet(catalog, &with(row)).len() <= missed;
-                let fit: Vec<RowId> = pool.iter().copied().filter(kept).collect();
-                (!fit.is_empty()).then_some((place, fit))
-            };
-            let Some((place, fit)) = free.take(PLACES_TRIED_MAX).find_map(may_stand) else { break };
-            let Some(row) = self.draw_row(draw, &fit) else { break };
+            let Some((place, fit)) = pool.find_place(rows, &explored) else { break };
+            let row = self.draw_row(draw, &fit);
             rows.copy_from_slice(&replace_row(rows, place, row));
-            pool.retain(|other| *other != row);
+            pool.rows.retain(|other| *other != row);
             explored.push(ExploredRow { row, place, propensity: 1.0 / fit.len() as f64 });
         }
         explored
     }
 
-    fn draw_row(&self, draw: usize, fit: &[RowId]) -> Option<RowId> {
-        let at = self.draws.draw_below(draw as u64, fit.len() as u64);
-        fit.get(usize::try_from(at).ok()?).copied()
+    #[expect(clippy::indexing_slicing, reason = "a place is found only with rows that fit it")]
+    fn draw_row(&self, draw: usize, fit: &[RowId]) -> RowId {
+        fit[self.draws.draw_below(draw as u64, fit.len() as u64) as usize]
+    }
+}
+
+/// The rows that may still be drawn into one slate.
+struct ExplorationPool<'a> {
+    catalog: &'a dyn ItemLookup,
+    constraints: &'a SlateConstraints,
+    rows: Vec<RowId>,
+    /// The number of minimums that the slate missed before exploration.
+    unmet_max: usize,
+}
+
+impl ExplorationPool<'_> {
+    /// Returns the last unexplored place where some rows may stand, with these rows.
+    fn find_place(&self, slate: &[RowId], explored: &[ExploredRow]) -> Option<(usize, Vec<RowId>)> {
+        let places = (1..=slate.len()).rev();
+        let free = places.filter(|place| explored.iter().all(|earlier| earlier.place != *place));
+        for place in free.take(PLACES_TRIED_MAX) {
+            let mut fit = Vec::new();
+            for &row in &self.rows {
+                let tried = replace_row(slate, place, row);
+                if self.constraints.find_unmet(self.catalog, &tried).len() <= self.unmet_max {
+                    fit.push(row);
+                }
+            }
+            if !fit.is_empty() {
+                return Some((place, fit));
+            }
+        }
+        None
     }
 }
 

@@ -80,29 +80,33 @@ fn admit_row(
     if rows.contains(&row) {
         return true;
     }
-    let list_gaps = |rows: &[RowId]| {
-        let gap = |unmet| match unmet {
+    let before = list_gaps(request, catalog, rows);
+    // `None` stands for a free place, where the row replaces no item.
+    let free_place = (rows.len() < request.limit).then_some(None);
+    let unpinned = rows.iter().rev().filter(|other| !is_placed(other)).copied().map(Some);
+    for spare in free_place.into_iter().chain(unpinned) {
+        let kept = rows.iter().copied().filter(|other| Some(*other) != spare);
+        let tried: Vec<RowId> = kept.chain([row]).collect();
+        let gaps = list_gaps(request, catalog, &tried);
+        if gaps.iter().all(|(minimum, gap)| before.get(minimum).is_some_and(|old| gap <= old)) {
+            *rows = tried;
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns how far a slate is below each minimum that it misses. The key is a quota's place, or `None` for diversity.
+fn list_gaps(
+    request: &RankingRequest,
+    catalog: &dyn ItemLookup,
+    rows: &[RowId],
+) -> BTreeMap<Option<Box<str>>, f32> {
+    let unmet = request.constraints.find_unmet(catalog, rows).into_iter();
+    unmet
+        .map(|unmet| match unmet {
             UnmetConstraint::Diversity { wanted, reached } => (None, wanted - reached),
             UnmetConstraint::Origin { place, wanted, reached } => (Some(place), wanted - reached),
-        };
-        request
-            .constraints
-            .find_unmet(catalog, rows)
-            .into_iter()
-            .map(gap)
-            .collect::<BTreeMap<_, _>>()
-    };
-    let spare = rows.iter().rev().filter(|other| !is_placed(other)).map(Some);
-    let spare = (rows.len() < request.limit).then_some(None).into_iter().chain(spare);
-    let replace = |spare: Option<&RowId>| {
-        rows.iter().filter(|other| Some(*other) != spare).copied().chain([row]).collect::<Vec<_>>()
-    };
-    let before = list_gaps(rows);
-    let is_no_worse = |tried: &Vec<RowId>| {
-        list_gaps(tried)
-            .iter()
-            .all(|(minimum, gap)| before.get(minimum).is_some_and(|old| gap <= old))
-    };
-    let found = spare.map(replace).find(is_no_worse);
-    found.map(|found| *rows = found).is_some()
+        })
+        .collect()
 }

@@ -27,9 +27,10 @@ impl<'a> SimilarityCache<'a> {
     }
 
     /// Returns the dot products of all items with the item at `place`. They are 0 for an item without an embedding.
+    #[expect(clippy::indexing_slicing, reason = "`place` is a place of the shortlist")]
     pub(super) fn dot_products_with(&self, place: usize) -> Cow<'_, [f32]> {
         let find = || {
-            let other = self.embeddings.get(place).copied().unwrap_or_default();
+            let other = self.embeddings[place];
             dispatch(DotProductsKernel { directions: &self.embeddings, other })
         };
         match self.dot_products.get(place) {

@@ -80,6 +80,7 @@ struct SlateBuilder<'a> {
     active_objectives: ActiveObjectives,
 }
 
+#[expect(clippy::indexing_slicing, reason = "each list has a value for each place of `ranked`")]
 impl SlateBuilder<'_> {
     fn build_slate(&self) -> Slate {
         let items = self.search_tradeoff();
@@ -131,7 +132,7 @@ impl SlateBuilder<'_> {
             };
             let Some(at) = self.next(&left, &state, trade) else { break };
             let place = left.remove(at);
-            let Some(&item) = self.ranked.get(place) else { break };
+            let item = self.ranked[place];
             if trade > 0.0 {
                 for (sum, dot) in
                     similarity_sums.iter_mut().zip(&*self.similarity.dot_products_with(place))
@@ -161,11 +162,11 @@ impl SlateBuilder<'_> {
             return (!left.is_empty()).then_some(0);
         }
         let key = |&place: &usize| {
-            let (row, score) = self.ranked.get(place).copied().unwrap_or_default();
+            let (row, score) = self.ranked[place];
             // An item from a place without a quota fills none.
-            let local = due && self.has_quota.get(place).copied().unwrap_or_default();
+            let local = due && self.has_quota[place];
             let gain = if local { quota.quota_gain(self.shelf, row) } else { 0 };
-            let similarity = state.similarity_sums.get(place).copied().unwrap_or_default();
+            let similarity = state.similarity_sums[place];
             let distance = (1.0 - similarity / usize_to_f32(state.chosen_count.max(1))) / 2.0;
             (
                 gain,

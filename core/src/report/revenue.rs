@@ -19,11 +19,11 @@ fn to_thousandths(amount: f64) -> u64 {
 }
 
 impl RevenueTally {
+    #[expect(clippy::indexing_slicing, reason = "the amounts grow to hold this bucket")]
     fn add_amount(&mut self, bucket: usize, thousandths: u64) {
-        self.amounts.resize(self.amounts.len().max(bucket % BUCKETS + 1), 0);
-        if let Some(own) = self.amounts.get_mut(bucket % BUCKETS) {
-            *own = own.saturating_add(thousandths);
-        }
+        let bucket = bucket % BUCKETS;
+        self.amounts.resize(self.amounts.len().max(bucket + 1), 0);
+        self.amounts[bucket] = self.amounts[bucket].saturating_add(thousandths);
     }
 
     /// Adds a purchase.

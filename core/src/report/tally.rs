@@ -26,8 +26,9 @@ pub type TallyCounts = [u64; 4];
 
 impl TallyKind {
     /// Returns the number of this kind.
+    #[expect(clippy::indexing_slicing, reason = "there is a count for each kind")]
     pub fn pick_count(self, counts: &TallyCounts) -> u64 {
-        counts.get(self as usize).copied().unwrap_or_default()
+        counts[self as usize]
     }
 
     /// Returns the counts with `count` of this kind, and nothing else.
@@ -42,10 +43,9 @@ pub struct PeopleSketch(pub [u64; 16]);
 
 impl PeopleSketch {
     /// Adds the person with this hash.
+    #[expect(clippy::indexing_slicing, reason = "the index is below 16")]
     pub fn add_person(&mut self, hash: u64) {
-        if let Some(word) = self.0.get_mut((hash / 64 % 16) as usize) {
-            *word |= 1 << (hash % 64);
-        }
+        self.0[(hash / 64 % 16) as usize] |= 1 << (hash % 64);
     }
 
     /// Adds the people of another sketch.
@@ -74,10 +74,11 @@ pub struct Tally {
 
 impl Tally {
     /// Adds counts to a bucket.
+    #[expect(clippy::indexing_slicing, reason = "the buckets grow to hold this one")]
     pub fn add_counts(&mut self, bucket: usize, counts: &TallyCounts) {
         let bucket = bucket % BUCKETS;
         self.buckets.resize(self.buckets.len().max(bucket + 1), TallyCounts::default());
-        for (own, count) in self.buckets.get_mut(bucket).into_iter().flatten().zip(counts) {
+        for (own, count) in self.buckets[bucket].iter_mut().zip(counts) {
             *own = own.saturating_add(*count);
         }
     }
