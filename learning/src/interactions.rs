@@ -93,21 +93,24 @@ impl InteractionMatrix {
     }
 
     /// Returns the number of users of each item.
+    #[expect(
+        clippy::indexing_slicing,
+        reason = "`push_with_tag` refuses items outside the catalog"
+    )]
     pub fn count_item_users(&self) -> Vec<u32> {
         let mut counts = vec![0; self.items];
         for &item in &self.taken {
-            if let Some(count) = counts.get_mut(item as usize) {
-                *count += 1;
-            }
+            counts[item as usize] += 1;
         }
         counts
     }
 
     /// The items of one user, ascending. Empty outside the matrix.
+    #[expect(clippy::indexing_slicing, reason = "the starts ascend, up to the number of pairs")]
     pub fn row(&self, person: usize) -> &[u32] {
         let end = person.checked_add(1).and_then(|next| self.starts.get(next));
         match (self.starts.get(person), end) {
-            (Some(&start), Some(&end)) => self.taken.get(start..end).unwrap_or_default(),
+            (Some(&start), Some(&end)) => &self.taken[start..end],
             _ => &[],
         }
     }
@@ -159,10 +162,11 @@ impl InteractionMatrix {
     }
 
     /// Items of each user, ascending.
+    #[expect(clippy::indexing_slicing, reason = "the starts ascend, up to the number of pairs")]
     pub fn rows(&self) -> impl Iterator<Item = &[u32]> {
         self.starts
             .iter()
             .zip(self.starts.iter().skip(1))
-            .filter_map(|(&start, &end)| self.taken.get(start..end))
+            .map(|(&start, &end)| &self.taken[start..end])
     }
 }

@@ -63,9 +63,10 @@ impl PairMatrix {
         self.diagonal.get(item as usize).copied().unwrap_or_default()
     }
 
+    #[expect(clippy::indexing_slicing, reason = "a binary search returns a place of its row")]
     fn find_cell(&self, item: u32, other: u32) -> Option<f32> {
         let row = self.rows.get(item as usize)?;
-        Some(row.get(row.binary_search_by_key(&other, |partner| partner.item).ok()?)?.weight)
+        Some(row[row.binary_search_by_key(&other, |partner| partner.item).ok()?].weight)
     }
 
     /// Returns for each item the share of its orders that have each partner. The shares of a rare item are shrunk.
@@ -110,18 +111,23 @@ impl PairMatrix {
     }
 
     fn regress_item(&self, item: u32, regressors: &[Neighbor]) -> Option<DVector<f32>> {
+        let factors =
+            RIDGES.into_iter().find_map(|ridge| self.build_gram(regressors, ridge).cholesky())?;
+        let cells =
+            regressors.iter().map(|other| self.find_cell(item, other.item).unwrap_or_default());
+        Some(factors.solve(&DVector::from_iterator(regressors.len(), cells)))
+    }
+
+    /// Returns the lower triangle of the regressors' Gram matrix, with a ridge. The decomposition reads nothing else.
+    #[expect(clippy::indexing_slicing, reason = "each row and column has a regressor")]
+    fn build_gram(&self, regressors: &[Neighbor], ridge: f32) -> DMatrix<f32> {
         let size = regressors.len();
-        let item_at = |place: usize| regressors.get(place).map_or(item, |own| own.item);
-        let cell = |one, other| self.find_cell(one, other).unwrap_or_default();
-        let factors = RIDGES.into_iter().find_map(|ridge| {
-            // The decomposition reads only the lower triangle.
-            let fill = |row: usize, column: usize| match row.cmp(&column) {
-                Ordering::Less => 0.0,
-                Ordering::Equal => self.weight_of(item_at(row)) + ridge * self.mean_weight,
-                Ordering::Greater => cell(item_at(column), item_at(row)),
-            };
-            DMatrix::from_fn(size, size, fill).cholesky()
-        })?;
-        Some(factors.solve(&DVector::from_fn(size, |row, _| cell(item, item_at(row)))))
+        DMatrix::from_fn(size, size, |row, column| match row.cmp(&column) {
+            Ordering::Less => 0.0,
+            Ordering::Equal => self.weight_of(regressors[row].item) + ridge * self.mean_weight,
+            Ordering::Greater => {
+                self.find_cell(regressors[column].item, regressors[row].item).unwrap_or_default()
+            }
+        })
     }
 }

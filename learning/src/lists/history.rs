@@ -36,15 +36,14 @@ impl<'a> TimedHistory<'a> {
 ///
 /// No model learns these items. A later search for weights then tests only items that the served model has not seen:
 /// each is newer than the model, or was a test case when it was learned.
+#[expect(clippy::indexing_slicing, reason = "there is a count for each history")]
 pub fn count_test_items(histories: &[TimedHistory<'_>]) -> Vec<usize> {
     let mut tested: Vec<_> =
         histories.iter().enumerate().filter(|(_, history)| history.items.len() > 1).collect();
     tested.sort_by_key(|(_, history)| Reverse(history.times.last()));
     let mut counts = vec![0; histories.len()];
     for (user, history) in tested.into_iter().take(TESTED_USERS_MAX) {
-        if let Some(count) = counts.get_mut(user) {
-            *count = 1 + usize::from(history.items.len() >= LONG_HISTORY_ITEMS);
-        }
+        counts[user] = 1 + usize::from(history.items.len() >= LONG_HISTORY_ITEMS);
     }
     counts
 }

@@ -70,6 +70,7 @@ struct PairSum {
 impl OrderCounts {
     /// Adds the linked purchases of each customer, and keeps the pairs that reach the floor. The pairs are added up item
     /// by item, so those below the floor take no memory.
+    #[expect(clippy::indexing_slicing, reason = "a supported item is below `count`")]
     pub(super) fn find_supported(
         &self,
         customers: &[Vec<Purchase>],
@@ -82,17 +83,13 @@ impl OrderCounts {
         let mut linked_by_item = vec![Vec::new(); count];
         for order in &orders {
             for item in order.items.chunk_by(u32::eq).filter_map(<[u32]>::first) {
-                if let Some(own) = linked_by_item.get_mut(*item as usize) {
-                    own.push(order);
-                }
+                linked_by_item[*item as usize].push(order);
             }
         }
         let mut counted_by_item = vec![Vec::new(); count];
         for pair in self.pairs.iter().filter(|pair| pair.items.into_iter().all(is_supported)) {
             let [lower, _] = pair.items;
-            if let Some(own) = counted_by_item.get_mut(lower as usize) {
-                own.push(pair);
-            }
+            counted_by_item[lower as usize].push(pair);
         }
         let mut sums = PartnerSums::<PairSum>::new(count);
         let mut supported = SupportedPairs::default();
@@ -162,9 +159,10 @@ impl PartnerSums<PairSum> {
     }
 
     /// The orders of one customer must come one after the other.
+    #[expect(clippy::indexing_slicing, reason = "the order has the item")]
     fn add_linked(&mut self, item: u32, order: &LinkedOrder) {
         let own_line = order.items.partition_point(|other| *other < item);
-        let later = order.items.get(own_line + 1..).unwrap_or_default();
+        let later = &order.items[own_line + 1..];
         for partner in later.chunk_by(u32::eq).filter_map(<[u32]>::first) {
             let Some(sum) = self.open_sum(*partner) else { continue };
             sum.linked_users += u32::from(sum.last_customer != Some(order.customer));

@@ -159,6 +159,7 @@ impl DomainSales {
     }
 }
 
+#[expect(clippy::indexing_slicing, reason = "`build` drops the purchases of other items")]
 fn add_linked_sales(items: &mut [ItemSales], customers: &[Vec<Purchase>]) {
     let now = find_newest_time(customers);
     for purchases in customers {
@@ -167,13 +168,12 @@ fn add_linked_sales(items: &mut [ItemSales], customers: &[Vec<Purchase>]) {
             *sums.entry(item).or_default() += fade_purchase(at, now, HALF_LIFE_DAYS);
         }
         for (item, sum) in sums {
-            if let Some(own) = items.get_mut(item as usize) {
-                own.recent += sum.min(CUSTOMER_SALES_MAX);
-            }
+            items[item as usize].recent += sum.min(CUSTOMER_SALES_MAX);
         }
     }
 }
 
+#[expect(clippy::indexing_slicing, reason = "`build` drops the purchases of other items")]
 fn count_repeats(item_count: usize, customers: &[Vec<Purchase>]) -> Vec<RepeatCount> {
     let mut counts = vec![RepeatCount::default(); item_count];
     for purchases in customers {
@@ -187,9 +187,8 @@ fn count_repeats(item_count: usize, customers: &[Vec<Purchase>]) -> Vec<RepeatCo
             last_order = number;
         }
         for (item, span) in spans {
-            if let Some(own) = counts.get_mut(item as usize)
-                && span.start < last_order
-            {
+            if span.start < last_order {
+                let own = &mut counts[item as usize];
                 own.returned += 1;
                 own.people += 1;
                 own.repeated += u32::from(span.start < span.end);

@@ -4,6 +4,8 @@
 //! again for each item. So each list of `next` loses a part of the mean list of its adjacent items. That is the first
 //! step of a ridge regression from the past to the future, without its inverse of items x items.
 
+#![expect(clippy::indexing_slicing, reason = "`list_steps` keeps only items that have a count")]
+
 use super::history::TimedHistory;
 use crate::neighbors::{ItemNeighbors, Neighbor, PairSums, keep_heaviest};
 
@@ -64,9 +66,7 @@ pub(super) fn build_lists(
     let mut places: Vec<Vec<(u32, u32)>> = vec![Vec::new(); user_counts.len()];
     for (user, steps) in (0..).zip(&users) {
         for (place, step) in (0..).zip(steps) {
-            if let Some(all) = places.get_mut(step.item as usize) {
-                all.push((user, place));
-            }
+            places[step.item as usize].push((user, place));
         }
     }
     let by_distance: Vec<_> = (0..=NEXT.steps_max)
@@ -79,13 +79,12 @@ pub(super) fn build_lists(
     let mut all = <[ItemNeighbors; 2]>::default();
     for (item, places) in (0..).zip(&places) {
         for &(user, place) in places {
-            let steps = users.get(user as usize).map_or(&[][..], Vec::as_slice);
-            add_history(&mut sums, steps, place as usize, &by_distance);
+            add_history(&mut sums, &users[user as usize], place as usize, &by_distance);
         }
         let lists = sums.take_lists(item, pair_min).into_iter().zip(&mut all);
         for ((mut list, all), (by, by_item)) in lists.zip(options.iter().zip(&by_item)) {
             for to in &mut list {
-                to.weight *= by_item.get(to.item as usize).unwrap_or(&0.0);
+                to.weight *= by_item[to.item as usize];
             }
             keep_heaviest(&mut list, by.length_max);
             for to in &mut list {
@@ -127,7 +126,7 @@ fn add_history(
     place: usize,
     by_distance: &[[f32; 2]],
 ) {
-    let Some(own) = steps.get(place) else { return };
+    let own = steps[place];
     let later = [NEXT, ADJACENT].map(|by| (steps.len() as f32).powf(-by.user_exponent));
     let earlier = [later[0] * NEXT.backward, later[1] * ADJACENT.backward];
     let at_once = [later[0].midpoint(earlier[0]), later[1].midpoint(earlier[1])];
@@ -157,22 +156,18 @@ fn remove_shared_part(next: &ItemNeighbors, adjacent: &ItemNeighbors) -> ItemNei
         let mut list: Vec<Neighbor> = next.list_entries(item).collect();
         // Only the places of this list are read, so only they are cleared.
         for to in &list {
-            if let Some(sum) = shared.get_mut(to.item as usize) {
-                *sum = 0.0;
-            }
+            shared[to.item as usize] = 0.0;
         }
         let sharing = || adjacent.neighbors_of(item).iter().take(SHARING_ITEMS_MAX);
         let total: f32 = sharing().map(|(_, weight)| weight).sum();
         for &(other, nearness) in sharing() {
             let share = SHARED_PART * nearness / total;
             for &(to, weight) in next.neighbors_of(other) {
-                if let Some(sum) = shared.get_mut(to as usize) {
-                    *sum += share * weight;
-                }
+                shared[to as usize] += share * weight;
             }
         }
         for to in &mut list {
-            to.weight -= shared.get(to.item as usize).unwrap_or(&0.0);
+            to.weight -= shared[to.item as usize];
         }
         list.retain(|to| to.weight > 0.0);
         keep_heaviest(&mut list, usize::MAX);

@@ -40,20 +40,19 @@ impl Default for NeighborOptions {
 }
 
 /// Builds the lists of every item by each of the options. They keep the floor of the users' matrix.
+#[expect(clippy::indexing_slicing, reason = "the users' matrix holds only items of its catalog")]
 pub fn build_neighbors<const N: usize>(
     users: &InteractionMatrix,
     options: [NeighborOptions; N],
 ) -> [ItemNeighbors; N] {
     let floor = users.support_floor();
     let counts = users.count_item_users();
-    let users = users.retain_items(|item| counts.get(item as usize) >= Some(&floor.item_min));
+    let users = users.retain_items(|item| counts[item as usize] >= floor.item_min);
     let mut users_by_item: Vec<Vec<u32>> = vec![Vec::new(); users.item_count()];
     let mut weights = Vec::with_capacity(users.user_count());
     for (user, taken) in users.rows().enumerate() {
         for &item in taken {
-            if let Some(all) = users_by_item.get_mut(item as usize) {
-                all.push(user as u32);
-            }
+            users_by_item[item as usize].push(user as u32);
         }
         let weigh = |by: NeighborOptions| (taken.len() as f32).powf(-by.person_exponent);
         weights.push(options.map(|by| users.user_weight(user) * weigh(by)));
@@ -65,16 +64,15 @@ pub fn build_neighbors<const N: usize>(
     let mut all = options.map(|_| ItemNeighbors::default());
     for (item, its_users) in (0..).zip(&users_by_item) {
         for &user in its_users {
-            let weights = weights.get(user as usize).copied().unwrap_or([0.0; N]);
+            let weights = weights[user as usize];
             for other in users.row(user as usize) {
                 sums.add_user(*other, weights);
             }
         }
         let lists = sums.take_lists(item, floor.pair_min).into_iter().zip(&mut all);
         for ((mut list, all), (by, norms)) in lists.zip(options.iter().zip(&norms)) {
-            let norm = |item: u32| norms.get(item as usize).copied().unwrap_or(1.0);
             for to in &mut list {
-                to.weight /= norm(item) * norm(to.item) + by.shrink;
+                to.weight /= norms[item as usize] * norms[to.item as usize] + by.shrink;
             }
             keep_heaviest(&mut list, by.length_max);
             for to in &mut list {

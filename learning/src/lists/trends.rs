@@ -63,14 +63,13 @@ pub struct ItemTrends {
 
 impl ItemTrends {
     /// Sorts and indexes trends. Equal ones keep their order.
+    #[expect(clippy::indexing_slicing, reason = "`places` reaches to the highest item")]
     pub fn new(mut trends: Vec<ItemTrend>) -> Self {
         trends.sort_by(|a, b| b.rate.total_cmp(&a.rate));
         let item_count = trends.iter().map(|trend| trend.item as usize + 1).max();
         let mut places = vec![u32::MAX; item_count.unwrap_or_default()];
         for (place, trend) in (0..).zip(&trends) {
-            if let Some(own) = places.get_mut(trend.item as usize) {
-                *own = place;
-            }
+            places[trend.item as usize] = place;
         }
         let new = trends.iter().filter(|trend| trend.novelty > 0.0);
         let mut new_items: Vec<_> = new.map(|trend| (trend.item, trend.novelty)).collect();
@@ -165,28 +164,29 @@ impl EventTimeline {
     }
 
     /// Returns the trends as they were at `moment`. Items that are dated after `dated_until` did not exist.
+    #[expect(clippy::indexing_slicing, reason = "the bounds are partition points of sorted lists")]
     pub fn trends_at(
         &self,
         moment: UnixMillis,
         dated_until: UnixMillis,
         daily: &[DailyCount],
     ) -> ItemTrends {
-        let age_days =
-            |at: UnixMillis| (moment.0.saturating_sub(at.0).max(0)) as f32 / DAY_MS as f32;
-        let place_after = |time: UnixMillis| self.events.partition_point(|(at, _)| *at <= time);
-        let start = place_after(moment.plus_ms(-WINDOW_MS));
-        let end = place_after(moment);
+        let window_start = moment.plus_ms(-WINDOW_MS);
+        let start = self.events.partition_point(|(at, _)| *at <= window_start);
+        let end = self.events.partition_point(|(at, _)| *at <= moment);
         let mut sums: BTreeMap<u32, TrendSums> = BTreeMap::new();
-        for &(at, item) in self.events.get(start..end).unwrap_or_default() {
+        for &(at, item) in &self.events[start..end] {
             let own = sums.entry(item).or_default();
-            own.add_event(age_days(at));
+            own.add_event(age_in_days(at, moment));
             own.total = self.user_counts.get(item as usize).copied().unwrap_or_default() as f32;
         }
         sums.retain(|_, own| own.users >= self.users_min);
-        let is_recent = |count: &&DailyCount| count.day > moment.plus_ms(-WINDOW_MS);
-        for count in daily.iter().filter(is_recent).filter(|count| count.users >= self.users_min) {
+        for count in daily {
+            if count.day <= window_start || count.users < self.users_min {
+                continue;
+            }
             let own = sums.entry(count.item).or_default();
-            let weight = DAY_WEIGHT * (-age_days(count.day).floor()).exp2();
+            let weight = DAY_WEIGHT * (-age_in_days(count.day, moment).floor()).exp2();
             let rough_users = round_count(count.users.min(count.recent as u32), self.users_min);
             own.rate += weight * count.recent;
             own.rough_rate += weight * rough_users as f32;
@@ -194,16 +194,20 @@ impl EventTimeline {
             own.users = own.users.max(count.users);
             own.total = own.total.max(count.total);
         }
-        let dated = self.dates.get(self.dates.partition_point(|(date, _)| *date > dated_until)..);
-        let new = dated.unwrap_or_default().iter().take(NEW_ITEMS_MAX);
+        let first_existing = self.dates.partition_point(|(date, _)| *date > dated_until);
+        let new = self.dates[first_existing..].iter().take(NEW_ITEMS_MAX);
         let mut all = Vec::with_capacity(sums.len());
         for &(date, item) in new.take_while(|(date, _)| *date > moment.plus_ms(-NEW_AGE_MAX_MS)) {
             let trend = sums.remove(&item).unwrap_or_default().to_trend(item);
-            all.push(ItemTrend { novelty: 1.0 / (1.0 + age_days(date)), ..trend });
+            all.push(ItemTrend { novelty: 1.0 / (1.0 + age_in_days(date, moment)), ..trend });
         }
         all.extend(sums.into_iter().map(|(item, own)| own.to_trend(item)));
         ItemTrends::new(all)
     }
+}
+
+fn age_in_days(at: UnixMillis, now: UnixMillis) -> f32 {
+    now.0.saturating_sub(at.0).max(0) as f32 / DAY_MS as f32
 }
 
 /// The recent events of one item.

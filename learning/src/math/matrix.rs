@@ -71,6 +71,13 @@ impl Matrix {
         self.values.get(start..start.checked_add(self.columns)?)
     }
 
+    /// One row, which must lie inside the matrix.
+    #[inline(always)]
+    #[expect(clippy::indexing_slicing, reason = "the caller has checked the row against the shape")]
+    pub(crate) fn index_row(&self, row: usize) -> &[f32] {
+        &self.values[row * self.columns..(row + 1) * self.columns]
+    }
+
     /// Joins the columns of both matrices, with those of this one first.
     ///
     /// # Errors
@@ -80,8 +87,8 @@ impl Matrix {
         let columns = self.columns.saturating_add(other.columns);
         let mut values = Vec::with_capacity(self.rows.saturating_mul(columns));
         for row in 0..self.rows {
-            values.extend_from_slice(self.row(row).unwrap_or_default());
-            values.extend_from_slice(other.row(row).unwrap_or_default());
+            values.extend_from_slice(self.index_row(row));
+            values.extend_from_slice(other.index_row(row));
         }
         Ok(Self { rows: self.rows, columns, values })
     }
@@ -93,10 +100,11 @@ impl Matrix {
     }
 
     /// Copies a range of columns, which must lie inside the matrix.
+    #[expect(clippy::indexing_slicing, reason = "the range lies inside the matrix")]
     pub(crate) fn copy_columns(&self, range: std::ops::Range<usize>) -> Self {
         let mut values = Vec::with_capacity(self.rows.saturating_mul(range.len()));
         for row in self.rows() {
-            values.extend(row.get(range.clone()).unwrap_or_default());
+            values.extend(&row[range.clone()]);
         }
         Self { rows: self.rows, columns: range.len(), values }
     }

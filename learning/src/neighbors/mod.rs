@@ -48,6 +48,7 @@ impl std::fmt::Debug for ItemNeighbors {
     }
 }
 
+#[expect(clippy::indexing_slicing, reason = "the ends ascend, up to the number of entries")]
 impl ItemNeighbors {
     /// Adds the list of the next item.
     pub(crate) fn push_list(&mut self, list: &[Neighbor]) {
@@ -97,7 +98,7 @@ impl ItemNeighbors {
 
     /// Returns the neighbors of an item with their weights, heaviest first. An item outside the catalog has none.
     pub fn neighbors_of(&self, item: u32) -> &[(u32, f32)] {
-        self.entries.get(self.range_of(item)).unwrap_or_default()
+        &self.entries[self.range_of(item)]
     }
 
     /// Returns the neighbors that at least `users_min` users took together with the item.
@@ -111,7 +112,7 @@ impl ItemNeighbors {
     }
 
     pub(crate) fn list_entries(&self, item: u32) -> impl Iterator<Item = Neighbor> {
-        let users = self.users.get(self.range_of(item)).unwrap_or_default();
+        let users = &self.users[self.range_of(item)];
         let entries = self.neighbors_of(item).iter().zip(users);
         entries.map(|(&(item, weight), &users)| Neighbor { item, weight, users: users.into() })
     }
@@ -176,10 +177,11 @@ impl<const N: usize> PairSums<N> {
     }
 
     /// Returns the pairs of `item` with at least `users_min` users, and starts afresh.
+    #[expect(clippy::indexing_slicing, reason = "only items with a sum are touched")]
     pub(crate) fn take_lists(&mut self, item: u32, users_min: u32) -> [Vec<Neighbor>; N] {
         let mut lists = [const { Vec::new() }; N];
         for other in self.touched.drain(..) {
-            let Some(sum) = self.sums.get_mut(other as usize) else { continue };
+            let sum = &mut self.sums[other as usize];
             let (users, weights) = std::mem::replace(sum, (0, [0.0; N]));
             if users >= users_min && other != item {
                 for (list, weight) in lists.iter_mut().zip(weights).filter(|(_, sum)| *sum > 0.0) {

@@ -72,6 +72,7 @@ impl<'a> CatalogScorer<'a> {
     }
 
     /// Adds up the parts of one user's scores. `vectors` has the inner products of the user with all items.
+    #[expect(clippy::indexing_slicing, reason = "`shown` accepts only items of the model")]
     fn add_parts(
         &self,
         user: &UserItems<'_>,
@@ -99,9 +100,7 @@ impl<'a> CatalogScorer<'a> {
             });
             let best = top_items(products, RESCORED_ITEMS_MAX, shown).into_iter().chain(listed);
             for item in best.map(|(item, _)| item).collect::<BTreeSet<u32>>() {
-                if let Some(score) = scores.get_mut(item as usize) {
-                    *score = self.weights.embedding * scorer.score(item);
-                }
+                scores[item as usize] = self.weights.embedding * scorer.score(item);
             }
         }
         if let Some((together, texts)) = &lists {

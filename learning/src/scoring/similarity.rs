@@ -60,13 +60,14 @@ impl<'a> SimilarityScorer<'a> {
     }
 
     /// The same as [`SimilarityScorer::from_history`], with another weight of the spectral part.
+    #[expect(clippy::indexing_slicing, reason = "a pooled vector has all dimensions of the model")]
     pub(crate) fn with_spectral_weight(
         model: &'a EmbeddingModel,
         taken: impl IntoIterator<Item = (u32, f32)> + Clone,
         spectral: f32,
     ) -> Option<Self> {
         let (mut query_vector, mut lengths) = model.pool_history_with_norms(taken.clone())?;
-        let second = query_vector.get_mut(model.contrastive_dimensions()..).unwrap_or_default();
+        let second = &mut query_vector[model.contrastive_dimensions()..];
         // A missing part must weigh nothing.
         let spectral = if second.is_empty() { 0.0 } else { spectral };
         let unit = match model.spectral_scale() {
@@ -161,6 +162,7 @@ impl<'a> SimilarityScorer<'a> {
 }
 
 /// Returns the weighted mean of the spectral target vectors of a history.
+#[expect(clippy::indexing_slicing, reason = "an item with an embedding has a whole row")]
 pub(crate) fn mean_spectral_target(
     model: &EmbeddingModel,
     taken: impl IntoIterator<Item = (u32, f32)>,
@@ -169,8 +171,8 @@ pub(crate) fn mean_spectral_target(
     let mut mean = vec![0.0; model.dimensions() - first];
     let mut total = NORM_MIN;
     for (item, weight) in taken.into_iter().filter(|(item, _)| model.has_embedding(*item)) {
-        let target = model.target_vectors().row(item as usize).and_then(|row| row.get(first..));
-        add_scaled(&mut mean, target.unwrap_or_default(), weight);
+        let target = model.target_vectors().index_row(item as usize);
+        add_scaled(&mut mean, &target[first..], weight);
         total += weight.abs();
     }
     for value in &mut mean {
@@ -187,14 +189,14 @@ pub(crate) fn score_unit(query: &[f32], mean_target: &[f32]) -> f32 {
 
 impl RecentItems {
     /// Takes the newest items that the user liked. Disliked items must not raise the score of similar ones.
+    #[expect(clippy::indexing_slicing, reason = "an item with an embedding has a whole row")]
     fn from_history(model: &EmbeddingModel, taken: impl IntoIterator<Item = (u32, f32)>) -> Self {
         let mut recent = Self { items: Vec::new(), directions: Vec::new() };
         let liked =
             taken.into_iter().filter(|(item, weight)| *weight > 0.0 && model.has_embedding(*item));
         for (item, _) in liked.take(RECENT_ITEMS_MAX) {
-            let vector = model.history_vectors().row(item as usize).unwrap_or_default();
-            let mut direction =
-                vector.get(..model.contrastive_dimensions()).unwrap_or_default().to_vec();
+            let vector = model.history_vectors().index_row(item as usize);
+            let mut direction = vector[..model.contrastive_dimensions()].to_vec();
             normalize_vector(&mut direction);
             recent.items.push(item);
             recent.directions.append(&mut direction);

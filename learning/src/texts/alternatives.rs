@@ -159,9 +159,10 @@ impl<'a> TitleScores<'a> {
         Some(Self { seed, own, widened, related, own_unit, widened_unit, score_max })
     }
 
+    #[expect(clippy::indexing_slicing, reason = "a binary search returns a place of its list")]
     fn measure_title(&self, item: u32) -> Option<TitleSimilarity> {
         match self.related.binary_search_by_key(&item, |(own, _)| *own) {
-            Ok(place) => self.related.get(place).map(|(_, similarity)| *similarity),
+            Ok(place) => Some(self.related[place].1),
             Err(_) => Some(TitleSimilarity {
                 own: self.own.measure(item)?,
                 widened: self.widened.measure(item)?,

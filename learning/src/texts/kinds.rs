@@ -3,7 +3,7 @@
 //! Other shared texts don't. A brand makes tents and stoves, and names both `Cove`.
 
 use super::TextIndex;
-use super::features::{FeatureKind, TextFeature};
+use super::features::{FeatureKind, ItemFeatures, TextFeature};
 use crate::math::select::select_best;
 
 /// The weight of each kind of feature. Several categories share theirs by their rarity.
@@ -45,26 +45,39 @@ impl TextIndex {
     /// it. Else it is the last word of its title, if that names a part of its category. Else it is its smallest category.
     pub fn name_kind(&self, item: u32) -> Option<u64> {
         let own = self.items.get(item as usize)?;
-        let find_rarest = |kind| {
-            let features = own.features.iter().copied().filter(move |feature| feature.is_of(kind));
-            features.min_by_key(|feature| self.items_of(*feature).len())
-        };
-        let is_telling = |name: &TextFeature| self.is_telling(*name);
-        let category = find_rarest(FeatureKind::Category);
-        let is_shelf = |word: &TextFeature| {
-            let namesakes = self.items_of(*word).iter().take(SAMPLED_NAMESAKES_MAX);
-            let is_inside = |other: &&u32| {
-                let other = self.items.get(**other as usize);
-                other.is_some_and(|other| category.is_none_or(|category| other.has(category)))
-            };
-            let inside = namesakes.clone().filter(is_inside).count();
-            inside >= SHELF_ITEMS_MIN && 5 * inside >= 4 * namesakes.count()
-        };
-        let name = find_rarest(FeatureKind::Type).filter(is_telling);
-        let head = find_rarest(FeatureKind::HeadWord).filter(|word| self.is_kind_name(*word));
-        name.map(TextFeature::to_bits)
-            .or_else(|| head.filter(is_shelf).and(own.spelled_head).map(u64::from))
-            .or(category.filter(is_telling).map(TextFeature::to_bits))
+        if let Some(name) = self.find_rarest(own, FeatureKind::Type)
+            && self.is_telling(name)
+        {
+            return Some(name.to_bits());
+        }
+        let category = self.find_rarest(own, FeatureKind::Category);
+        if let Some(head) = self.find_rarest(own, FeatureKind::HeadWord)
+            && self.is_kind_name(head)
+            && self.is_shelf(head, category)
+            && let Some(spelled) = own.spelled_head
+        {
+            return Some(u64::from(spelled));
+        }
+        category.filter(|name| self.is_telling(*name)).map(TextFeature::to_bits)
+    }
+
+    /// Returns the item's feature of this kind that the fewest items have.
+    fn find_rarest(&self, own: &ItemFeatures, kind: FeatureKind) -> Option<TextFeature> {
+        let features = own.features.iter().copied().filter(|feature| feature.is_of(kind));
+        features.min_by_key(|feature| self.items_of(*feature).len())
+    }
+
+    /// Returns whether a head word names a part of a category: four of five items that end with it are inside.
+    fn is_shelf(&self, head: TextFeature, category: Option<TextFeature>) -> bool {
+        let namesakes = self.items_of(head).iter().take(SAMPLED_NAMESAKES_MAX);
+        let sampled = namesakes.len();
+        let mut inside = 0;
+        for other in namesakes.filter_map(|other| self.items.get(*other as usize)) {
+            if category.is_none_or(|category| other.has(category)) {
+                inside += 1;
+            }
+        }
+        inside >= SHELF_ITEMS_MIN && 5 * inside >= 4 * sampled
     }
 
     fn share_features(&self, item: u32) -> Vec<(TextFeature, f32)> {

@@ -79,14 +79,13 @@ impl TextIndex {
         self.head_counts.replace_counts(old_counts, self.count_heads(&words));
     }
 
+    #[expect(clippy::indexing_slicing, reason = "the lists grow to hold the item")]
     fn set_features(&mut self, item: u32, new: ItemFeatures) {
         self.items.resize_with(self.items.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.items.len(), 0.0);
-        if let Some(scale) = self.scales.get_mut(item as usize) {
-            *scale = new.scale;
-        }
+        self.scales[item as usize] = new.scale;
         self.masks.set_item(item, &new.features);
-        let Some(old) = self.items.get_mut(item as usize) else { return };
+        let old = &mut self.items[item as usize];
         for feature in old.features.iter().filter(|feature| !new.has(**feature)) {
             remove_item(&mut self.items_by_feature, *feature, item);
         }

@@ -76,11 +76,12 @@ pub(super) struct TitleIndex {
 
 impl TitleIndex {
     /// Sets the folded title of an item. `chance` is near 1, and orders equal titles.
+    #[expect(clippy::indexing_slicing, reason = "the lists grow to hold the item")]
     pub(super) fn set_title(&mut self, item: u32, folded: &str, chance: f32) {
-        let new = folded.get(..folded.floor_char_boundary(TITLE_BYTES_MAX)).unwrap_or_default();
+        let new = &folded[..folded.floor_char_boundary(TITLE_BYTES_MAX)];
         self.titles.resize_with(self.titles.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.titles.len(), 0.0);
-        let Some(old) = self.titles.get_mut(item as usize) else { return };
+        let old = &mut self.titles[item as usize];
         let old_parts = list_parts(old);
         let new_parts = list_parts(new);
         for part in old_parts.iter().filter(|part| new_parts.binary_search(part).is_err()) {
@@ -91,9 +92,7 @@ impl TitleIndex {
                 super::insert_item(self.items_by_part.entry(*part).or_default(), item);
             }
         }
-        if let Some(scale) = self.scales.get_mut(item as usize) {
-            *scale = chance / (new_parts.len().max(1) as f32).sqrt();
-        }
+        self.scales[item as usize] = chance / (new_parts.len().max(1) as f32).sqrt();
         self.title_count += usize::from(!new.is_empty());
         self.title_count -= usize::from(!old.is_empty());
         *old = new.into();

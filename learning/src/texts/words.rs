@@ -119,14 +119,18 @@ pub(super) fn is_long(term: &str) -> bool {
 pub(super) fn find_head_word(title: &str) -> Option<&str> {
     let main =
         title.split([',', '(', '|', '–', '，', '（', '、', '،']).next()?.split(" - ").next()?;
-    let is_name = |word: &&str| {
-        (word.chars().count() > 2 || is_long(word))
-            && word.chars().all(|letter| letter.is_alphabetic() || !letter.is_numeric())
-    };
-    let word = split_words(main).rfind(is_name)?;
+    let word = split_words(main).rfind(|word| can_be_name(word))?;
     let pair = word.get(word.char_indices().nth_back(1)?.0..)?;
-    // Two kana are only the ending of a word.
-    let is_kana = |letter| ('\u{3040}'..='\u{30ff}').contains(&letter);
-    let has_meaning = |c| ScriptKind::from_letter(c) == ScriptKind::Syllabic && !is_kana(c);
-    Some(if pair.chars().all(has_meaning) { pair } else { word })
+    Some(if pair.chars().all(has_own_meaning) { pair } else { word })
+}
+
+fn can_be_name(word: &str) -> bool {
+    (word.chars().count() > 2 || is_long(word))
+        && word.chars().all(|letter| letter.is_alphabetic() || !letter.is_numeric())
+}
+
+/// Returns whether a character is a syllable with a meaning. Two kana are only the ending of a word.
+fn has_own_meaning(letter: char) -> bool {
+    let is_kana = ('\u{3040}'..='\u{30ff}').contains(&letter);
+    ScriptKind::from_letter(letter) == ScriptKind::Syllabic && !is_kana
 }

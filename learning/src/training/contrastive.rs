@@ -147,9 +147,9 @@ impl<'a> GroupGradientKernel<'a> {
         for (example, out) in examples.iter().zip(directions.chunks_exact_mut(dimensions)) {
             let items =
                 self.round.contrastive.sample_history(example, self.people.row(example.user_index));
+            // `compute_update` has checked that the users and the model have one catalog.
             for &item in &items {
-                let row = self.model.history_vectors().row(item as usize).unwrap_or_default();
-                add_scaled(out, row, 1.0);
+                add_scaled(out, self.model.history_vectors().index_row(item as usize), 1.0);
             }
             lengths.push(normalize_vector(out));
             history_items.push(items);

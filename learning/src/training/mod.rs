@@ -303,7 +303,7 @@ impl TrainingRun {
         };
         let model = joined.unwrap_or(self.model).with_score_weights(weights);
         model.without_items(|item| match &self.history_sum {
-            Some(sum) => !exceeds_noise(sum.row(item as usize).unwrap_or_default(), noise),
+            Some(sum) => !exceeds_noise(sum.index_row(item as usize), noise),
             None => !self.adam.has_history_gradient(item),
         })
     }

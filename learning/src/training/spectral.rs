@@ -178,7 +178,7 @@ impl SimdKernel for UserContributionKernel<'_> {
         let mut pooled = halves.map(|half| vec![0.0_f32; half.shape().1]);
         for (sum, half) in pooled.iter_mut().zip(halves) {
             for &item in self.taken {
-                add_scaled(sum, half.row(item as usize).unwrap_or_default(), weight);
+                add_scaled(sum, half.index_row(item as usize), weight);
             }
             for v in sum.iter_mut() {
                 *v = v.clamp(-VALUE_MAX, VALUE_MAX);

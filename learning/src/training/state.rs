@@ -152,18 +152,16 @@ impl TrainingRun {
             return Err(incompatible_state("it has more rounds than there are"));
         }
         if !values.iter().map(Vec::len).eq(options.state_layout(population, items, rounds_done)) {
-            return Err(incompatible_state("its values are not as many as they should be"));
+            return Err(wrong_value_count());
         }
-        let mut values = values.into_iter();
-        let mut next = || values.next().unwrap_or_default();
-        let block = |values| Matrix::new(items, options.dimensions, values);
-        let model = EmbeddingModel::from_raw_vectors(block(next())?, block(next())?)?;
-        let lengths = next();
-        let moments =
-            |means, squares| Ok(GradientMoments { means: block(means)?, squares: block(squares)? });
-        let targets = moments(next(), next())?;
-        let history = moments(next(), next())?;
-        let history_sum = options.budget.map(|_| block(next())).transpose()?;
+        let mut reader =
+            StateReader { values: values.into_iter(), items, dimensions: options.dimensions };
+        let model =
+            EmbeddingModel::from_raw_vectors(reader.read_vectors()?, reader.read_vectors()?)?;
+        let lengths = reader.read_values()?;
+        let targets = reader.read_moments()?;
+        let history = reader.read_moments()?;
+        let history_sum = options.budget.map(|_| reader.read_vectors()).transpose()?;
         let adam = AdamOptimizer {
             lengths,
             targets,
@@ -171,15 +169,11 @@ impl TrainingRun {
             decay_powers: (decay_powers[0], decay_powers[1]),
         };
         adam.validate()?;
-        let columns = basis_columns(spectral_rank(items, options.dimensions));
         let schedule = TrainingSchedule::from_options(&options, population);
-        let spectrum = schedule.has_spectrum(rounds_done).then(|| {
-            let basis = Matrix::new(items, columns, next())?;
-            PowerIteration { basis, item_scales: next(), eigenvalues: next() }.validate()
-        });
+        let spectrum = schedule.has_spectrum(rounds_done).then(|| reader.read_spectrum());
         let weight_search_result = schedule
             .has_weight_search_result(rounds_done)
-            .then(|| values_to_search_result(&next()))
+            .then(|| values_to_search_result(&reader.read_values()?))
             .transpose()?
             .flatten();
         let [Some(targets), Some(history)] = quantization_steps.map(QuantizationStep::new) else {
@@ -197,6 +191,39 @@ impl TrainingRun {
             quantization_steps: [targets, history],
         })
     }
+}
+
+/// Reads the values of a state, in the order in which they were saved.
+struct StateReader {
+    values: std::vec::IntoIter<Vec<f32>>,
+    items: usize,
+    dimensions: usize,
+}
+
+impl StateReader {
+    fn read_values(&mut self) -> Result<Vec<f32>, LearningError> {
+        self.values.next().ok_or_else(wrong_value_count)
+    }
+
+    fn read_vectors(&mut self) -> Result<Matrix, LearningError> {
+        Matrix::new(self.items, self.dimensions, self.read_values()?)
+    }
+
+    fn read_moments(&mut self) -> Result<GradientMoments, LearningError> {
+        Ok(GradientMoments { means: self.read_vectors()?, squares: self.read_vectors()? })
+    }
+
+    fn read_spectrum(&mut self) -> Result<PowerIteration, LearningError> {
+        let columns = basis_columns(spectral_rank(self.items, self.dimensions));
+        let basis = Matrix::new(self.items, columns, self.read_values()?)?;
+        let item_scales = self.read_values()?;
+        let eigenvalues = self.read_values()?;
+        PowerIteration { basis, item_scales, eigenvalues }.validate()
+    }
+}
+
+fn wrong_value_count() -> LearningError {
+    incompatible_state("its values are not as many as they should be")
 }
 
 /// Converts a weight search result to values. They are 0 without a result.

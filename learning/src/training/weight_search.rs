@@ -38,8 +38,9 @@ impl SpectralDecay {
     }
 
     /// Returns the factor of each eigenvector that is kept, of `rank` eigenvectors.
+    #[expect(clippy::indexing_slicing, reason = "a decay is one of the list, or a mean of some")]
     pub(crate) fn factors(self, rank: usize) -> Vec<f32> {
-        let half = Self::HALF_POINTS.get(self.0).copied().unwrap_or(f32::INFINITY);
+        let half = Self::HALF_POINTS[self.0];
         let places = (0..rank).map(|place| place as f32 / half);
         places.take_while(|at| *at < Self::HALF_POINTS_KEPT).map(|at| 1.0 / (1.0 + at)).collect()
     }
@@ -126,21 +127,25 @@ impl WeightGrid {
 /// Averages the weights of equally good points. The spectral weight is averaged as its share of the vectors, and the
 /// decay by that share.
 fn average_ties(ties: &[WeightSearchResult], best: WeightSearchResult) -> WeightSearchResult {
-    let mean = |value: &dyn Fn(&WeightSearchResult) -> f32| {
-        ties.iter().map(value).sum::<f32>() / ties.len().max(1) as f32
-    };
-    let above = |least: f32, weight: f32| if weight < least { 0.0 } else { weight };
-    let share = |tie: &WeightSearchResult| tie.weights.spectral / (1.0 + tie.weights.spectral);
-    let mean_share = mean(&share);
-    let decay = mean(&|tie| share(tie) * tie.decay.0 as f32) / mean_share.max(f32::MIN_POSITIVE);
+    let mean_share = mean_by(ties, WeightSearchResult::spectral_share);
+    let decay = mean_by(ties, |tie| tie.spectral_share() * tie.decay.0 as f32)
+        / mean_share.max(f32::MIN_POSITIVE);
     let weights = ScoreWeights {
         embedding: 1.0,
-        spectral: above(SPECTRAL_WEIGHT_MIN, mean_share / (1.0 - mean_share)),
-        co_occurrence: above(LIST_WEIGHT_MIN, mean(&|tie| tie.weights.co_occurrence)),
-        filter: above(LIST_WEIGHT_MIN, mean(&|tie| tie.weights.filter)),
-        texts: above(LIST_WEIGHT_MIN, mean(&|tie| tie.weights.texts)),
+        spectral: zero_below(SPECTRAL_WEIGHT_MIN, mean_share / (1.0 - mean_share)),
+        co_occurrence: zero_below(LIST_WEIGHT_MIN, mean_by(ties, |tie| tie.weights.co_occurrence)),
+        filter: zero_below(LIST_WEIGHT_MIN, mean_by(ties, |tie| tie.weights.filter)),
+        texts: zero_below(LIST_WEIGHT_MIN, mean_by(ties, |tie| tie.weights.texts)),
     };
     WeightSearchResult { weights, decay: SpectralDecay(decay.round() as usize), ..best }
+}
+
+fn mean_by(ties: &[WeightSearchResult], value: impl Fn(&WeightSearchResult) -> f32) -> f32 {
+    ties.iter().map(value).sum::<f32>() / ties.len().max(1) as f32
+}
+
+fn zero_below(weight_min: f32, weight: f32) -> f32 {
+    if weight < weight_min { 0.0 } else { weight }
 }
 
 /// Score weights, and their quality over all domains.
@@ -161,6 +166,10 @@ pub struct WeightSearchResult {
 impl WeightSearchResult {
     fn quality(&self) -> f32 {
         self.ndcg + self.recall
+    }
+
+    fn spectral_share(&self) -> f32 {
+        self.weights.spectral / (1.0 + self.weights.spectral)
     }
 
     /// Refuses means outside 0 to 1.

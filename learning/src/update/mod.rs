@@ -108,11 +108,15 @@ impl DomainUpdate {
     }
 
     /// The counts and the loss.
+    #[expect(clippy::indexing_slicing, reason = "every constructor gives the counts three columns")]
     pub fn counts(&self) -> UpdateCounts {
         let counts = self.counts.to_scaled_matrix(1.0);
-        let mut values = counts.values().iter().map(|&v| f64::from(v));
-        let mut next = || values.next().unwrap_or(0.0);
-        UpdateCounts { examples: next(), people: next(), loss: next() }
+        let values = counts.values();
+        UpdateCounts {
+            examples: values[EXAMPLES_COLUMN].into(),
+            people: values[USERS_COLUMN].into(),
+            loss: values[LOSS_COLUMN].into(),
+        }
     }
 
     #[inline(always)]

@@ -216,13 +216,13 @@ impl QuantizedUpdate {
     ///
     /// # Errors
     /// [`LearningError::Overflow`] if a word may have overflowed.
+    #[expect(clippy::indexing_slicing, reason = "there are two blocks, each with its step")]
     pub fn dequantize(&self) -> Result<DomainUpdate, LearningError> {
         let (items, dimensions) = self.shape;
         let [examples, people, loss, by_target, by_history] = self.counts_and_checksums;
         let block = |at: usize, checksum: u64| {
-            let words = self.words.get(at).map(Vec::as_slice).unwrap_or_default();
-            let dropped_bits =
-                self.quantization_steps.get(at).map_or(0, |step| step.dropped_bits());
+            let words = self.words[at].as_slice();
+            let dropped_bits = self.quantization_steps[at].dropped_bits();
             let mut steps = vec![0; words.len()];
             if dispatch(DequantizeKernel { words, dropped_bits, steps: &mut steps }) == checksum {
                 FixedPointMatrix::new(items, dimensions, steps)
