@@ -77,35 +77,14 @@ impl TrainedModel {
         let texts = Arc::new(TextIndex::default().with_items(split.items().iter().map(Some)));
         let threads = args.thread_count();
         let interactions = read_domains(split, options, &texts)?;
-        let mut noise = NoiseGenerator::new(options, args.seed);
+        let noise = NoiseGenerator::new(options, args.seed);
+        let mut trainer = CircleTrainer { options, item_count: split.item_count(), threads, noise };
         let mut circles = Vec::new();
         for domains in plan_circles(args)? {
             let name = name_circle(&domains);
             let users: Vec<_> =
                 domains.iter().filter_map(|at| interactions.get(*at)).cloned().collect();
-            let has_enough_users = users.iter().map(InteractionMatrix::user_count).sum::<usize>()
-                >= options.people_min as usize;
-            let users = if options.budget.is_some() { users } else { drop_rare_items(&users) };
-            let progress = |done: u32, of: u32, counts: UpdateCounts| {
-                if done.is_multiple_of(20) || done == of {
-                    let loss = counts.loss / counts.examples;
-                    say(&format!("{name}: round {done} of {of}: loss {loss:.4}"));
-                }
-            };
-            let sum = |round: &TrainingRound, model: &EmbeddingModel| {
-                let mut total =
-                    sum_quantized_updates(&users, round, model, options.balance, threads)?;
-                noise.add_noise(&mut total);
-                Ok(total)
-            };
-            let embeddings = match train_model(&users, *options, sum, progress) {
-                // A cluster would rank without a model, too.
-                Err(LearningError::TooFewContributors { .. }) if has_enough_users => {
-                    let none = || Matrix::zeros(split.item_count(), 1);
-                    EmbeddingModel::from_raw_vectors(none(), none())?
-                }
-                trained => trained?,
-            };
+            let embeddings = trainer.train_circle(&name, users, say)?;
             say(&format!("{name}: {}", describe_weights(&embeddings)));
             circles.push(CircleModel { domains, embeddings });
         }
@@ -119,6 +98,68 @@ impl TrainedModel {
         let models = || self.circles.iter().map(|circle| &circle.embeddings);
         let items = models().map(|model| model.target_vectors().shape().0).max().unwrap_or(0);
         (0..).take(items).filter(|item| models().any(|model| model.has_embedding(*item))).count()
+    }
+}
+
+/// Trains the circles, one after the other.
+struct CircleTrainer<'a> {
+    options: &'a TrainingOptions,
+    item_count: usize,
+    threads: usize,
+    noise: NoiseGenerator,
+}
+
+impl CircleTrainer<'_> {
+    fn train_circle(
+        &mut self,
+        name: &str,
+        users: Vec<InteractionMatrix>,
+        say: &mut impl FnMut(&str),
+    ) -> Result<EmbeddingModel, LearningError> {
+        let options = *self.options;
+        let user_count: usize = users.iter().map(InteractionMatrix::user_count).sum();
+        let has_enough_users = user_count >= options.people_min as usize;
+        let users = if options.budget.is_some() { users } else { drop_rare_items(&users) };
+        let trained = train_model(
+            &users,
+            options,
+            |round, model| self.sum_round(&users, round, model),
+            |done, rounds, counts| report_round(name, done, rounds, counts, say),
+        );
+        match trained {
+            // A cluster would rank without a model, too.
+            Err(LearningError::TooFewContributors { .. }) if has_enough_users => {
+                let zeros = Matrix::zeros(self.item_count, 1);
+                EmbeddingModel::from_raw_vectors(zeros.clone(), zeros)
+            }
+            trained => trained,
+        }
+    }
+
+    fn sum_round(
+        &mut self,
+        users: &[InteractionMatrix],
+        round: &TrainingRound,
+        model: &EmbeddingModel,
+    ) -> Result<DomainUpdate, LearningError> {
+        let mut total =
+            sum_quantized_updates(users, round, model, self.options.balance, self.threads)?;
+        self.noise.add_noise(&mut total);
+        Ok(total)
+    }
+}
+
+/// Prints the loss of every 20th round, and of the last one.
+fn report_round(
+    circle: &str,
+    done: u32,
+    rounds: u32,
+    counts: UpdateCounts,
+    say: &mut impl FnMut(&str),
+) {
+    if done.is_multiple_of(20) || done == rounds {
+        let loss = counts.loss / counts.examples;
+        say(&format!("{circle}: round {done} of {rounds}: loss {loss:.4}"));
     }
 }
 

@@ -33,6 +33,15 @@ pub(super) struct Aisle {
     pub(super) price_max: Option<f64>,
 }
 
+/// Reads one end of the price range. An empty field sets no limit.
+fn read_price(query: &FormFields, name: &str) -> Result<Option<f64>, ShopError> {
+    let Some(text) = query.get(name).filter(|text| !text.is_empty()) else { return Ok(None) };
+    match text.parse::<f64>() {
+        Ok(price) if price.is_finite() => Ok(Some(price)),
+        _ => Err(ShopError::BadPrices),
+    }
+}
+
 impl Aisle {
     /// Reads the URL, and applies a click on the cart's buttons. Adding an item leads to the cart.
     pub(super) fn read(query: &FormFields, form: &FormFields) -> Result<Self, ShopError> {
@@ -42,16 +51,11 @@ impl Aisle {
             (None, Some("cart")) => ShopPage::Cart,
             (None, row) => ShopPage::Home(row.unwrap_or("for_you").to_owned()),
         };
-        let is_untouched =
-            |item: &&str| ![form.get("cart"), form.get("undo")].contains(&Some(*item));
-        let cart = query.get_all("cart").filter(is_untouched).chain(form.get("cart"));
-        let read_price = |name| {
-            let parse = |text: &str| text.parse().ok().filter(|price: &f64| price.is_finite());
-            let text = query.get(name).filter(|text| !text.is_empty());
-            text.map(|text| parse(text).ok_or(ShopError::BadPrices)).transpose()
-        };
-        let price_min = read_price("min")?;
-        let price_max = read_price("max")?;
+        let clicked = [form.get("cart"), form.get("undo")];
+        let untouched = query.get_all("cart").filter(|item| !clicked.contains(&Some(*item)));
+        let cart = untouched.chain(form.get("cart"));
+        let price_min = read_price(query, "min")?;
+        let price_max = read_price(query, "max")?;
         if price_min.zip(price_max).is_some_and(|(min, max)| min > max) {
             return Err(ShopError::BadPrices);
         }

@@ -28,6 +28,19 @@ pub(super) struct ShopVisit<'a> {
     pub(super) home_client: ApiClient,
 }
 
+fn find_edge<'a>(shop: &'a Shop, domain: &str) -> Result<&'a ShopEdge, ShopError> {
+    shop.edges.iter().find(|edge| edge.domain == domain).ok_or(ShopError::UnknownChoice("place"))
+}
+
+fn connect_edge(edge: &ShopEdge, token: &str, sends_gpc: bool) -> Result<ApiClient, ShopError> {
+    let client = edge.client.with_token(token)?;
+    if sends_gpc {
+        Ok(client.with_header(HeaderName::from_static("sec-gpc"), HeaderValue::from(1)))
+    } else {
+        Ok(client)
+    }
+}
+
 impl<'a> ShopVisit<'a> {
     /// A clicked button wins over the URL. A newly chosen person starts at home.
     pub(super) fn new(
@@ -36,40 +49,32 @@ impl<'a> ShopVisit<'a> {
         form: &FormFields,
     ) -> Result<Self, ShopError> {
         let content = shop.content.get().ok_or(ShopError::Starting)?;
-        let keeps_person = form.get("person").is_none();
-        let from_query = |name: &str| if keeps_person { query.get(name) } else { None };
-        let choice = |name| form.get(name).or(from_query(name));
-        let customer = from_query("customer");
+        let no_fields = FormFields::default();
+        let kept_query = if form.get("person").is_none() { query } else { &no_fields };
+        let chosen_person = form.get("person").or(kept_query.get("person"));
+        let customer = kept_query.get("customer");
         let person = match customer {
             Some(id) => read_customer(id, query)?,
             None => (content.people.iter())
-                .find(|person| choice("person").is_none_or(|sub| sub == person.subject.as_str()))
+                .find(|person| chosen_person.is_none_or(|sub| sub == person.subject.as_str()))
                 .ok_or(ShopError::UnknownChoice("person"))?
                 .clone(),
         };
         let is_customer = customer.is_some();
         let aisle = Aisle::read(query, form)?;
         let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
-        let find_edge = |domain: &str| {
-            shop.edges
-                .iter()
-                .find(|edge| edge.domain == domain)
-                .ok_or(ShopError::UnknownChoice("place"))
-        };
         let home_domain = shop.packs.resolve_law(&person.home, &person.home, today).home.domain;
         // A home whose pack has expired has no domain. Any edge then answers under the strictest rules.
-        let home_edge = find_edge(home_domain.as_ref().map_or("eu", |domain| domain.as_str()))?;
-        let edge = choice("place").map_or(Ok(home_edge), find_edge)?;
-        let sends_gpc = choice("gpc") == Some("on");
-        let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
-        let connect = |edge: &ShopEdge| {
-            let name = HeaderName::from_static("sec-gpc");
-            let value = HeaderValue::from(1);
-            let client = edge.client.with_token(&token);
-            client.map(|client| if sends_gpc { client.with_header(name, value) } else { client })
+        let home_edge =
+            find_edge(shop, home_domain.as_ref().map_or("eu", |domain| domain.as_str()))?;
+        let edge = match form.get("place").or(kept_query.get("place")) {
+            Some(domain) => find_edge(shop, domain)?,
+            None => home_edge,
         };
-        let local_client = connect(edge)?;
-        let home_client = connect(home_edge)?;
+        let sends_gpc = form.get("gpc").or(kept_query.get("gpc")) == Some("on");
+        let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
+        let local_client = connect_edge(edge, &token, sends_gpc)?;
+        let home_client = connect_edge(home_edge, &token, sends_gpc)?;
         let law = shop.packs.resolve_law(&person.home, &edge.location, today);
         Ok(Self {
             shop,

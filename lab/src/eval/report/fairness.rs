@@ -44,10 +44,9 @@ pub(in crate::eval) fn compare_groups(
     evaluation: &SlateEvaluation,
     seed: u64,
 ) -> FairnessReport {
-    let country = |user| split.country(user).map(str::to_owned);
-    let age = |user| split.age(user).map(|age| age_to_band(age).to_owned());
-    let by = |of: &dyn Fn(usize) -> Option<String>| group_metrics(evaluation, seed, of);
-    let found = [("country", by(&country)), ("age", by(&age))];
+    let by_country = group_metrics(evaluation, seed, &|user| split.country(user));
+    let by_age = group_metrics(evaluation, seed, &|user| split.age(user).map(age_to_band));
+    let found = [("country", by_country), ("age", by_age)];
     FairnessReport(found.into_iter().filter(|(_, groups)| !groups.is_empty()).collect())
 }
 
@@ -55,15 +54,15 @@ fn age_to_band(age: u8) -> &'static str {
     AGE_BANDS.iter().find(|(end, _)| age <= *end).map_or(OTHER_GROUPS, |(_, name)| name)
 }
 
-fn group_metrics(
+fn group_metrics<'a>(
     evaluation: &SlateEvaluation,
     seed: u64,
-    of: &dyn Fn(usize) -> Option<String>,
+    group_of: &dyn Fn(usize) -> Option<&'a str>,
 ) -> BTreeMap<String, GroupMetrics> {
     let mut members: BTreeMap<String, Vec<(f64, f64)>> = BTreeMap::new();
     for (user, metrics) in &evaluation.user_metrics {
-        if let Some(group) = of(*user) {
-            members.entry(group).or_default().push((metrics.recall, metrics.ndcg));
+        if let Some(group) = group_of(*user) {
+            members.entry(group.to_owned()).or_default().push((metrics.recall, metrics.ndcg));
         }
     }
     let (large, small): (BTreeMap<_, _>, BTreeMap<_, _>) =

@@ -155,20 +155,21 @@ pub(in crate::eval) fn metrics_by_domain(
     split: &TrainTestSplit,
     evaluation: &SlateEvaluation,
 ) -> BTreeMap<String, DomainMetrics> {
-    let home = |user: usize| split.home_domain(user);
-    let of = |domain: usize| {
-        let mine = || evaluation.user_metrics.iter().filter(move |(user, _)| home(*user) == domain);
-        let train = split.users().filter(|&user| home(user) == domain);
+    let mut by_domain = BTreeMap::new();
+    for domain in 0..split.domain_count() {
+        let evaluated =
+            evaluation.user_metrics.iter().filter(|(user, _)| split.home_domain(*user) == domain);
+        let residents = split.users().filter(|&user| split.home_domain(user) == domain);
         let metrics = DomainMetrics {
             name: crate::eval::circles::name_domain(domain),
-            people: mine().count(),
-            train_pairs: train.map(|user| split.train_items(user).len()).sum(),
-            recall: mean(mine().map(|(_, metrics)| metrics.recall)),
-            ndcg: mean(mine().map(|(_, metrics)| metrics.ndcg)),
+            people: evaluated.clone().count(),
+            train_pairs: residents.map(|user| split.train_items(user).len()).sum(),
+            recall: mean(evaluated.clone().map(|(_, metrics)| metrics.recall)),
+            ndcg: mean(evaluated.map(|(_, metrics)| metrics.ndcg)),
         };
-        (format!("domain-{domain}"), metrics)
-    };
-    (0..split.domain_count()).map(of).collect()
+        by_domain.insert(format!("domain-{domain}"), metrics);
+    }
+    by_domain
 }
 
 impl EvalReport {

@@ -147,6 +147,7 @@ impl<'a> SweepContext<'a> {
 }
 
 /// Returns the best items, and as many of the best local items as a local share may need.
+#[expect(clippy::indexing_slicing, reason = "the rows are selected from these scores")]
 fn select_candidates(scores: &[f32], without: &[u32]) -> Vec<(RowId, f32)> {
     let mut local = scores.to_vec();
     for (_, score) in local.iter_mut().enumerate().filter(|(item, _)| !is_local(*item)) {
@@ -157,8 +158,8 @@ fn select_candidates(scores: &[f32], without: &[u32]) -> Vec<(RowId, f32)> {
     rows.extend(select_top_items(local, without, f32::NEG_INFINITY, SLATE_LEN));
     rows.sort_unstable();
     rows.dedup();
-    let score = |row: u32| scores.get(row as usize).copied().unwrap_or_default();
-    let mut found: Vec<(RowId, f32)> = rows.into_iter().map(|row| (row, score(row))).collect();
+    let mut found: Vec<(RowId, f32)> =
+        rows.into_iter().map(|row| (row, scores[row as usize])).collect();
     found.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
     found
 }

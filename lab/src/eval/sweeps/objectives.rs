@@ -57,50 +57,50 @@ pub struct ObjectiveCurves {
 /// The measure of how well a slate meets an objective, for a user with this category distribution.
 type ObjectiveMeasure = fn(&SweepContext<'_>, &CategoryDistribution, &[RowId]) -> f64;
 
+fn weigh_objectives(calibration: f64, freshness: f64) -> SlateObjectives {
+    let weights = Ratio::new(calibration).zip(Ratio::new(freshness));
+    weights.and_then(|(c, f)| SlateObjectives::from_weights(c, f)).unwrap_or_default()
+}
+
+fn weigh_fairness(nearness: f64, small_creators: f64) -> SlateObjectives {
+    let weights = Ratio::new(nearness).zip(Ratio::new(small_creators));
+    weights.and_then(|(n, s)| SlateObjectives::default().with_fairness(n, s)).unwrap_or_default()
+}
+
+fn limit_creators(share: f64) -> SlateObjectives {
+    SlateObjectives::default().with_creator_share_max(Ratio::new(share).unwrap_or(Ratio::ONE))
+}
+
 impl SweepContext<'_> {
     /// Returns the curves. The packs' minimums don't apply.
     pub(in crate::eval) fn sweep_objectives(&self) -> Result<ObjectiveCurves, EvalError> {
-        let weighted = |calibration: f64, freshness: f64| {
-            let weights = Ratio::new(calibration).zip(Ratio::new(freshness));
-            weights.and_then(|(c, f)| SlateObjectives::from_weights(c, f)).unwrap_or_default()
-        };
-        let creators = |share| {
-            let share = Ratio::new(share).unwrap_or(Ratio::ONE);
-            SlateObjectives::default().with_creator_share_max(share)
-        };
-        let fair = |nearness: f64, small_creators: f64| {
-            let weights = Ratio::new(nearness).zip(Ratio::new(small_creators));
-            weights
-                .and_then(|(n, s)| SlateObjectives::default().with_fairness(n, s))
-                .unwrap_or_default()
-        };
         Ok(ObjectiveCurves {
             stand_ins: SYNTHETIC_NOTE,
             calibration: self.sweep_one_objective(
                 &WEIGHT_SETTINGS,
-                |c| weighted(c, 0.0),
+                |weight| weigh_objectives(weight, 0.0),
                 |context, distribution, rows| {
                     calibration_divergence(&context.catalog, distribution, rows)
                 },
             )?,
             freshness: self.sweep_one_objective(
                 &WEIGHT_SETTINGS,
-                |f| weighted(0.0, f),
+                |weight| weigh_objectives(0.0, weight),
                 |context, _, rows| context.catalog.mean_item_age(rows),
             )?,
             creators: self.sweep_one_objective(
                 &CREATOR_SHARE_SETTINGS,
-                creators,
+                limit_creators,
                 |context, _, rows| context.catalog.creator_share(rows),
             )?,
             nearness: self.sweep_one_objective(
                 &WEIGHT_SETTINGS,
-                |n| fair(n, 0.0),
+                |weight| weigh_fairness(weight, 0.0),
                 |context, _, rows| context.catalog.local_share(rows),
             )?,
             small_creators: self.sweep_one_objective(
                 &WEIGHT_SETTINGS,
-                |s| fair(0.0, s),
+                |weight| weigh_fairness(0.0, weight),
                 |context, _, rows| context.catalog.mean_creator_size(rows),
             )?,
         })
