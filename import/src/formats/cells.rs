@@ -30,7 +30,7 @@ impl<'a> RowCells<'a> {
         Self::new(texts, &[])
     }
 
-    /// Returns the kind of a cell. A list has that of its first value.
+    /// Returns the kind of a cell. A list with a number, such as `["EUR", 1.125]`, counts as a number.
     pub(crate) fn kind_of(&self, column: usize) -> CellKind {
         self.kinds.get(column).copied().unwrap_or(CellKind::Text)
     }
