@@ -30,7 +30,7 @@ impl<'a> RowCells<'a> {
         Self::new(texts, &[])
     }
 
-    /// Returns the kind of a cell. A list with a number, such as `["EUR", 1.125]`, counts as a number.
+    /// Returns the kind of a cell. In a list, such as `["EUR", 1.125]`, the first value with a digit decides.
     pub(crate) fn kind_of(&self, column: usize) -> CellKind {
         self.kinds.get(column).copied().unwrap_or(CellKind::Text)
     }

@@ -57,11 +57,11 @@ impl RowDraft {
     #[expect(clippy::indexing_slicing, reason = "a row is as wide as the map of columns")]
     fn add_value(&mut self, column: usize, text: &str, kind: CellKind) {
         let cell = &mut self.texts[column];
+        if !cell.contains(|letter: char| letter.is_ascii_digit()) {
+            self.kinds[column] = kind;
+        }
         if !cell.is_empty() {
             cell.push(LIST_SEPARATOR);
-        }
-        if kind == CellKind::Number {
-            self.kinds[column] = kind;
         }
         cell.push_str(text);
     }

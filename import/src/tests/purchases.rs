@@ -149,4 +149,8 @@ fn a_figure_space_does_not_turn_a_text_into_a_number() {
     });
     assert_eq!(text, Some(ItemValue::Number(1125.0)));
     assert_eq!(number, Some(ItemValue::Number(1.125)));
+
+    let file = r#"[{"id":1,"price":["1,299",1499]}]"#;
+    let price = with_file(file, read_items).unwrap().0.remove(0).attributes.remove("price");
+    assert_eq!(price.flatten(), Some(ItemValue::Number(1299.0)));
 }
