@@ -372,32 +372,25 @@ impl RecommendService {
                 None => release_shared_counts(lists.as_ref().map_or(&[], |it| &it.popular), k_min),
             };
             if let Some((rough, ids)) = rough {
-                append_rough_items(
-                    &mut released,
-                    self.list_rough_items(rough, ids).into_iter(),
-                    k_min,
-                );
+                append_rough_items(&mut released, self.iter_rough_items(rough, ids), k_min);
             }
             released
         })
     }
 
     /// Returns the popular items of the rough counts, with their users.
-    fn list_rough_items<'a>(
-        &self,
-        rough: &RoughCounts,
+    fn iter_rough_items<'a>(
+        &'a self,
+        rough: &'a RoughCounts,
         ids: &'a [ItemId],
-    ) -> Vec<(&'a ItemId, u32)> {
+    ) -> impl Iterator<Item = (&'a ItemId, u32)> {
         let catalog = self.catalog.view();
-        let mut items = Vec::new();
-        for &item in rough.popular_items() {
-            let Some(id) = ids.get(item as usize) else { continue };
+        rough.popular_items().iter().filter_map(move |&item| {
+            let id = ids.get(item as usize)?;
             // An item may have become sensitive since the lists were built.
-            if catalog.find_row(id).is_some_and(|row| !catalog.is_sensitive(row)) {
-                items.push((id, rough.count_users(item)));
-            }
-        }
-        items
+            let is_plain = !catalog.is_sensitive(catalog.find_row(id)?);
+            is_plain.then(|| (id, rough.count_users(item)))
+        })
     }
 
     fn home_edge_url(&self, home: Option<&DomainId>) -> Option<String> {
