@@ -160,8 +160,7 @@ impl PeerRpcHandler {
                 let request = entrance.read_vote_request(body).await?;
                 let asked = request.vote;
                 let mut answer = raft.vote(request).await.map_err(|e| broken(&e))?;
-                let is_resumed = asked.leader_id == answer.vote.leader_id;
-                if is_planted(Mutant::GrantTwice) || is_resumed && is_planted(Mutant::ResumeTerm) {
+                if is_planted(Mutant::GrantTwice) {
                     answer.vote = asked;
                     answer.vote_granted = true;
                 }
