@@ -538,7 +538,7 @@ pub struct FormerHomeAnswer {
     #[prost(bool, tag = "2")]
     pub is_erasable: bool,
 }
-/// Brings a user's word to another domain. Only `blocks` come from a domain that never was the user's home.
+/// Brings a user's choices to another domain. Only `blocks` come from a domain that never was the user's home.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HomeNotice {
     #[prost(string, tag = "1")]

@@ -51,7 +51,7 @@ pub struct ProvenCommand {
     #[prost(message, optional, tag = "15")]
     pub proof: ::core::option::Option<CommandProof>,
 }
-/// A domain's word that it checked the right to give a command.
+/// A domain's statement that it checked the right to give a command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommandProof {
     #[prost(string, tag = "1")]
@@ -1541,7 +1541,7 @@ pub struct GuestsErasure {
     #[prost(int64, optional, tag = "6")]
     pub due_ms: ::core::option::Option<i64>,
 }
-/// Brings the user's word, as it is stored at the delivery, to the person's other ids.
+/// Brings the user's choices, as they are stored at the delivery, to the person's other ids.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SharedWord {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1779,7 +1779,7 @@ pub struct BasketRow {
     pub divisions: u32,
     #[prost(message, repeated, tag = "7")]
     pub joint_buyers: ::prost::alloc::vec::Vec<JointBuyers>,
-    /// True if a browser has stated the order. The shop's word for it is another basket.
+    /// True if a browser has stated the order. The shop's confirmation for it is another basket.
     #[prost(bool, tag = "8")]
     pub is_unconfirmed: bool,
     #[prost(message, repeated, tag = "9")]
@@ -2357,7 +2357,7 @@ pub struct Interaction {
     #[prost(int64, repeated, tag = "8")]
     pub earlier_bought_ms: ::prost::alloc::vec::Vec<i64>,
 }
-/// The record of a user's word that outlasts the rows. Data from before an erasure or a reset no longer count, however
+/// The record of a user's choices, which outlasts the rows. Data from before an erasure or a reset no longer count, however
 /// late they arrive.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TombstoneRow {
@@ -3007,7 +3007,7 @@ pub enum ChangeOrigin {
     Import = 1,
     /// The history of a guest, or from a former home.
     Transfer = 2,
-    /// The word of another id of the same person. It makes no user, and is no use by this one.
+    /// The choices of another id of the same person. They make no user, and are no use by this one.
     Link = 3,
     /// From log version 14 on: the outbox of another domain. Its messages come late, and in any order.
     Outbox = 4,
@@ -3107,7 +3107,7 @@ pub enum EventWitness {
     /// An import, or a server key for a purchase. Events from before log version 14 count as these.
     Shop = 0,
     Browser = 1,
-    /// The shop, for events that a browser's word has already counted.
+    /// The shop, for events that a browser's claim has already counted.
     ShopAfterBrowser = 2,
 }
 impl EventWitness {
