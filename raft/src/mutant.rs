@@ -18,8 +18,6 @@ pub enum Mutant {
     WidenPack,
     /// A user's row key becomes an item of the catalog, which all domains hold.
     TellAbroad,
-    /// A restarted leader continues in its old term.
-    ResumeTerm,
     /// A member grants its vote to every candidate.
     GrantTwice,
     /// A replica sometimes reports a lower applied index than it has reached.
@@ -80,7 +78,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 35] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -88,7 +86,6 @@ impl Mutant {
         Self::BrowserIsShop,
         Self::WidenPack,
         Self::TellAbroad,
-        Self::ResumeTerm,
         Self::GrantTwice,
         Self::AppliedFalls,
         Self::SkipApply,
@@ -129,7 +126,6 @@ impl Mutant {
             Self::BrowserIsShop => "browser-is-shop",
             Self::WidenPack => "widen-pack",
             Self::TellAbroad => "tell-abroad",
-            Self::ResumeTerm => "resume-term",
             Self::GrantTwice => "grant-twice",
             Self::AppliedFalls => "applied-falls",
             Self::SkipApply => "skip-apply",

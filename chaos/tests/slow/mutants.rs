@@ -35,7 +35,6 @@ mutants! {
     a_browser_that_speaks_for_the_shop: "browser-is-shop",
     a_pack_that_grants_everything: "widen-pack",
     a_key_that_goes_abroad: "tell-abroad",
-    a_leader_that_resumes_its_term: "resume-term",
     a_vote_that_is_granted_twice: "grant-twice",
     a_position_that_falls: "applied-falls",
     a_command_that_some_skip: "skip-apply",

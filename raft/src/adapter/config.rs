@@ -3,8 +3,6 @@
 use bailiwick_core::ids::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-use crate::mutant::{Mutant, is_planted};
-
 /// The divisor for the entries kept behind a snapshot: one in 5 of those between two snapshots. So a follower that is
 /// a little behind needs no snapshot.
 pub const KEPT_ENTRIES_DIVISOR: u64 = 5;
@@ -29,7 +27,7 @@ pub fn build_raft_config(group: &GroupId, snapshot_every: u64) -> Result<Config,
         // The node sends the heartbeats, those of all its groups at one moment.
         enable_tick: false,
         // Otherwise a restarted leader would raise the term without a pre-vote, and could depose its successor.
-        enable_leader_restore: Some(is_planted(Mutant::ResumeTerm)),
+        enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
         // The node asks for each purge. Raft's own rule would take back a further one that waits for a follower.
         max_in_snapshot_log_to_keep: u64::MAX,

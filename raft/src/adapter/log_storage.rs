@@ -161,14 +161,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        let mut vote = self.log.vote(&self.name)?.map(Vote::decode).transpose()?;
-        if let Some(vote) = &mut vote
-            && vote.committed
-            && is_planted(Mutant::ResumeTerm)
-        {
-            vote.leader_id.term = vote.leader_id.term.saturating_sub(1);
-        }
-        Ok(vote)
+        let vote = self.log.vote(&self.name)?;
+        Ok(vote.map(Vote::decode).transpose()?)
     }
 
     async fn entries_stream<RB>(

@@ -14,7 +14,6 @@ use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{AnySender, CallError, FrameReceiver, Mesh, RpcMethod, StreamError};
 use bailiwick_proto::peer::SnapshotHeader;
 use bailiwick_raft::adapter::{VoteCall, message_target};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::snapshot::{SharedFileReader, Snapshot, SnapshotFile};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::codec::Encode;
@@ -320,13 +319,6 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if is_planted(Mutant::ResumeTerm)
-            && request
-                .last_log_id
-                .is_some_and(|id| id.leader_id.term == request.vote.leader_id.term)
-        {
-            return Ok(VoteResponse::new(request.vote, None, true));
-        }
         self.request_vote(RpcMethod::Vote, request, option.hard_ttl()).await
     }
 
