@@ -56,18 +56,18 @@ pub async fn run(args: &MutantArgs) -> Result<Vec<ScenarioReport>, ChaosError> {
     let wanted = |mutant: &Mutant| args.only.as_ref().is_none_or(|name| name == mutant.name());
     for mutant in Mutant::ALL.into_iter().filter(wanted) {
         if args.ground != Some(TestBed::Real) {
-            runs.push(announce(find_bug_in_simulation(mutant, args.seed)));
+            runs.push(announce_result(find_bug_in_simulation(mutant, args.seed)));
         }
         if args.ground != Some(TestBed::Sim) && is_found_on_processes(mutant) {
             let run = find_bug_on_processes(mutant, args.seed).await?;
-            runs.push(announce(invert_violations(mutant, run)));
+            runs.push(announce_result(invert_violations(mutant, run)));
         }
     }
     Ok(runs)
 }
 
 /// Says at once how the search for one bug has ended. The whole report takes half an hour.
-fn announce(run: ScenarioReport) -> ScenarioReport {
+fn announce_result(run: ScenarioReport) -> ScenarioReport {
     let misses = run.violations.iter().map(|(_, violation)| violation);
     for result in run.notes.iter().chain(misses) {
         eprintln!("{}, after {:.0} s: {result}", run.scenario, run.took_s);

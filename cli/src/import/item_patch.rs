@@ -11,23 +11,23 @@ use bailiwick_proto::validate::mark_present;
 struct PatchFields<'a>(&'a ItemFile);
 
 impl PatchFields<'_> {
-    fn clears(&self, role: ColumnRole) -> bool {
+    fn is_cleared(&self, role: ColumnRole) -> bool {
         self.0.is_table() && self.0.has_column(role)
     }
 
-    fn text(&self, role: ColumnRole, value: Option<String>) -> Option<String> {
-        value.or(self.clears(role).then(String::new))
+    fn convert_text(&self, role: ColumnRole, value: Option<String>) -> Option<String> {
+        value.or(self.is_cleared(role).then(String::new))
     }
 
-    fn list(&self, role: ColumnRole, list: Vec<String>) -> Vec<String> {
-        if self.clears(role) { mark_present(list) } else { list }
+    fn convert_list(&self, role: ColumnRole, list: Vec<String>) -> Vec<String> {
+        if self.is_cleared(role) { mark_present(list) } else { list }
     }
 
-    fn number(&self, roles: &[ColumnRole], value: u32) -> Option<u32> {
-        (value > 0 || roles.iter().any(|role| self.clears(*role))).then_some(value)
+    fn convert_number(&self, roles: &[ColumnRole], value: u32) -> Option<u32> {
+        (value > 0 || roles.iter().any(|role| self.is_cleared(*role))).then_some(value)
     }
 
-    fn attributes(
+    fn convert_attributes(
         &self,
         values: BTreeMap<String, Option<ItemValue>>,
     ) -> BTreeMap<String, v1::AttributeValue> {
@@ -52,11 +52,11 @@ pub(super) fn row_to_patch(
     let skus = if file.is_partial() {
         Vec::new()
     } else {
-        fields.list(Sku, row.skus.keys().cloned().collect())
+        fields.convert_list(Sku, row.skus.keys().cloned().collect())
     };
     let mut sku_details = BTreeMap::new();
     for (sku, own) in row.skus {
-        let attributes = fields.attributes(own.attributes);
+        let attributes = fields.convert_attributes(own.attributes);
         sku_details.insert(sku, v1::SkuDetails { available: own.available, attributes });
     }
     v1::PatchItemRequest {
@@ -64,19 +64,20 @@ pub(super) fn row_to_patch(
         create: !file.is_partial(),
         available: row.is_listed.or(is_full_export.then_some(true)),
         title: Some(row.title).filter(|title| !title.is_empty()),
-        description: fields.text(Description, row.description),
-        category: fields.list(Category, row.category),
-        language: fields.text(Language, row.language),
-        creator: fields.text(Creator, row.creator),
-        origin: fields.text(Origin, row.origin),
-        published_at: fields.text(PublishedAt, row.published_at),
-        expires_at: fields.text(ExpiresAt, row.expires_at),
-        min_age: fields.number(&[MinAge, Adult], row.min_age),
-        barred_in: fields.list(BarredIn, row.barred_in),
-        sensitive: fields.list(Sensitive, row.sensitive),
+        description: fields.convert_text(Description, row.description),
+        category: fields.convert_list(Category, row.category),
+        language: fields.convert_text(Language, row.language),
+        creator: fields.convert_text(Creator, row.creator),
+        origin: fields.convert_text(Origin, row.origin),
+        published_at: fields.convert_text(PublishedAt, row.published_at),
+        expires_at: fields.convert_text(ExpiresAt, row.expires_at),
+        min_age: fields.convert_number(&[MinAge, Adult], row.min_age),
+        barred_in: fields.convert_list(BarredIn, row.barred_in),
+        sensitive: fields.convert_list(Sensitive, row.sensitive),
         vector: row.vector,
-        editorial_rank: fields.number(&[EditorialRank], row.editorial_rank.unwrap_or_default()),
-        attributes: fields.attributes(row.attributes),
+        editorial_rank: fields
+            .convert_number(&[EditorialRank], row.editorial_rank.unwrap_or_default()),
+        attributes: fields.convert_attributes(row.attributes),
         skus,
         sku_details,
     }

@@ -136,7 +136,7 @@ impl PeerNetworkClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        self.silence.check().map_err(|error| rpc_error(&error))?;
+        self.silence.check_sending().map_err(|error| rpc_error(&error))?;
         let opened =
             wire::open_stream(&self.mesh, &self.peer, RpcMethod::Append, &self.group).await;
         let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
@@ -152,7 +152,7 @@ impl PeerNetworkClient {
         mut sender: AnySender,
     ) -> Result<(), RPCError<TypeConfig>> {
         while let Some(request) = requests.next().await {
-            self.silence.check().map_err(|error| rpc_error(&error))?;
+            self.silence.check_sending().map_err(|error| rpc_error(&error))?;
             let body = message_target::add_target(self.target_id, &request.encode());
             self.new_frame(body).send(&mut sender).await.map_err(|error| rpc_error(&error))?;
         }
@@ -194,7 +194,7 @@ impl PeerNetworkClient {
         vote: &VoteOf<TypeConfig>,
         snapshot: &Snapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, SnapshotSendError> {
-        self.silence.check()?;
+        self.silence.check_sending()?;
         let (mut tx, mut rx) =
             wire::open_stream(&self.mesh, &self.peer, RpcMethod::Snapshot, &self.group).await?;
         self.new_frame(message_target::add_target(self.target_id, &vote.encode()))
@@ -209,7 +209,7 @@ impl PeerNetworkClient {
         let mut reader = file.reader();
         loop {
             let (chunk, rest) = self.offload.call(move || read_chunk(reader)).await??;
-            self.silence.check()?;
+            self.silence.check_sending()?;
             if chunk.is_empty() {
                 break;
             }

@@ -36,7 +36,7 @@ impl LeaderSilence {
     }
 
     /// Fails while the leader is silent.
-    pub(crate) fn check(&self) -> Result<(), SilentLeaderError> {
+    pub(crate) fn check_sending(&self) -> Result<(), SilentLeaderError> {
         if self.0.load(Ordering::Relaxed) { Err(SilentLeaderError) } else { Ok(()) }
     }
 }
@@ -63,7 +63,7 @@ impl RaftGroup {
 
     /// Fails while this leader is silent. A read or a write would wait in vain.
     pub(super) fn refuse_if_silent(&self) -> Result<(), GroupError> {
-        self.silence.check().map_err(|_| GroupError::NoLeader { group: self.id().clone() })
+        self.silence.check_sending().map_err(|_| GroupError::NoLeader { group: self.id().clone() })
     }
 
     fn count_linked_voters(&self) -> usize {

@@ -61,7 +61,7 @@ fn name_groups(user: &UserHistory, items: &ItemGroups) -> Vec<String> {
 }
 
 /// Returns the model's number of each item, or `None` for an item that the model lacks.
-fn renumber(items: &[u32], numbers: &[Option<u32>]) -> impl Iterator<Item = Option<u32>> {
+fn renumber_items(items: &[u32], numbers: &[Option<u32>]) -> impl Iterator<Item = Option<u32>> {
     items.iter().map(|item| numbers.get(*item as usize).copied().flatten())
 }
 
@@ -125,7 +125,7 @@ impl FederatedLearning {
             numbering.item_ids().iter().map(|item| model.numbering().number_of(item)).collect();
         let known = splits
             .iter()
-            .map(|split| renumber(&split.known, &numbers).flatten().collect::<Vec<_>>());
+            .map(|split| renumber_items(&split.known, &numbers).flatten().collect::<Vec<_>>());
         let users = build_matrix(model.numbering(), (0..).zip(known))?;
         let users = users.with_support_floor(self.domain_floors().support);
         let neighbors = self.block_on_background(|| HomeNeighbors::build(&users))?;
@@ -137,13 +137,13 @@ impl FederatedLearning {
             for batch in tested.chunks(CatalogScorer::BATCH_USERS) {
                 let known: Vec<Vec<_>> = batch
                     .iter()
-                    .map(|split| renumber(&split.known, &numbers).flatten().collect())
+                    .map(|split| renumber_items(&split.known, &numbers).flatten().collect())
                     .collect();
                 let neighbors = Some((&neighbors, &texts));
                 let users: Vec<_> =
                     known.iter().map(|taken| UserItems { taken, seen: taken, neighbors }).collect();
                 for (split, scores) in batch.iter().zip(scorer.score_users(&users)) {
-                    let hidden: Vec<_> = renumber(&split.hidden, &numbers).collect();
+                    let hidden: Vec<_> = renumber_items(&split.hidden, &numbers).collect();
                     results.push(RankingQuality::from_scores(&scores, &hidden));
                 }
             }
