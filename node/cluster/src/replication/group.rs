@@ -386,9 +386,12 @@ fn map_write_error(
 ) -> GroupError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => GroupError::NoLeader { group },
-        // Another leader took over, or this replica stopped, while the entry was under way. It may still be committed.
+        // Another leader took over, this replica stopped, or its disk failed, while the entry was under way. The other
+        // members may still commit it.
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))
-        | RaftError::Fatal(Fatal::Stopped) => GroupError::Uncertain { group },
+        | RaftError::Fatal(Fatal::Stopped | Fatal::StorageError(_)) => {
+            GroupError::Uncertain { group }
+        }
         RaftError::APIError(other) => {
             GroupError::Refused(Failure::new(ErrorKind::Stale, other.to_string()))
         }
