@@ -10,6 +10,8 @@ from .connections import Connections
 from .errors import BailiwickError, UnavailableError, UncertainError, response_to_error
 
 LIST_LIFE_S = 300
+# The life of the list while an address fails.
+RECHECK_S = 10
 PENALTY_S = 30
 
 
@@ -50,15 +52,34 @@ class EdgePool:
 
     def penalize(self, url: str) -> None:
         """Asks this edge last for a while, so that not every call waits for it."""
-        self._avoid_until[url] = time.monotonic() + PENALTY_S
+        now = time.monotonic()
+        self._avoid_until[url] = now + PENALTY_S
+        self._refresh_at = min(self._refresh_at, now + RECHECK_S)
 
     def list_nearest(self) -> list[str]:
-        return self._sort_by_health([*self._fetch_domains(), *self._urls])
+        """Returns all addresses, one domain after the other, the nearest domain first.
+
+        The cluster can't rank a URL that it does not list. Such a URL counts to the domain of the
+        first configured URL. If that one is not listed either, they come before all domains.
+        """
+        domains = self._fetch_domains()
+        own = domains.get(self._urls[0])
+        ranking = [None, *domains.values()]
+        urls = sorted([*domains, *self._urls], key=lambda url: ranking.index(domains.get(url, own)))
+        return self._sort_by_health(urls)
+
+    def list_for_home(self, home: str) -> list[str]:
+        """Returns the addresses of the domain of `home`, then the URLs of an unknown domain."""
+        domains = self._fetch_domains()
+        if not self.is_known(home):
+            return self.list_nearest()
+        unlisted = [url for url in self._urls if url not in domains]
+        return self._sort_by_health([*self._list_domain_of(home), *unlisted])
 
     def list_for_key(self, key: str) -> Iterator[str]:
         """Yields the routers of the key's domain, the configured ones first."""
         domains = self._fetch_domains()
-        own = {url for url, domain in domains.items() if key.startswith(f"bwk_{domain}_")}
+        own = [url for url, domain in domains.items() if key.startswith(f"bwk_{domain}_")]
         for url in self._sort_by_health([*self._urls, *own]):
             with suppress(UnavailableError, UncertainError):
                 edge = url if url in domains else self._fetch_public_url(url)
@@ -69,40 +90,78 @@ class EdgePool:
     def is_known(self, url: str) -> bool:
         return url in self._urls or url in self._fetch_domains()
 
-    def _sort_by_health(self, urls: Iterable[str]) -> list[str]:
-        now = time.monotonic()
-        return sorted(dict.fromkeys(urls), key=lambda url: self._avoid_until.get(url, 0) > now)
-
-    def _fetch_domains(self) -> Mapping[str, str]:
-        """Returns the domain of each edge, the nearest first. An old list outlasts an outage."""
-        if time.monotonic() < self._refresh_at:
-            return self._domains
-        for url in self._sort_by_health(self._urls):
+    def refresh(self) -> None:
+        """Fetches the list of edges. An old list outlasts an outage."""
+        is_first = not self._domains
+        if not is_first:
+            # Other threads go on with the old list.
+            self._refresh_at = time.monotonic() + PENALTY_S
+        for url in self._list_sources():
             try:
-                response = self.send(url, httpx.Request("GET", "/v1/edges"))
-                if response.is_server_error or response.status_code == 429:
-                    raise response_to_error(response)
-                edges = response.json()["edges"]
-                self._domains = {edge["url"].rstrip("/"): edge["domain"] for edge in edges}
-                self._refresh_at = time.monotonic() + LIST_LIFE_S
-                return self._domains
+                self._fetch_list(url)
             except BailiwickError as failure:
+                self.penalize(url)
                 error = failure
-            except (ValueError, LookupError, TypeError):
-                error = BailiwickError(f"{url} is no router of Bailiwick")
-        if not self._domains:
+                continue
+            # Each router ranks from its own place, and the first list may name a better source.
+            if is_first and self._domains and self._list_sources()[0] != url:
+                self.refresh()
+            return
+        if is_first:
+            self._refresh_at = 0
             raise UnavailableError(str(error)) if isinstance(error, UncertainError) else error
         self._refresh_at = time.monotonic() + PENALTY_S
+
+    def _list_sources(self) -> list[str]:
+        """Returns the routers of the configured domains. No other may say where a key goes."""
+        urls = (url for own in self._urls for url in [own, *self._list_domain_of(own)])
+        return self._sort_by_health(urls)
+
+    def _list_domain_of(self, url: str) -> list[str]:
+        domains = self._domains
+        return [other for other in domains if domains[other] == domains.get(url)] or [url]
+
+    def _sort_by_health(self, urls: Iterable[str]) -> list[str]:
+        now = time.monotonic()
+        return sorted(dict.fromkeys(urls), key=lambda url: max(self._avoid_until.get(url, 0), now))
+
+    def _fetch_domains(self) -> Mapping[str, str]:
+        """Returns the domain of each edge, the nearest first."""
+        if time.monotonic() >= self._refresh_at:
+            self.refresh()
         return self._domains
+
+    def _fetch_list(self, url: str) -> None:
+        response = self.send(url, httpx.Request("GET", "/v1/edges"))
+        if response.is_server_error or response.status_code == 429:
+            raise response_to_error(response)
+        try:
+            edges = response.json()["edges"]
+            domains = {edge["url"].rstrip("/"): edge["domain"] for edge in edges}
+        except (ValueError, LookupError, TypeError):
+            raise BailiwickError(f"{url} is no router of Bailiwick") from None
+        # A router that has reached no node yet lists nothing.
+        if self._domains and not domains:
+            raise UnavailableError(f"{url} lists no edge")
+        for edge in edges:
+            if edge.get("is_down"):
+                self.penalize(edge["url"].rstrip("/"))
+        if domains != self._domains:
+            self._public_urls = {}
+        self._domains = domains
+        now = time.monotonic()
+        has_failure = max(self._avoid_until.copy().values(), default=0) > now
+        self._refresh_at = now + (RECHECK_S if has_failure else LIST_LIFE_S)
 
     def _fetch_public_url(self, url: str) -> str:
         """Returns the edge that a private address, such as localhost, belongs to."""
-        if url not in self._public_urls:
+        public_urls = self._public_urls
+        if url not in public_urls:
             # A router names its own edge when it misses a token.
             response = self.send(url, httpx.Request("GET", "/v1/me/consent"))
             with suppress(ValueError):
                 if response.status_code == httpx.codes.UNAUTHORIZED:
-                    self._public_urls[url] = response.json().get("home_edge", url).rstrip("/")
-            if url not in self._public_urls:
+                    public_urls[url] = response.json().get("home_edge", url).rstrip("/")
+            if url not in public_urls:
                 raise UnavailableError(f"{url} does not name its edge")
-        return self._public_urls[url]
+        return public_urls[url]

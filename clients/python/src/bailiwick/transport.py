@@ -5,6 +5,7 @@ import random
 import re
 import time
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TypeVar, cast
 
@@ -108,47 +109,59 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
             if attempt == self.retries or failures[-1].retry_after_s > timeout_s:
                 break
             time.sleep(failures[-1].retry_after_s + BACKOFF_S * 2**attempt * random.uniform(0.5, 1))
+            if attempt == 0 and not isinstance(failures[-1], OverloadedError):
+                # The domain may have a new router.
+                with suppress(UnavailableError, OverloadedError):
+                    self.pool.refresh()
         # One unknown outcome makes that of the whole call unknown.
         raise next((error for error in failures if isinstance(error, UncertainError)), failures[-1])
 
     def _ask_edges(
-        self, request: httpx.Request, failures: list[BailiwickError]
+        self, request: httpx.Request, failures: list[BailiwickError], is_redirected: bool = False
     ) -> httpx.Response | None:
         """Asks each edge once. Adds at least one failure, unless it returns an answer."""
         known = len(failures)
         try:
-            for url in self._choose_edges(request.url.path):
+            for url in self._choose_edges(is_redirected or request.url.path.startswith(HOME_PATHS)):
                 try:
-                    return self._ask_edge(url, request)
+                    response = self._ask_edge(url, request)
                 except (OverloadedError, UnavailableError, UncertainError) as error:
                     self.pool.penalize(url)
                     if isinstance(error, UncertainError) and not is_repeatable(request):
                         raise
                     failures.append(error)
+                    continue
+                if response.is_success:
+                    return response
+                location = response.headers.get("Location", "")
+                self._adopt_home(url, location.removesuffix(request.url.raw_path.decode()))
+                if not is_redirected:
+                    return self._ask_edges(request, failures, is_redirected=True)
+                failures.append(UnavailableError(f"{url} redirects to {self.home_edge}"))
         except (OverloadedError, UnavailableError) as error:
             failures.append(error)
         if len(failures) == known:
             failures.append(UnavailableError("no router of the key's domain was found"))
         return None
 
-    def _choose_edges(self, path: str) -> Iterable[str]:
+    def _choose_edges(self, is_for_home: bool) -> Iterable[str]:
         if self.secret.startswith(KEY_PREFIX):
             return self.pool.list_for_key(self.secret)
-        home = (self.home_edge or "").rstrip("/")
-        if path.startswith(HOME_PATHS) and home and self.pool.is_known(home):
-            return [home]
+        if is_for_home and self.home_edge:
+            return self.pool.list_for_home(self.home_edge.rstrip("/"))
         return self.pool.list_nearest()
 
     def _ask_edge(self, url: str, request: httpx.Request) -> httpx.Response:
+        """Returns a success, or a redirect of a token. A key follows none."""
         response = self.pool.send(url, request)
         is_redirect = response.status_code == httpx.codes.TEMPORARY_REDIRECT
-        if is_redirect and not self.secret.startswith(KEY_PREFIX):
-            path = request.url.raw_path.decode()
-            home = response.headers.get("Location", "").removesuffix(path)
-            if not self.pool.is_known(home):
-                raise BailiwickError(f"{url} redirects to {home}, which is no edge of the cluster")
-            self.home_edge = home
-            response = self.pool.send(home, request)
-        if not response.is_success:
-            raise response_to_error(response)
-        return response
+        if response.is_success or (is_redirect and not self.secret.startswith(KEY_PREFIX)):
+            return response
+        raise response_to_error(response)
+
+    def _adopt_home(self, url: str, home: str) -> None:
+        if not self.pool.is_known(home):
+            self.pool.refresh()
+        if not self.pool.is_known(home):
+            raise BailiwickError(f"{url} redirects to {home}, which is no edge of the cluster")
+        self.home_edge = home
