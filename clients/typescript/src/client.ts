@@ -177,8 +177,7 @@ export class Bailiwick extends EventTarget {
 
   /** Returns public JSON for a row: from the user's home, from the nearest edge, or as the device has kept it. */
   async loadDocument(path: string, source: "home" | "nearest" | "device"): Promise<unknown> {
-    const { edges } = this.#transport;
-    const edge = source === "device" ? undefined : await (source === "home" ? edges.findHome() : edges.findNearest());
+    const edge = source === "device" ? undefined : await this.#transport.edges.find(source === "home");
     return this.#documents.load(edge, path);
   }
 

@@ -1,13 +1,15 @@
 import { buildKeyHeaders, TokenCache } from "./credentials.js";
-import { EdgeDirectory } from "./edges.js";
+import { EdgeDirectory, findKeyDirectory } from "./edges.js";
 import { BailiwickError, hasKind, isTransient } from "./error.js";
 import type { ClientOptions } from "./types.js";
 
-const TRIES_MAX = 4;
+/** A call with more edges than this has one try for each. */
+const TRIES = 4;
 const BACKOFF_MS = 100;
 /** If the cluster asks for a longer wait, the caller gets the error. */
 const WAIT_MS_MAX = 5000;
-const QUICK_TIMEOUT_MS = 5000;
+/** A request to a dead machine reaches the next router within five seconds. */
+const QUICK_TIMEOUT_MS = 4000;
 /** A router works on a request for at most 60 seconds. */
 const SLOW_TIMEOUT_MS = 65_000;
 
@@ -33,7 +35,7 @@ export class Transport {
     if (key && token) throw new TypeError("key and token are both set, a client takes one of them");
     // A browser's `fetch` throws if it is called as a method of another object.
     this.#fetch = (url, init) => send(url, init);
-    this.edges = new EdgeDirectory(edges, this.#fetch, !key);
+    this.edges = key ? findKeyDirectory(edges, send, key) : new EdgeDirectory(edges, send);
     if (key) this.#keyHeaders = buildKeyHeaders(key, user);
     if (token) this.tokens = new TokenCache(token, user?.id);
     this.#hasGpc = user?.gpc === true;
@@ -69,9 +71,14 @@ export class Transport {
       }
       const isSafe = isRepeatable(init.method, path) || !hasKind(error, "uncertain");
       const waitMs = isTransient(error) && isSafe ? chooseWaitMs(error, tries) : Infinity;
-      if (tries < TRIES_MAX && waitMs <= WAIT_MS_MAX) await new Promise((resolve) => setTimeout(resolve, waitMs));
-      else if (answer) return answer;
-      else throw error;
+      const edges = this.edges.rank(HOME_ROUTES.test(path));
+      if (tries >= Math.max(TRIES, edges.length) || waitMs > WAIT_MS_MAX) {
+        if (answer) return answer;
+        throw error;
+      }
+      await new Promise((resolve) => setTimeout(resolve, waitMs));
+      // The domain may have a new router.
+      if (tries <= 2 && edges.every(this.edges.hasFailed)) await this.edges.refresh();
     }
   }
 
@@ -79,7 +86,7 @@ export class Transport {
   async #sendAsUser(path: string, init: RequestInit, canRenew = true, canFollow = true): Promise<Answer> {
     const token = await this.tokens?.get();
     if (canFollow) await this.edges.adoptHome(token?.homeEdge);
-    const edge = await (HOME_ROUTES.test(path) && !this.#keyHeaders ? this.edges.findHome() : this.edges.findNearest());
+    const edge = await this.edges.find(HOME_ROUTES.test(path));
     const headers = new Headers(init.headers);
     for (const [name, value] of this.#keyHeaders ?? []) headers.set(name, value);
     if (this.#hasGpc) headers.set("Sec-GPC", "1");
@@ -89,7 +96,7 @@ export class Transport {
 
     // The redirect has dropped the token. Even with the status 200, the request has not reached the user's data.
     if (answer.response.redirected && answer.body?.home_edge) {
-      const isEdge = await this.edges.adoptHome(answer.body.home_edge);
+      const isEdge = await this.edges.adoptRedirect(answer.body.home_edge);
       if (isEdge && canFollow) return this.#sendAsUser(path, init, canRenew, false);
       throw new BailiwickError({ kind: "unavailable", message: `can't follow a redirect to ${answer.body.home_edge}` });
     }
@@ -112,7 +119,8 @@ export class Transport {
       return { response, body: isJson ? (JSON.parse(text) as Answer["body"]) : undefined };
     } catch (cause) {
       init.signal?.throwIfAborted();
-      if (!init.keepalive) this.edges.penalize(edge);
+      // A browser refuses `keepalive` at once if its quota is used up. That is no fault of the edge.
+      if (!init.keepalive || timeout.aborted) this.edges.penalize(edge);
       throw new BailiwickError({ kind: "uncertain", message: `no answer from ${edge}` }, { cause });
     }
   }
@@ -135,5 +143,5 @@ function isRepeatable(method: string | undefined, path: string): boolean {
 
 /** The jitter keeps clients that failed together from coming back together. */
 function chooseWaitMs(error: BailiwickError, tries: number): number {
-  return (error.retryAfterMs ?? 0) + BACKOFF_MS * 2 ** (tries - 1) * Math.random();
+  return (error.retryAfterMs ?? 0) + BACKOFF_MS * 2 ** (Math.min(tries, TRIES) - 1) * Math.random();
 }

@@ -38,7 +38,7 @@ export interface DeviceStorage {
 }
 
 export interface ClientOptions {
-  /** The addresses of some routers. They name the other edges. A server key goes only to these. */
+  /** The addresses of some routers. They name the other edges. A server key goes only to those of its domain. */
   edges: string[];
   /** Called at first, before a token expires, and after a 401. Without it and without `key`, the user is a guest. */
   token?: TokenSource;

@@ -3,6 +3,10 @@
 import { Bailiwick } from "../dist/index.js";
 
 export const [EU, US] = ["https://eu.test", "https://us.test"];
+const EDGES = [
+  { domain: "us", url: US },
+  { domain: "eu", url: EU },
+];
 export const DAY_MS = 86_400_000;
 
 export function createToken(sub, lifeMs = 900_000) {
@@ -67,7 +71,7 @@ export class FakeCluster {
   fetch = async (url, init) => {
     const { origin: edge, pathname: path } = new URL(url);
     if (this.down.has(edge)) throw new TypeError("fetch failed");
-    if (path === "/v1/edges") return Response.json({ edges: [{ url: US }, { url: EU }] });
+    if (path === "/v1/edges") return Response.json({ edges: EDGES });
     const body = init.body && (await new Response(init.body).json());
     this.calls.push({ ...init, edge, path, body, ms: Date.now() });
     const scripted = await this.script.shift();

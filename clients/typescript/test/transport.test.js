@@ -74,7 +74,7 @@ test("another user's token carries no events", async (t) => {
 
 test("a key names its user, and stays at the configured edge", async (t) => {
   const cluster = new FakeCluster(t);
-  const client = cluster.connect({ token: undefined, key: "secret", user: { id: "änne", home: "DE" } });
+  const client = cluster.connect({ token: undefined, key: "bwk_eu_secret", user: { id: "änne", home: "DE" } });
   await client.recommend();
   await client.mintToken();
   assert.deepEqual(listEdges(cluster), [EU, EU]);
@@ -86,7 +86,7 @@ test("a key names its user, and stays at the configured edge", async (t) => {
 test("only a guest has a marked token", async (t) => {
   const cluster = new FakeCluster(t);
   for (const guest of [true, undefined]) {
-    await cluster.connect({ token: undefined, key: "secret", user: { id: "7f3a", home: "DE", guest } }).mintToken();
+    await cluster.connect({ token: undefined, key: "bwk_eu_secret", user: { id: "7f3a", home: "DE", guest } }).mintToken();
     assert.equal(cluster.calls.at(-1).body.guest, guest);
   }
 });
