@@ -5,25 +5,32 @@ import fcntl
 import json
 import os
 import queue
+import random
 import shutil
 import struct
 import subprocess
 import threading
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from harness import PROGRAM, Process
 
 OPERATOR_ADDRESS = "10.77.0.1"
+SEED = int(os.environ.get("BAILIWICK_TESTS_SEED", "1"))
+ETHERTYPE_ARP = b"\x08\x06"
 
 
 def shell(script):
     subprocess.run(["sh", "-ec", script], check=True)
 
 
-def lay_slow_cable(one_end, other_end, read_seconds):
-    """Makes two devices. Each frame that enters one leaves the other after a delay."""
+def lay_slow_cable(one_end, other_end, find_delay):
+    """Makes two devices. Each frame that enters one leaves the other after a delay.
+
+    `find_delay` returns the seconds for a frame, or `None` if the frame is lost.
+    """
     set_interface, tap_without_header = 0x400454CA, 0x1002
 
     def open_tap(name):
@@ -34,7 +41,8 @@ def lay_slow_cable(one_end, other_end, read_seconds):
     def receive(tap, frames):
         with suppress(OSError):
             while frame := os.read(tap, 65536):
-                frames.put((time.monotonic() + read_seconds(), frame))
+                if (delay := find_delay(frame)) is not None:
+                    frames.put((time.monotonic() + delay, frame))
 
     def send(tap, frames):
         for due, frame in iter(frames.get, None):
@@ -78,7 +86,7 @@ class Network:
         shell(f"ip netns add m{n}")
         if round_trip:
             self.round_trips[name] = round_trip
-            lay_slow_cable(f"v{n}", "eth0", lambda: self.round_trips[name] / 2)
+            lay_slow_cable(f"v{n}", "eth0", lambda _: self.round_trips[name] / 2)
             shell(f"ip link set eth0 netns m{n}")
         else:
             shell(f"ip link add v{n} type veth peer name eth0 netns m{n}")
@@ -88,10 +96,14 @@ class Network:
         """)
         self.publish()
 
-    def command(self, name, *words):
+    def enter(self, name):
+        """Returns the words that run a program on this machine."""
         script = f'hostname {name} && exec "$@"'
         machine = ["nsenter", f"--net=/run/netns/m{self.names[name]}", "unshare", "--uts"]
-        return [*machine, "sh", "-c", script, "sh", PROGRAM, *map(str, words)]
+        return [*machine, "sh", "-c", script, "sh"]
+
+    def command(self, name, *words):
+        return [*self.enter(name), PROGRAM, *map(str, words)]
 
     def join_command(self, name, line):
         home = self.folder / name
@@ -121,6 +133,81 @@ class Network:
             process.kill()
         shell("umount /etc/hosts /etc/nsswitch.conf; ip link del lan")
         shell("for link in $(ip -o link | grep -o ' v[0-9]*'); do ip link del $link || :; done")
+
+
+@dataclass
+class FarLink:
+    """The link between two regions. A story may change its fields at any time."""
+
+    round_trip: float
+    # The share of the packets that is lost, in each direction. 1 is a cut.
+    loss: float = 0
+    chance: random.Random = field(default_factory=lambda: random.Random(SEED))
+
+    def find_delay(self, frame):
+        # Real regions share no LAN. A lost ARP frame would report a cut that must stay silent.
+        if frame[12:14] == ETHERTYPE_ARP:
+            return 0
+        return None if self.chance.random() < self.loss else self.round_trip / 2
+
+
+class Continents(Network):
+    """Regions with a bridge each, and a slow cable between any two.
+
+    The story itself stands beside each machine, as an app of that region would.
+    """
+
+    def __init__(self, folder, round_trips):
+        super().__init__(folder)
+        print(f"\n  seed {SEED}", flush=True)
+        self.links = {pair: FarLink(seconds) for pair, seconds in round_trips.items()}
+        regions = sorted({region for pair in round_trips for region in pair})
+        self.app_addresses = {region: f"10.77.0.{200 + n}" for n, region in enumerate(regions)}
+        for number, (region, address) in enumerate(self.app_addresses.items()):
+            shell(f"""
+                ip link add lan-{region} address 02:77:00:00:00:{number:02x} type bridge
+                echo 1 >/proc/sys/net/ipv4/conf/lan-{region}/arp_ignore
+                ip addr add {address}/32 dev lan-{region}; ip link set lan-{region} up
+            """)
+        for (one, other), link in self.links.items():
+            lay_slow_cable(f"{one}-{other}", f"{other}-{one}", link.find_delay)
+            # No frame passes between isolated ports, so none goes through a third region.
+            for near, far in ((one, other), (other, one)):
+                shell(f"""
+                    ip link set {near}-{far} master lan-{near}
+                    ip link set {near}-{far} type bridge_slave isolated on
+                    ip link set {near}-{far} up
+                """)
+
+    def plug_into(self, region, name):
+        self.plug(name)
+        number = self.names[name]
+        shell(f"""
+            ip link set v{number} master lan-{region}
+            ip route add 10.77.0.{number} dev lan-{region} src {self.app_addresses[region]}
+        """)
+
+    def find_link(self, one, other):
+        return self.links.get((one, other)) or self.links[other, one]
+
+    @contextmanager
+    def change_links(self, region, **fields):
+        """Gives all links of a region another `round_trip` or `loss`, for a while."""
+        before = [(link, dict(vars(link))) for pair, link in self.links.items() if region in pair]
+        for link, _ in before:
+            vars(link).update(fields)
+        try:
+            yield
+        finally:
+            for link, former in before:
+                vars(link).update(former)
+
+    def close(self):
+        super().close()
+        for one, other in self.links:
+            shell(f"ip link del {one}-{other}; ip link del {other}-{one}")
+        for region in self.app_addresses:
+            shell(f"ip link del lan-{region}")
 
 
 class MockServices(ThreadingHTTPServer):
