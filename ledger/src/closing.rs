@@ -34,6 +34,7 @@ impl Ledger {
             self.registry.remove_node(node, origin.at);
         }
         self.registry.domains.remove(domain);
+        self.end_all_edges(domain);
         self.claims.retain(|_, owner| owner != domain);
         self.hosts.retain(|_, host| host != domain);
         self.closed_domains.insert(domain.clone());

@@ -13,6 +13,7 @@ use jiff::civil::Date;
 use prost::Message as _;
 
 use crate::draft::{DraftPhase, DraftRecord, LawChange, SuspensionPhase, SuspensionRecord};
+use crate::edges::EdgeRecords;
 use crate::machines::MachineRecords;
 use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
 use crate::refusal::require;
@@ -60,6 +61,7 @@ pub struct Ledger {
     pub(crate) key_changes: Vec<KeyChange>,
     pub(crate) registry: NodeRegistry,
     pub(crate) machines: MachineRecords,
+    pub(crate) edges: EdgeRecords,
     pub(crate) closed_domains: BTreeSet<DomainId>,
     pub(crate) packs: PackArchive,
     /// The packs from before the first statement.
@@ -126,7 +128,7 @@ impl Ledger {
             }
             Content::Settings(settings) => self.registry.check_settings(domain, settings)?,
             Content::Node(node) => self.registry.check_node(domain, node)?,
-            Content::Machine(change) => self.check_machine_change(domain, change)?,
+            Content::Machine(change) => self.check_machine_change(origin, change)?,
             Content::PackFile(pack) => self.check_pack_file(origin, &pack.source)?,
             Content::FirstStaff(first) => {
                 require(!self.has_staff(domain), LedgerRefusal::AlreadyStated)?;

@@ -15,12 +15,14 @@
 //! | `retention` | the times by which data may be deleted |
 //! | `staff`, `receipt_keys` | the keys of a domain's staff, and those of its consent receipts |
 //! | `registry`, `machines`, `closing` | a domain's nodes, their drain and removal, and its last statement |
+//! | `edges` | the public addresses of a domain and of its routers |
 //! | `report` | the ledger in the messages of the public interface |
 
 mod changes;
 mod closing;
 mod default_packs;
 mod draft;
+mod edges;
 mod ledger;
 mod machines;
 mod owners;

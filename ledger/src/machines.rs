@@ -29,21 +29,22 @@ pub(crate) struct MachineRecords {
     server_keys: Vec<ServerKey>,
 }
 
-fn parse_name(domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
+pub(crate) fn parse_name(domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
     let name = name.parse().map_err(|error| LedgerRefusal::invalid("name", error))?;
     Ok(NodeId { name, domain: domain.clone() })
 }
 
-fn conflict(message: impl Into<String>) -> LedgerRefusal {
+pub(crate) fn conflict(message: impl Into<String>) -> LedgerRefusal {
     LedgerRefusal::Conflict(message.into())
 }
 
 impl Ledger {
     pub(crate) fn check_machine_change(
         &self,
-        domain: &DomainId,
+        origin: &StatementOrigin,
         change: &MachineChange,
     ) -> Result<(), LedgerRefusal> {
+        let domain = &origin.domain;
         let stated = LedgerRefusal::AlreadyStated;
         match change.change.as_ref().ok_or(LedgerRefusal::NewerRelease)? {
             Change::Drain(name) => {
@@ -77,6 +78,7 @@ impl Ledger {
                 self.check_key(domain, &new.key)
             }
             Change::ReplaceKey(new) => self.check_later_key(domain, new),
+            Change::SetEdge(new) => self.check_edge(origin, new),
             Change::AddServerKey(new) => self.check_server_key(domain, new),
             Change::RevokeServerKey(name) => {
                 let named = || self.list_server_keys(domain).filter(|key| key.name == *name);
@@ -117,7 +119,7 @@ impl Ledger {
         require(has_others, conflict(message))
     }
 
-    fn check_key(&self, domain: &DomainId, key: &[u8]) -> Result<(), LedgerRefusal> {
+    pub(crate) fn check_key(&self, domain: &DomainId, key: &[u8]) -> Result<(), LedgerRefusal> {
         require(key.len() == KEY_HASH_BYTES, LedgerRefusal::invalid("key", "it is no SHA-256"))?;
         require(!self.is_key_revoked(domain, key), conflict("this key was revoked"))
     }
@@ -129,6 +131,7 @@ impl Ledger {
     ) -> Option<()> {
         let signer = self.domain_key(&origin.domain)?;
         let domain = &origin.domain;
+        let had_routers = self.has_routers_behind(domain);
         let records = &mut self.machines;
         let node = |name: &str| parse_name(domain, name).ok();
         let revoked =
@@ -151,6 +154,7 @@ impl Ledger {
                 let key = records.admitted_keys.remove(&node(&name)?);
                 records.revocations.extend(key.map(|key| Revocation { key, ..revoked.clone() }));
                 records.revocations.push(Revocation { name, ..revoked });
+                self.end_revoked_edges(domain, had_routers);
             }
             Change::RevokeKey(key) => {
                 // A thief of an issuing key certifies keys of their own. The admitted ones need not end with it.
@@ -166,7 +170,9 @@ impl Ledger {
                     .map(|(process, key)| (process.name.to_string(), key.clone()))
                     .collect();
                 records.revocations.push(Revocation { key, spared, ..revoked });
+                self.end_revoked_edges(domain, had_routers);
             }
+            Change::SetEdge(new) => self.record_edge(origin, new)?,
             Change::Admit(new) => {
                 records.admitted_keys.insert(node(&new.name)?, new.key.clone());
                 records.used_invitations.insert((domain.clone(), new.invitation), new.key);

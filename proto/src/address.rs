@@ -1,4 +1,4 @@
-//! The address of a port: an IP address or a host name.
+//! The address of a port, which has an IP address or a host name, and the public URL of a router.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -86,9 +86,46 @@ impl fmt::Display for HostAddress {
     }
 }
 
+/// The error for text that is no public address of a router.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("write a URL without a path, such as https://paris.example.org")]
+pub struct ParseEdgeError;
+
+/// Returns the one spelling of a router's public URL: in lower case, without the default port and the last slash.
+/// The ledger judges by it, so a change needs a log version.
+///
+/// # Errors
+/// [`ParseEdgeError`] unless the text has only `http` or `https`, a host, and perhaps a port.
+pub fn parse_edge_url(text: &str) -> Result<String, ParseEdgeError> {
+    let text = text.strip_suffix('/').unwrap_or(text).to_ascii_lowercase();
+    let (scheme, rest) = text.split_once("://").ok_or(ParseEdgeError)?;
+    let default_port = match scheme {
+        "http" => ":80",
+        "https" => ":443",
+        _ => return Err(ParseEdgeError),
+    };
+    let address = rest.parse::<HostAddress>().or_else(|_| format!("{rest}{default_port}").parse());
+    let address = address.map_err(|_| ParseEdgeError)?.to_string();
+    Ok(format!("{scheme}://{}", address.strip_suffix(default_port).unwrap_or(&address)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_edge_has_one_spelling() {
+        for (text, expected) in [
+            ("HTTPS://Paris.example:443/", "https://paris.example"),
+            ("http://10.0.0.1:8080", "http://10.0.0.1:8080"),
+            ("http://[::1]", "http://[::1]"),
+        ] {
+            assert_eq!(parse_edge_url(text).as_deref(), Ok(expected));
+        }
+        for text in ["", "a:80", "ftp://a", "http://", "http://a/v1", "http://a?b", "http://u@a"] {
+            assert_eq!(parse_edge_url(text), Err(ParseEdgeError), "{text}");
+        }
+    }
 
     #[test]
     fn names_and_numbers_are_addresses_and_typing_errors_are_not() {

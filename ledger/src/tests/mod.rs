@@ -1,6 +1,7 @@
 //! Stories of a cluster with the domains `eu` and `us`. Ada, Ben and Cleo are the staff of `eu`.
 
 mod changes;
+mod edges;
 mod guarantees;
 mod machines;
 mod owners;

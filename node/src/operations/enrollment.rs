@@ -13,6 +13,7 @@ use bailiwick_proto::store::machine_change::Change;
 use tonic::{Request, Response, Status};
 
 use super::OperatorService;
+use super::edges::build_edge_change;
 use super::operator::{caller_of, to_failure};
 use crate::service::grpc_service::grpc_service;
 
@@ -22,7 +23,9 @@ fn refused(message: impl Into<String>) -> Failure {
     Failure::new(ErrorKind::Refused, message)
 }
 
-fn read_caller<T>(request: &Request<T>) -> Result<(ProcessIdentity, CertificateDetails), Failure> {
+pub(super) fn read_caller<T>(
+    request: &Request<T>,
+) -> Result<(ProcessIdentity, CertificateDetails), Failure> {
     let peer = caller_of(request)?;
     let details = CertificateDetails::from_der(&peer.certificate)
         .ok_or_else(|| refused("the certificate can't be read"))?;
@@ -40,8 +43,9 @@ impl OperatorService {
         &self,
         new: &ProcessIdentity,
         invitation: Vec<u8>,
-        public_key: &[u8],
+        request: &JoinRequest,
     ) -> Result<JoinAnswer, Failure> {
+        let JoinRequest { public_key, edge, .. } = request;
         self.statements.client.group.read_barrier(CONFIRMATION_TIMEOUT).await?;
         let view = self.cluster.control.view();
         let machine = &self.cluster.machine;
@@ -64,6 +68,9 @@ impl OperatorService {
         let admission =
             Change::Admit(NamedKey { name: new.name.to_string(), key: key.clone(), invitation });
         self.check_change(admission.clone())?;
+        if !edge.is_empty() {
+            self.check_change(build_edge_change(new, key.clone(), edge.clone()))?;
+        }
         if view.nodes.contains_key(&new.node_id())
             && !self.is_admitted(new, &key)
             && self.cluster.stays_reachable(&new.node_id()).await
@@ -102,11 +109,11 @@ grpc_service!(
                 invited.role.invited_as().ok_or_else(|| refused("joining needs an invitation"))?;
             let new = ProcessIdentity { role, ..invited };
             let invitation = invitation.key_hash();
-            let JoinRequest { public_key, proof } = request.get_ref();
+            let JoinRequest { public_key, proof, .. } = request.get_ref();
             if !is_possession_proven(public_key, &invitation, proof) {
                 return Err(refused("the machine has not proven that it holds its key").into());
             }
-            Ok(Response::new(self.admit(&new, invitation, public_key).await?))
+            Ok(Response::new(self.admit(&new, invitation, request.get_ref()).await?))
         }
 
         /// Only the admitted key is renewed. So what a stolen issuing key has signed ends with that key.

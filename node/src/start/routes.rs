@@ -15,6 +15,7 @@ use bailiwick_net::trace::continue_trace;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::edge::node_server::NodeServer;
+use bailiwick_proto::edge::routers_server::RoutersServer;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::audit_server::AuditServer;
@@ -112,6 +113,7 @@ impl NodeServices {
             .add_service(server!(LawServer, self.law))
             .add_service(server!(LearningServer, self.training))
             .add_service(server!(ProbeServer, self.cluster))
+            .add_service(server!(RoutersServer, self.operator))
             .add_service(server!(NodeServer, self.cluster));
         let cluster = Arc::clone(&self.cluster);
         let prepare_call = from_fn(move |request: Request, next| {

@@ -158,7 +158,7 @@ pub mod statement_body {
 pub struct MachineChange {
     #[prost(
         oneof = "machine_change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12"
     )]
     pub change: ::core::option::Option<machine_change::Change>,
 }
@@ -199,7 +199,24 @@ pub mod machine_change {
         /// From log version 14 on: the domain's last statement. It leaves with its nodes, server keys and places.
         #[prost(bool, tag = "11")]
         Close(bool),
+        /// From log version 15 on.
+        #[prost(message, tag = "12")]
+        SetEdge(super::RouterEdge),
     }
+}
+/// The public address of one router. It ends when the router's name or key is revoked.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RouterEdge {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub region: ::prost::alloc::string::String,
+    /// Empty drops the address. The router then stands behind that of its domain.
+    #[prost(string, tag = "3")]
+    pub url: ::prost::alloc::string::String,
+    /// The SHA-256 of the router's public key.
+    #[prost(bytes = "vec", tag = "4")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamedKey {

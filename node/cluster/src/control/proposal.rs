@@ -124,6 +124,9 @@ pub(super) fn find_later_version(
         Content::Machine(MachineChange { change: Some(Change::Close(_)) }) => {
             return Some((LogVersion::CLOSED_DOMAINS, "closed domains"));
         }
+        Content::Machine(MachineChange { change: Some(Change::SetEdge(_)) }) => {
+            return Some((LogVersion::ROUTER_EDGES, "addresses of routers"));
+        }
         Content::Machine(_) => return Some(machines),
         Content::Settings(settings) if settings.is_divided => {
             return Some((LogVersion::DIVIDED_GROUPS, "divided groups"));
@@ -207,12 +210,16 @@ mod tests {
         let body = StatementBody { content, ..Default::default() }.encode_to_vec();
         let content = Some(Content::Start("1".into()));
         let start = StatementBody { content, at_ms: 0, can_share_codes: true }.encode_to_vec();
+        let change = Some(Change::SetEdge(Default::default()));
+        let content = Some(Content::Machine(MachineChange { change }));
+        let edge = StatementBody { content, ..Default::default() }.encode_to_vec();
         for (change, needed) in [
             (Command::Statement(statement), 4),
             (Command::Circle(claim), 5),
             (Command::Statement(machine), 6),
             (Command::Statement(DomainStatement { body, ..Default::default() }), 7),
             (Command::Statement(DomainStatement { body: start, ..Default::default() }), 14),
+            (Command::Statement(DomainStatement { body: edge, ..Default::default() }), 15),
         ] {
             let command =
                 ControlCommand { format: 1, at_ms: 0, change: Some(change) }.encode_to_vec();
