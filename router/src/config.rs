@@ -13,7 +13,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::resolve::resolve_listen_address;
-use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::address::{HostAddress, parse_edge_url};
 
 pub use crate::admission::address_places::AddressPlaces;
 use crate::config::console::ConsoleConfig;
@@ -99,6 +99,8 @@ pub struct RoutingConfig {
     pub nodes_file: Option<NodesFile>,
     /// The public URLs of other domains' routers. The topology adds to them and replaces them.
     pub edge_urls: BTreeMap<DomainId, String>,
+    /// The public URL of this router alone.
+    pub own_edge_url: Option<String>,
     /// The peers whose `X-Client-Jurisdiction` header is trusted.
     pub trusted_proxies: Vec<IpNetwork>,
     /// The places of visitors' addresses.
@@ -209,6 +211,10 @@ impl ConfigValidator {
         edge_urls
     }
 
+    fn validate_own_edge(&mut self, text: &str) -> Option<String> {
+        parse_edge_url(text).map_err(|error| self.require("edge", false, &error.to_string())).ok()
+    }
+
     fn validate_limits(&mut self, raw: &RawLimits) -> RouterLimits {
         let mut millis = |field: &str, ms: u64, max: u64| {
             let fits = (1..=max).contains(&ms);
@@ -268,6 +274,7 @@ impl TryFrom<RawConfig> for RouterConfig {
         let numbered = raw.nodes.iter().enumerate();
         let seeds = numbered.filter_map(|(at, node)| validator.validate_node(at, node)).collect();
         let edge_urls = validator.validate_edge_urls(&raw.edges);
+        let own_edge_url = raw.edge.as_deref().and_then(|url| validator.validate_own_edge(url));
         let networks = raw.trusted_proxies.iter();
         let trusted_proxies =
             networks.filter_map(|text| validator.parse_field("trusted_proxies", text)).collect();
@@ -302,6 +309,7 @@ impl TryFrom<RawConfig> for RouterConfig {
                         seeds,
                         nodes_file,
                         edge_urls,
+                        own_edge_url,
                         trusted_proxies,
                         address_places,
                         limits,

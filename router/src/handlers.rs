@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bailiwick_auth::{TokenScope, refuse_without_key};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::Consent;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
@@ -53,6 +52,7 @@ impl RouterState {
             }
             Operation::Export => Box::new(self.export(admitted, &request.downcast()?).await?),
             Operation::Erase => Box::new(self.erase(admitted).await?),
+            Operation::CreateToken => Box::new(self.create_token(admitted, &*request).await?),
             Operation::ListEdges => Box::new(self.list_edges(admitted)),
             Operation::ListPolicies => Box::new(self.list_policies().await?),
             Operation::GetPolicy => Box::new(self.get_policy(&request.downcast()?).await?),
@@ -76,9 +76,8 @@ impl RouterState {
         request: &v1::RecommendRequest,
     ) -> HandlerResult<EncodedList> {
         let mut list: EncodedList = self.forward(admitted, request).await?.downcast()?;
-        if list.rest.home_edge.is_none() {
-            list.rest.home_edge.clone_from(&admitted.home_edge);
-        }
+        let named = list.rest.home_edge.take().map(|url| self.replace_dead_edge(url));
+        list.rest.home_edge = named.or_else(|| admitted.home_edge.clone());
         self.count_variant(&list.rest);
         Ok(list)
     }
@@ -127,7 +126,8 @@ impl RouterState {
                 return Err(Failure::invalid_field("requests", message));
             }
         }
-        for answer in &answers {
+        for answer in &mut answers {
+            answer.home_edge = answer.home_edge.take().map(|url| self.replace_dead_edge(url));
             self.count_variant(answer);
         }
         Ok(v1::RecommendBatchResponse { answers })
@@ -153,29 +153,23 @@ impl RouterState {
         Ok(v1::RecordEventsResponse { home_edge, ..response })
     }
 
-    pub(crate) fn find_own_edge(&self) -> Option<String> {
-        self.cluster_view.current().edge_urls.get(&self.local_domain).cloned()
+    /// A server key mints tokens only for users of this domain.
+    async fn create_token(
+        &self,
+        admitted: &AdmittedRequest,
+        request: &dyn AnyRequest,
+    ) -> HandlerResult<v1::UserToken> {
+        let token: v1::UserToken = self.forward(admitted, request).await?.downcast()?;
+        Ok(v1::UserToken { home_edge: self.find_own_edge().or(token.home_edge), ..token })
     }
 
     fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
         let view = self.cluster_view.current();
         let place = &admitted.location;
         let today = admitted.received_at.utc_date().unwrap_or_default();
-        let nearest =
-            view.resolve_law(place, place, today, admitted.started_at).location.domain.clone();
-        let mut domains = view.domains_by_latency();
-        let up = view.reachable_domains();
-        domains.sort_by_key(|domain| {
-            (!up.contains(domain), Some(domain) != nearest.as_ref(), *domain != self.local_domain)
-        });
-        let to_edge = |domain: &DomainId| {
-            let node = view.nodes.iter().find(|node| node.domain() == domain)?;
-            let region = node.endpoint.site.region.to_string();
-            let url = view.edge_urls.get(domain)?.clone();
-            Some(v1::Edge { domain: domain.to_string(), region, url })
-        };
+        let law = view.resolve_law(place, place, today, admitted.started_at);
         v1::ListEdgesResponse {
-            edges: domains.iter().filter_map(to_edge).collect(),
+            edges: self.order_edges(&view, law.location.domain.as_ref()),
             location: place.to_string(),
         }
     }

@@ -14,7 +14,7 @@
 //! | `state` | admits a request, and decides its upper bound. It has the delays of `Retry-After` |
 //! | `handlers`, `upload` | the routes that do more than forward |
 //! | `upstream` | the choice of a node, retries, and the lease on the packs |
-//! | `topology` | the known nodes and their health |
+//! | `topology` | the known nodes and edges, and their health |
 //! | `console` | the login and the pages of staff, on the admin port |
 //! | `config`, `bootstrap` | the settings, and the files and ports that they name |
 //! | `metrics`, `span` | the metrics, and a request's log line |

@@ -4,6 +4,7 @@ mod addresses;
 mod bounds;
 mod config;
 mod connections;
+mod edges;
 mod fake_node;
 mod grpc;
 mod hints;

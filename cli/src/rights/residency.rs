@@ -197,6 +197,9 @@ impl ResidencyAudit {
         for person in &mut self.people {
             person.visit(&person.home, &mut self.verdict).await?;
             for edge in edges.iter().filter(|edge| edge.domain != person.probe.domain) {
+                if edge.is_down && edges.iter().any(|it| it.domain == edge.domain && !it.is_down) {
+                    continue;
+                }
                 let edge = person.home.with_address(&edge.url)?;
                 person.visit(&edge, &mut self.verdict).await?;
                 person.call(&edge, Operation::Erase, "").await?;

@@ -63,7 +63,7 @@ impl RouterState {
             verified.server_key.clone().ok_or_else(|| Failure::broken("a key has no record"))?;
         if key.domain != self.local_domain {
             let view = self.cluster_view.current();
-            let edge = view.edge_urls.get(&key.domain).map_or("a router there", String::as_str);
+            let edge = self.find_edge(&view, &key.domain).unwrap_or("a router there".into());
             let message = format!("the server key is of domain {}: send it to {edge}", key.domain);
             return Err(Failure::new(ErrorKind::Refused, message).into());
         }

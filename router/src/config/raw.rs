@@ -37,6 +37,10 @@ pub struct RawConfig {
     pub tokens: RawTokens,
     /// The nodes that are asked first for the topology.
     pub nodes: Vec<RawNode>,
+    /// The public URL of this router alone. Without it, the router stands behind the `edge` of its domain's nodes.
+    #[schemars(example = &"https://paris.example.org")]
+    #[serde(default)]
+    pub edge: Option<String>,
     /// The public URLs of other domains' routers, until the nodes name them.
     #[schemars(example = BTreeMap::from([("us", "https://us.example.org")]))]
     #[serde(default)]

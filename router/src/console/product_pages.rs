@@ -38,6 +38,7 @@ async fn show_products(caller: LoggedIn) -> Result<Response, ConsoleError> {
     let view = caller.fetch_view().await?;
     let router = &caller.console.router;
     let edge_url = router.cluster_view.current().edge_urls.get(&router.local_domain).cloned();
+    let edge_url = edge_url.or_else(|| router.config.own_edge_url.clone());
     let own_url = caller.console.own_url.clone();
     let page = caller.render(move || render_products(&view, edge_url.as_deref(), &own_url)).await?;
     Ok(([(CONTENT_SECURITY_POLICY, CONTENT_POLICY)], page).into_response())

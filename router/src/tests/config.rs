@@ -6,6 +6,7 @@ const GOOD: &str = r#"
 location = "EU-DE"
 identity = "."
 trust = "."
+edge = "https://paris.example"
 trusted_proxies = ["10.0.0.0/8"]
 [tokens]
 jwks = "jwks.json"
@@ -48,6 +49,7 @@ fn every_error_is_told_at_once() {
         .replace("EU-DE", "EU_DE")
         .replace("10.0.0.0/8", "10.0.0.0/80")
         .replace("vlop", "huge")
+        .replace("https://paris", "paris")
         .replace("127.0.0.1:7001", "localhost")
         .replace("https://eu.example", "https://eu.example/path")
         .replace(
@@ -62,6 +64,7 @@ fn every_error_is_told_at_once() {
             "tokens.clients.feed",
             "nodes[0].address",
             "edges.eu",
+            "edge",
             "trusted_proxies",
             "limits.body_timeout_ms",
             "limits.concurrency_max",

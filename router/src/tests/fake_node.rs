@@ -14,6 +14,7 @@ use bailiwick_proto::bytes_codec::BytesCodec;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge::node_server::{Node, NodeServer};
+use bailiwick_proto::edge::routers_server::{Routers, RoutersServer};
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::holder_hint::HolderHint;
@@ -65,6 +66,8 @@ pub(super) struct FakeNode {
     script: Arc<Mutex<Script>>,
     seen: Arc<Mutex<Vec<Seen>>>,
     pub(super) hint: Arc<Mutex<Option<HolderHint>>>,
+    /// `None` for a node before release 0.6, which knows no addresses of routers.
+    pub(super) edges: Arc<Mutex<Option<edge::EdgeReport>>>,
     /// True for a node of release 0.1, which knows only envelopes.
     is_old: Arc<AtomicBool>,
     /// The number of calls that an old node did not know.
@@ -197,7 +200,9 @@ impl FakeNode {
             async move { tonic::server::Grpc::new(BytesCodec).client_streaming(service, request).await }
         };
         let public = axum::Router::new().fallback(call_any.clone());
-        let services = Routes::from(public).add_service(NodeServer::new(self.clone()));
+        let services = Routes::from(public)
+            .add_service(NodeServer::new(self.clone()))
+            .add_service(RoutersServer::new(self.clone()));
         let open_envelope = from_fn(move |request: axum::extract::Request, next: Next| {
             let call = call_any.clone();
             async move {
@@ -286,6 +291,28 @@ impl Node for FakeNode {
     }
 }
 
+#[tonic::async_trait]
+impl Routers for FakeNode {
+    async fn list_edges(
+        &self,
+        _: Request<edge::ListEdgesCall>,
+    ) -> Result<Response<edge::EdgeReport>, Status> {
+        self.act().await?;
+        self.edges.lock().clone().map(Response::new).ok_or(Status::unimplemented(""))
+    }
+
+    async fn state_edge(
+        &self,
+        request: Request<edge::StateEdgeCall>,
+    ) -> Result<Response<edge::StateEdgeAnswer>, Status> {
+        let mut report = self.edges.lock();
+        let report = report.as_mut().ok_or(Status::unimplemented(""))?;
+        report.caller_url = request.into_inner().url;
+        report.position += 1;
+        Ok(Response::new(edge::StateEdgeAnswer {}))
+    }
+}
+
 struct PlainTcp;
 
 impl NodeConnector for PlainTcp {
@@ -330,6 +357,7 @@ pub(super) async fn rig_with(
         location: location.parse().unwrap(),
         seeds: nodes.values().map(|node| node.at.clone()).collect(),
         edge_urls: BTreeMap::new(),
+        own_edge_url: None,
         nodes_file: None,
         address_places: None,
         trusted_proxies: Vec::new(),
@@ -379,6 +407,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
             script: Arc::new(Mutex::new(Script::Answer)),
             seen: Arc::default(),
             hint: Arc::default(),
+            edges: Arc::default(),
             is_old: Arc::default(),
             unknown_calls: Arc::default(),
             topology: Arc::clone(&topology),

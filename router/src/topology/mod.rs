@@ -1,5 +1,6 @@
 //! The router's view of the cluster: packs, nodes and the URLs of other routers. The packs are valid for a lease.
 
+pub(crate) mod edges;
 mod health;
 pub(crate) mod node_client;
 mod nodes_file;

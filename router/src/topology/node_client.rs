@@ -94,6 +94,21 @@ impl NodeClient {
             .map_err(|error| Status::internal(error.to_string()))
     }
 
+    /// Fetches the public addresses, and shows the node that this router lives.
+    pub(crate) async fn list_edges(&self, timeout: Duration) -> Result<edge::EdgeReport, Status> {
+        let request = Request::new(vec![Bytes::new()]);
+        let answer = self.send("/bailiwick.edge.v1.Routers/ListEdges", request, timeout).await?;
+        edge::EdgeReport::decode(answer.into_inner())
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+
+    /// Puts this router's address into the ledger. An empty `url` drops it.
+    pub(crate) async fn state_edge(&self, url: &str, timeout: Duration) -> Result<(), Status> {
+        let call = edge::StateEdgeCall { url: url.to_owned() };
+        let request = Request::new(vec![call.encode_to_vec().into()]);
+        self.send("/bailiwick.edge.v1.Routers/StateEdge", request, timeout).await.map(drop)
+    }
+
     /// Checks that the node answers.
     pub(crate) async fn probe(&self, timeout: Duration) -> Result<(), Status> {
         let request = Request::new(vec![Bytes::new()]);

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::state::RouterState;
+use crate::topology::edges::{follow_edges, maintain_own_edge};
 use crate::topology::{ClusterView, NodesFile, UpstreamNode};
 
 const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,7 +27,7 @@ const IDLE_TIME: Duration = Duration::from_secs(6);
 /// The number of nodes that each round probes in another domain. In its own domain the router probes all.
 const FOREIGN_PROBES: usize = 3;
 
-/// Starts lease renewal, probes, the expiry of hints, and the following of providers' keys and of the MMDB file.
+/// Starts lease renewal, probes, the expiry of hints, and the following of edges, providers' keys and the MMDB file.
 pub(crate) fn start_background_tasks(state: &Arc<RouterState>, tasks: &TaskSupervisor) {
     state.tokens.follow_providers(tasks);
     if let Some(places) = state.config.address_places.clone() {
@@ -37,6 +38,8 @@ pub(crate) fn start_background_tasks(state: &Arc<RouterState>, tasks: &TaskSuper
         tasks.spawn_cancellable("nodes file", maintain_nodes_file(Arc::clone(state), file));
     }
     tasks.spawn_cancellable("cross-checks", run_cross_checks(Arc::clone(state)));
+    tasks.spawn_cancellable("edges", follow_edges(Arc::clone(state)));
+    tasks.spawn_cancellable("own edge", maintain_own_edge(Arc::clone(state)));
     let expiring = Arc::clone(state);
     tasks.spawn_cancellable("hints", async move { expiring.hints.run_expiry().await });
     let leasing = Arc::clone(state);
