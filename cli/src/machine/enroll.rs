@@ -70,10 +70,14 @@ pub(super) async fn ask_issuer(
     invited: TlsCredentials,
     bundle: &TrustBundle,
     key: &NewKey,
+    edge: Option<&str>,
 ) -> Result<JoinAnswer, OperationError> {
     let invited_key = invited.details().first().map(|own| own.key_hash()).unwrap_or_default();
-    let join =
-        JoinRequest { public_key: key.public_key(), proof: key.prove_possession(&invited_key)? };
+    let join = JoinRequest {
+        public_key: key.public_key(),
+        proof: key.prove_possession(&invited_key)?,
+        edge: edge.unwrap_or_default().to_owned(),
+    };
     let contacts = &invitation.contacts;
     let verifier = PeerVerifier::new(bundle)?;
     verifier.add_revocations(&invitation.revocations);

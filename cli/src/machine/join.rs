@@ -14,6 +14,7 @@ use bailiwick_net::certificates::{NewKey, write_credentials, write_revocations};
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_net::{ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
 use bailiwick_node::machine::ISSUER_DIR;
+use bailiwick_proto::address::parse_edge_url;
 use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 
 use super::enroll::{answer_founder, ask_issuer, check_validity};
@@ -23,7 +24,7 @@ use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
 use crate::setup::settings::{
     IDENTITY_DIR, MachineLayout, PERMIT_FILE, POLICIES_DIR, TRUST_DIR, advertised_addresses,
-    find_backup_place, parse_node_config, read_host_name,
+    find_backup_place, parse_node_config, read_host_name, set_router_edge,
 };
 use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
@@ -35,7 +36,7 @@ const PENDING_KEY_FILE: &str = "joining.key";
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinArgs {
     /// The line of `bailiwick cluster invite`. Other users of the machine can see an argument; a file is safer.
-    #[arg(required_unless_present_any = ["invitation_file", "host"], conflicts_with = "invitation_file")]
+    #[arg(required_unless_present_any = ["invitation_file", "host", "edge"], conflicts_with = "invitation_file")]
     line: Option<String>,
     /// A file with that line.
     #[arg(long)]
@@ -64,6 +65,13 @@ pub(crate) struct JoinTarget {
     /// The IP address to listen on.
     #[arg(long, default_value = "0.0.0.0")]
     pub(crate) bind: IpAddr,
+    /// A router's own public address, such as https://paris.example.org. Without it, the domain's address holds.
+    /// It also changes the address of a router that has joined, and then needs no line.
+    #[arg(long, value_name = "URL", value_parser = parse_edge_url)]
+    pub(crate) edge: Option<String>,
+    /// False for `serve`, which sets its console up itself.
+    #[arg(skip = true)]
+    pub(crate) adds_console: bool,
 }
 
 fn write_file(path: &Path, text: &str) -> Result<(), FileError> {
@@ -122,6 +130,9 @@ impl JoinArgs {
                 let Some(joined) = joining.await else { return Ok(()) };
                 joined?
             }
+            None if self.target.edge.is_some() => {
+                self.target.correct_edge().map(|()| ProcessRole::Router)?
+            }
             None => self.target.correct_host().map(|()| ProcessRole::Node)?,
         };
         let config = self.target.dir.join(format!("{role}.toml"));
@@ -145,6 +156,17 @@ impl JoinTarget {
         self.host.iter().try_for_each(|host| advertise_host(&config, host))
     }
 
+    fn correct_edge(&self) -> Result<(), OperationError> {
+        let config = self.dir.join("router.toml");
+        if !config.exists() {
+            return Err(OperationError::refused(format!(
+                "no router has joined in {}: give the line of `bailiwick cluster invite --role router`, or name its --dir",
+                self.dir.display()
+            )));
+        }
+        self.edge.iter().try_for_each(|url| set_router_edge(&config, url))
+    }
+
     /// Joins with a line, and restores if the line says so. Returns the role that the folder then has.
     pub(crate) async fn write_files(&self, line: &str) -> Result<ProcessRole, OperationError> {
         let (invitation, invited) = line_to_invitation(line)?;
@@ -153,7 +175,13 @@ impl JoinTarget {
             .role
             .invited_as()
             .ok_or_else(|| OperationError::refused("the line invites nobody"))?;
+        if self.edge.is_some() && role != ProcessRole::Router {
+            return Err(OperationError::refused(
+                "--edge is the address of a router, and this line invites a node: leave it out",
+            ));
+        }
         let joiner = Joiner {
+            target: self,
             layout: self.choose_layout(&invitation)?,
             identity: ProcessIdentity { role, ..invited.identity().clone() },
             invitation,
@@ -175,6 +203,9 @@ impl JoinTarget {
         }
         if let (Some(host), ProcessRole::Node) = (&self.host, role) {
             advertise_host(&config, host)?;
+        }
+        if self.edge.is_some() {
+            self.correct_edge()?;
         }
         if let Some(order) = joiner.invitation.founding.and_then(|founding| founding.restore) {
             restore_invited(&config, order).await?;
@@ -198,13 +229,14 @@ impl JoinTarget {
     }
 }
 
-struct Joiner {
+struct Joiner<'a> {
+    target: &'a JoinTarget,
     layout: MachineLayout,
     identity: ProcessIdentity,
     invitation: Invitation,
 }
 
-impl Joiner {
+impl Joiner<'_> {
     fn config_file(&self) -> PathBuf {
         self.layout.dir.join(format!("{}.toml", self.identity.role))
     }
@@ -274,7 +306,10 @@ impl Joiner {
                     config.cluster.certificate_lifetime,
                 )?
             }
-            None => ask_issuer(&self.invitation, invited, &bundle, &key).await?,
+            None => {
+                ask_issuer(&self.invitation, invited, &bundle, &key, self.target.edge.as_deref())
+                    .await?
+            }
         };
         bundle.with_entries(&answer.domains)?.save(&self.layout.dir.join(TRUST_DIR))?;
         self.set_wrong_settings_aside()?;
@@ -305,7 +340,7 @@ impl Joiner {
         nodes.sort_by_key(|node| node.domain != own.domain.as_str());
         let config = match own.role {
             ProcessRole::Node => self.layout.build_node_config(invitation, &nodes)?,
-            _ => self.layout.build_router_config(invitation, &nodes)?,
+            _ => self.layout.build_router_config(invitation, &nodes, self.target.adds_console)?,
         };
         if let Some(secrets) = &answer.secrets {
             parse_node_config(config.clone())?.key_folder().import_secrets(secrets).await?;

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bailiwick_base::durable::{self, FileAccess};
+use bailiwick_base::secret::FileError;
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_proto::address::HostAddress;
@@ -136,16 +137,23 @@ impl MachineLayout {
         &self,
         invitation: &Invitation,
         nodes: &[&KnownNode],
+        has_console: bool,
     ) -> Result<Table, OperationError> {
         let port =
             u16::try_from(invitation.port).ok().filter(|port| *port > 0).unwrap_or(ROUTER_PORT);
+        let admin = self.admin_address(port.saturating_add(1000));
         let mut config = table([
             ("listen", SocketAddr::new(self.bind, port).to_string()),
-            ("admin_listen", self.admin_address(port.saturating_add(1000))),
+            ("admin_listen", admin.clone()),
             ("location", invitation.location.clone()),
             ("identity", self.path(IDENTITY_DIR)),
             ("trust", self.path(TRUST_DIR)),
         ]);
+        if has_console {
+            let mut console = table([("url", format!("http://{admin}"))]);
+            console.insert("links".into(), true.into());
+            config.insert("console".into(), console.into());
+        }
         config.extend(self.read_settings(invitation)?.remove_entry("tokens"));
         let nodes = nodes.iter().map(|node| {
             let KnownNode { name, domain, region, edge_address, .. } = KnownNode::clone(node);
@@ -182,6 +190,24 @@ pub(crate) fn set_users_groups(path: &Path, count: u32) -> Result<(), OperationE
         None => text.insert_str(0, &format!("users_groups = {count}\n")),
     }
     rewrite_settings(path, &text).map_err(|error| refuse(&error))
+}
+
+/// Sets `edge` in a router's settings. The rest of the file stays as it is.
+pub(crate) fn set_router_edge(path: &Path, url: &str) -> Result<(), OperationError> {
+    #[derive(serde::Deserialize)]
+    struct EdgeSetting {
+        edge: Option<Spanned<String>>,
+    }
+    let mut text = read_or_empty(path)?.trim_start_matches('\u{feff}').to_owned();
+    let found: EdgeSetting = toml::from_str(&text)
+        .map_err(|error| OperationError::refused(format!("{}: {error}", path.display())))?;
+    let value = Value::from(url).to_string();
+    match found.edge {
+        Some(found) if found.get_ref() == url => return Ok(()),
+        Some(found) => text.replace_range(found.span(), &value),
+        None => text.insert_str(0, &format!("edge = {value}\n")),
+    }
+    Ok(rewrite_settings(path, &text).map_err(FileError::io("write", path))?)
 }
 
 /// Replaces a file's text. Its owner and its mode stay, since root may edit the settings of a service.
@@ -238,6 +264,28 @@ pub(crate) fn check_settings(settings: &str, has_jwks: bool) -> Result<(), Opera
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_router_that_joins_has_a_console_and_can_change_its_address() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = MachineLayout {
+            dir: folder.path().into(),
+            data_dir: PathBuf::new(),
+            host: "router".into(),
+            bind: Ipv4Addr::new(127, 0, 0, 2).into(),
+        };
+        let settings = "[tokens]\nissuer = 'https://login.example'".into();
+        let invitation = Invitation { settings, ..Invitation::default() };
+        let config = layout.build_router_config(&invitation, &[], true).unwrap();
+        let path = folder.path().join("router.toml");
+        std::fs::write(&path, config.to_string()).unwrap();
+        for url in ["https://paris.example", "https://lyon.example"] {
+            set_router_edge(&path, url).unwrap();
+            let raw = bailiwick_router::RawConfig::read(&path).unwrap();
+            assert_eq!(raw.edge.as_deref(), Some(url));
+            bailiwick_router::ConsoleConfig::try_from(&raw.console.unwrap()).unwrap();
+        }
+    }
 
     #[test]
     fn the_number_of_groups_is_set_and_the_rest_of_the_file_stays() {

@@ -115,7 +115,14 @@ impl ServePlan {
 
     async fn join_into(&self, dir: PathBuf, line: &str) -> Result<(), OperationError> {
         let data_dir = self.folder.data_dir();
-        let target = JoinTarget { dir, data_dir, host: None, bind: self.listen.ip() };
+        let target = JoinTarget {
+            dir,
+            data_dir,
+            host: None,
+            bind: self.listen.ip(),
+            edge: None,
+            adds_console: false,
+        };
         target.write_files(line).await.map(drop)
     }
 }

@@ -1,6 +1,7 @@
 //! The section `[console]`. Without it, the admin port has only health and metrics.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -82,7 +83,9 @@ fn make_fault(key: &str, problem: impl ToString) -> ConfigFault {
 /// Parses an address at which browsers let a page sign.
 fn parse_origin(key: &str, text: &str) -> Result<String, ConfigFault> {
     let is_usable = |url: &Url| {
-        let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+        let host = url.host_str().unwrap_or_default();
+        let is_local = matches!(host, "localhost" | "[::1]")
+            || host.parse::<Ipv4Addr>().is_ok_and(|ip| ip.is_loopback());
         (url.scheme() == "https" || url.scheme() == "http" && is_local) && url.path() == "/"
     };
     let origin =
