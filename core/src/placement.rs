@@ -9,6 +9,8 @@ use crate::rng::CounterRng;
 pub const GLOBAL_VOTERS_MAX: usize = 5;
 /// The most voters of a group inside one domain.
 pub const DOMAIN_VOTERS_MAX: usize = 3;
+/// The fewest domains with which a group can outlast the loss of each.
+pub const SPREAD_DOMAINS_MIN: usize = 3;
 
 /// The name, domain and region of a node, as its certificate states them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,9 +73,23 @@ pub struct GroupMembers {
     pub learners: BTreeSet<NodeId>,
 }
 
+/// The rule for the number of voters of a group that spans domains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VoterRule {
+    /// As many as there are nodes for, like releases up to 0.5. Domains of 3 + 1 + 1 nodes have five voters.
+    MostVoters,
+    /// With three or more domains, none has a majority. Domains of 3 + 1 + 1 nodes have three voters.
+    NoDomainMajority,
+}
+
+/// Returns the number of domains that the nodes stand in.
+pub fn count_domains<'a>(nodes: impl IntoIterator<Item = &'a NodeLocation>) -> usize {
+    nodes.into_iter().map(|node| &node.domain).collect::<BTreeSet<_>>().len()
+}
+
 /// Chooses the members of `group` among `nodes`. Voters are spread over domains first, then over regions, then by
 /// name. Their number is always odd.
-pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
+pub fn choose_members(group: &GroupId, nodes: &[NodeLocation], rule: VoterRule) -> GroupMembers {
     let eligible: BTreeSet<&NodeLocation> = nodes
         .iter()
         .filter(|s| check_placement(group, s.name.as_str(), &s.domain).is_ok())
@@ -82,14 +98,51 @@ pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
         Some(_) => DOMAIN_VOTERS_MAX,
         None => GLOBAL_VOTERS_MAX,
     };
-    let wanted = odd_at_most(eligible.len().min(most));
-    let mut voters = BTreeSet::new();
-    for node in order_voters(&eligible).into_iter().take(wanted) {
-        voters.insert(node.node_id());
+    let mut chosen = order_voters(&eligible);
+    chosen.truncate(odd_at_most(eligible.len().min(most)));
+    if rule == VoterRule::NoDomainMajority
+        && count_domains(eligible.iter().copied()) >= SPREAD_DOMAINS_MIN
+        && has_domain_majority(&chosen)
+    {
+        // Domains take turns, so the first three voters stand in three domains.
+        chosen.truncate(SPREAD_DOMAINS_MIN);
     }
+    let voters: BTreeSet<NodeId> = chosen.iter().map(|node| node.node_id()).collect();
     let learners =
         eligible.iter().map(|s| s.node_id()).filter(|node| !voters.contains(node)).collect();
     GroupMembers { voters, learners }
+}
+
+fn has_domain_majority(voters: &[&NodeLocation]) -> bool {
+    voters.iter().any(|voter| {
+        voters.iter().filter(|other| other.domain == voter.domain).count() * 2 > voters.len()
+    })
+}
+
+/// The voters of a group as they are now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupVoters {
+    pub group: GroupId,
+    /// The number of all voters, also of silent ones.
+    pub count: usize,
+    /// The voters that answer.
+    pub living: Vec<NodeLocation>,
+}
+
+/// Returns the groups that have a quorum, and would have none without the nodes that `is_lost` selects.
+pub fn list_stopped_groups(
+    groups: &[GroupVoters],
+    is_lost: impl Fn(&NodeLocation) -> bool,
+) -> Vec<&GroupId> {
+    let mut stopped = Vec::new();
+    for voters in groups {
+        let quorum = voters.count / 2 + 1;
+        let left = voters.living.iter().filter(|node| !is_lost(node)).count();
+        if voters.living.len() >= quorum && left < quorum {
+            stopped.push(&voters.group);
+        }
+    }
+    stopped
 }
 
 /// Chooses the nodes that hold each of a domain's `count` users groups. The first holder of a group should lead it.
@@ -168,6 +221,9 @@ fn round_robin_by_region<T: Copy>(queues: Vec<Vec<T>>) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
+    use bailiwick_testseed::properties::*;
+
+    use super::VoterRule::{MostVoters, NoDomainMajority};
     use super::*;
 
     fn list_sites(regions: &[usize]) -> Vec<NodeLocation> {
@@ -250,25 +306,75 @@ mod tests {
         set.iter().map(|node| node.name.as_str()).collect()
     }
 
+    /// Returns domains `d0`, `d1` and so on with these numbers of nodes, each in up to two regions.
+    fn list_domains(sizes: &[usize]) -> Vec<NodeLocation> {
+        let mut nodes = Vec::new();
+        for (domain, size) in sizes.iter().enumerate() {
+            nodes.extend((0..*size).map(|number| NodeLocation {
+                name: format!("n{number}").parse().unwrap(),
+                domain: format!("d{domain}").parse().unwrap(),
+                region: format!("r{}", number % 2).parse().unwrap(),
+            }));
+        }
+        nodes
+    }
+
+    fn choose_control_voters(sizes: &[usize], rule: VoterRule) -> GroupVoters {
+        let mut living = list_domains(sizes);
+        let voters = choose_members(&GroupId::Control, &living, rule).voters;
+        living.retain(|node| voters.contains(&node.node_id()));
+        GroupVoters { group: GroupId::Control, count: voters.len(), living }
+    }
+
+    fn needs_domain(voters: &GroupVoters, domain: &str) -> bool {
+        let groups = std::slice::from_ref(voters);
+        !list_stopped_groups(groups, |node| node.domain.as_str() == domain).is_empty()
+    }
+
     #[test]
-    fn wide_groups_survive_the_loss_of_any_domain() {
-        let nodes = dev();
-        let members = choose_members(&GroupId::Control, &nodes);
-        assert_eq!(members.voters.len(), 5);
-        assert_eq!(members.learners.len(), 4);
-        for lost in ["eu", "us", "in"] {
-            let left = nodes
-                .iter()
-                .filter(|s| s.domain.as_str() != lost && members.voters.contains(&s.node_id()))
-                .count();
-            assert!(left >= 3, "without {lost} only {left} of 5 voters are left");
+    fn a_domain_that_grows_alone_gets_no_further_votes() {
+        for (sizes, count) in [
+            (&[3, 1, 1][..], 3),
+            (&[1, 1, 5], 3),
+            (&[3, 3, 1], 5),
+            (&[3, 1, 1, 1], 5),
+            (&[1; 6], 5),
+            (&[3, 2], 5),
+        ] {
+            assert_eq!(choose_control_voters(sizes, NoDomainMajority).count, count, "{sizes:?}");
+        }
+        assert!(needs_domain(&choose_control_voters(&[3, 1, 1], MostVoters), "d0"));
+    }
+
+    #[test]
+    fn a_silent_voter_makes_the_others_needed_and_a_stopped_group_can_not_stop_again() {
+        let mut voters = choose_control_voters(&[1, 1, 1], NoDomainMajority);
+        voters.living.pop();
+        assert!(needs_domain(&voters, "d0") && !needs_domain(&voters, "d2"));
+        voters.living.pop();
+        assert!(!needs_domain(&voters, "d0"));
+    }
+
+    proptest! {
+        #[test]
+        fn shared_groups_outlast_the_loss_of_any_of_three_or_more_domains(
+            sizes in prop::collection::vec(1..7_usize, 3..8),
+        ) {
+            let voters = choose_control_voters(&sizes, NoDomainMajority);
+            prop_assert!(voters.count == 3 || voters.count == 5);
+            for node in &voters.living {
+                prop_assert!(!needs_domain(&voters, node.domain.as_str()));
+            }
+            // The change after an upgrade only takes votes away, so it waits for no node to catch up.
+            let former = choose_control_voters(&sizes, MostVoters);
+            prop_assert!(voters.living.iter().all(|node| former.living.contains(node)));
         }
     }
 
     #[test]
     fn users_groups_never_leave_their_domain() {
         let group: GroupId = "users-eu-0".parse().unwrap();
-        let members = choose_members(&group, &dev());
+        let members = choose_members(&group, &dev(), NoDomainMajority);
         assert_eq!(names(&members.voters), ["eu-north-1", "eu-west-1", "eu-west-2"]);
         assert!(members.learners.is_empty());
         assert!(check_placement(&group, "us-east-1", &"us".parse().unwrap()).is_err());
@@ -277,13 +383,13 @@ mod tests {
     #[test]
     fn a_domain_without_nodes_has_no_members_rather_than_foreign_ones() {
         let group: GroupId = "users-jp-0".parse().unwrap();
-        assert_eq!(choose_members(&group, &dev()), GroupMembers::default());
+        assert_eq!(choose_members(&group, &dev(), NoDomainMajority), GroupMembers::default());
     }
 
     #[test]
     fn an_even_number_of_sites_leaves_one_as_learner() {
         let two = sites(&[("a", "eu", "w"), ("b", "eu", "n")]);
-        let members = choose_members(&"users-eu-0".parse().unwrap(), &two);
+        let members = choose_members(&"users-eu-0".parse().unwrap(), &two, NoDomainMajority);
         assert_eq!((members.voters.len(), members.learners.len()), (1, 1));
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
-use bailiwick_core::placement::choose_members;
+use bailiwick_core::placement::{VoterRule, choose_members};
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1;
 use http::Method;
@@ -80,7 +80,8 @@ impl FaultInjector {
         let cores = cluster.nodes.values().filter_map(|node| node.core());
         let mut found: Vec<_> =
             cores.flat_map(|core| core.services().cluster.unready_reasons()).collect();
-        let voters = choose_members(&GroupId::Catalog(0), &list_sites(cluster)).voters;
+        let rule = VoterRule::NoDomainMajority;
+        let voters = choose_members(&GroupId::Catalog(0), &list_sites(cluster), rule).voters;
         let own_votes = voters.iter().filter(|node| node.domain.as_str() == alone).count();
         // An erased user's event would count as one from before the erasure.
         let name = format!("robinson-{}", cluster.began.elapsed().as_secs());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeName};
-use bailiwick_core::placement::{NodeLocation, choose_members};
+use bailiwick_core::placement::{NodeLocation, VoterRule, choose_members};
 use bailiwick_node::start::NodeCore;
 use bailiwick_raft::types::{LogVersion, raft_id_to_node};
 use openraft::async_runtime::WatchReceiver as _;
@@ -53,7 +53,8 @@ impl FaultInjector {
 
     /// Draws one node of each domain. Together they are no majority of the groups that span domains.
     fn pick_reborn(&mut self, cluster: &SimCluster) -> Vec<NodeName> {
-        let voters = choose_members(&GroupId::Control, &list_sites(cluster)).voters;
+        let rule = VoterRule::NoDomainMajority;
+        let voters = choose_members(&GroupId::Control, &list_sites(cluster), rule).voters;
         loop {
             let drawn = ROUTERS
                 .iter()
@@ -132,7 +133,7 @@ fn find_unsettled(cluster: &SimCluster, purged_min: &BTreeMap<String, u64>) -> V
                 .voter_ids()
                 .filter_map(|id| Some(members.get_node(&id)?.node_id()))
                 .collect();
-            let wanted = choose_members(id, &sites).voters;
+            let wanted = choose_members(id, &sites, VoterRule::NoDomainMajority).voters;
             // In a large domain, a users group has other holders than the first ones.
             let has_voters =
                 voters == wanted || id.pinned_to().is_some() && voters.len() == wanted.len();

@@ -15,6 +15,7 @@ use bailiwick_raft::types::{GroupMember, LogVersion};
 use futures::future::join_all;
 use tokio::time::sleep;
 
+use super::version_to_rule;
 use crate::replication::hello::GATHER_INTERVAL;
 use crate::replication::{PeerStatuses, RaftGroup, SeedList};
 
@@ -121,7 +122,9 @@ fn initial_members(
         .collect();
     let sites: Vec<NodeLocation> =
         everyone.values().map(|(member, _)| member.clone().into()).collect();
-    let voters = placement::choose_members(group.id(), &sites).voters;
+    let versions = everyone.values().map(|(member, _)| member.log_version);
+    let rule = version_to_rule(versions.fold(own.log_version, LogVersion::min));
+    let voters = placement::choose_members(group.id(), &sites, rule).voters;
     if voters.first() != Some(&own.node_id()) {
         return BootstrapRole::Joiner;
     }

@@ -12,7 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
-use bailiwick_core::placement::{self, GroupMembers, NodeLocation};
+use bailiwick_core::placement::{
+    self, GroupMembers, NodeLocation, SPREAD_DOMAINS_MIN, VoterRule, count_domains,
+};
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -144,9 +146,9 @@ impl MembershipKeeper {
         let own = self.own.node_id();
         let sites = plan.map_or_else(|| view.sites(), |plan| plan.holders_of(group.id()).to_vec());
         let is_resting = |node: &NodeId| self.planner.is_resting(view, node);
-        let mut voters = choose_voters(group.id(), &sites, is_resting, now.voter_ids().count());
+        let mut voters = choose_voters(group.id(), &sites, is_resting, now);
         let GroupMembers { voters: mut names, learners } =
-            placement::choose_members(group.id(), &sites);
+            placement::choose_members(group.id(), &sites, VoterRule::MostVoters);
         names.extend(learners);
         // A leader that must leave votes until it has handed over. Otherwise the group would wait for an election.
         if plan.is_some() && view.nodes.contains_key(&own) && names.insert(own.clone()) {
@@ -208,22 +210,60 @@ impl MembershipKeeper {
     }
 }
 
-/// Chooses the voters among the nodes that don't rest, unless that would leave fewer voters.
+/// Returns the rule that all members know. Leaders with different rules would undo each other's changes.
+fn version_to_rule(version: LogVersion) -> VoterRule {
+    if version >= LogVersion::SPREAD_VOTERS {
+        VoterRule::NoDomainMajority
+    } else {
+        VoterRule::MostVoters
+    }
+}
+
+/// Chooses the voters among the nodes that don't rest, unless that would leave too few voters or domains.
 fn choose_voters(
     group: &GroupId,
     sites: &[NodeLocation],
     is_resting: impl Fn(&NodeId) -> bool,
-    voter_count: usize,
+    now: &Membership,
 ) -> BTreeSet<NodeId> {
-    let mut all = placement::choose_members(group, sites);
+    let rule = version_to_rule(LogVersion::of_membership(now));
+    let (resting, working): (Vec<_>, Vec<_>) =
+        sites.iter().cloned().partition(|site| is_resting(&site.node_id()));
+    if rule == VoterRule::NoDomainMajority
+        && group.pinned_to().is_none()
+        && let Some(candidates) = fill_up_domains(&working, resting, now)
+    {
+        return placement::choose_members(group, &candidates, rule).voters;
+    }
+    let mut all = placement::choose_members(group, sites, rule);
     // Of two nodes placement lets one vote. A group that had more would then acknowledge writes on a single disk.
-    if all.voters.len() == 1 && voter_count > 1 {
+    if all.voters.len() == 1 && now.voter_ids().count() > 1 {
         all.voters.append(&mut all.learners);
     }
-    let working: Vec<_> =
-        sites.iter().filter(|site| !is_resting(&site.node_id())).cloned().collect();
-    let working = placement::choose_members(group, &working).voters;
+    let working = placement::choose_members(group, &working, rule).voters;
     if working.len() >= all.voters.len() { working } else { all.voters }
+}
+
+/// Adds resting voters to the working nodes until they stand in three domains. `None` if they never do.
+///
+/// If the only node of `jp` rests, its vote would give `eu` or `us` a majority. So it keeps the vote.
+fn fill_up_domains(
+    working: &[NodeLocation],
+    resting: Vec<NodeLocation>,
+    now: &Membership,
+) -> Option<Vec<NodeLocation>> {
+    let voting: BTreeSet<NodeId> =
+        now.voter_ids().filter_map(|id| now.get_node(&id)).map(GroupMember::node_id).collect();
+    let mut candidates = working.to_vec();
+    for site in resting {
+        if count_domains(&candidates) < SPREAD_DOMAINS_MIN
+            && voting.contains(&site.node_id())
+            && candidates.iter().all(|other| other.domain != site.domain)
+        {
+            candidates.push(site);
+        }
+    }
+    (count_domains(&candidates) >= SPREAD_DOMAINS_MIN).then_some(candidates)
 }
 
 fn current_membership(group: &RaftGroup) -> Membership {

@@ -158,7 +158,8 @@ fn a_node_that_should_rest_keeps_its_vote_only_if_nobody_can_take_it() {
     let voters = |names: &str, voter_count| {
         let sites: Vec<_> = names.split(' ').map(site).collect();
         let is_resting = |node: &NodeId| node.name.as_str() == "w-1";
-        let chosen = choose_voters(&"users-eu-0".parse().unwrap(), &sites, is_resting, voter_count);
+        let now = have(&[1, 2, 3][..voter_count], &[("w-1", 1), ("w-2", 2), ("w-3", 3)]);
+        let chosen = choose_voters(&"users-eu-0".parse().unwrap(), &sites, is_resting, &now);
         chosen.iter().map(|node| node.name.to_string()).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(voters("w-1 w-2 w-3 w-4", 3), "w-2 w-3 w-4");
@@ -179,4 +180,51 @@ fn a_group_keeps_its_three_voters_until_the_new_holder_has_it() {
     let (steps, end) = settle(&wanted, have(&[1, 2, 3], &before));
     assert!(matches!(steps[0], MembershipChange::AddLearner(4, _)), "{steps:?}");
     assert_eq!(end.nodes().map(|(id, _)| *id).collect::<Vec<_>>(), [1, 2, 4]);
+}
+
+/// Returns the next voters of `control`. A name begins with its domain, and `*` marks a voter and `z` a resting node.
+fn choose_shared_voters(nodes: &str, version: LogVersion) -> String {
+    let mut members = BTreeMap::new();
+    let mut voters = BTreeSet::new();
+    let mut resting = BTreeSet::new();
+    for (id, word) in (1..).zip(nodes.split(' ')) {
+        let name = word.trim_end_matches(['*', 'z']);
+        let site = NodeLocation { domain: name[..2].parse().unwrap(), ..site(name) };
+        voters.extend(word.contains('*').then_some(id));
+        resting.extend(word.ends_with('z').then(|| site.node_id()));
+        members.insert(id, GroupMember::new(site, version));
+    }
+    let sites: Vec<NodeLocation> = members.values().cloned().map(Into::into).collect();
+    let now = Membership::new(vec![voters], members).unwrap();
+    let chosen = choose_voters(&GroupId::Control, &sites, |node| resting.contains(node), &now);
+    chosen.iter().map(|node| node.name.to_string()).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_grown_domain_loses_its_majority_only_once_the_upgrade_is_finalized() {
+    let nodes = "eu-1* eu-2* eu-3* jp-1* us-1*";
+    let former = LogVersion::HOSTS_WITHOUT_STAFF;
+    assert_eq!(choose_shared_voters(nodes, former), "eu-1 eu-2 eu-3 jp-1 us-1");
+    assert_eq!(choose_shared_voters(nodes, LogVersion::SPREAD_VOTERS), "eu-1 jp-1 us-1");
+}
+
+#[test]
+fn a_resting_node_hands_its_vote_on_unless_a_domain_would_get_a_majority() {
+    for (nodes, voters) in [
+        ("eu-1*z eu-2 eu-3 jp-1* us-1*", "eu-2 jp-1 us-1"),
+        ("eu-1* eu-2 eu-3 jp-1*z us-1*", "eu-1 jp-1 us-1"),
+        ("eu-1*z eu-2* eu-3 jp-1*z us-1* us-2* us-3", "eu-2 eu-3 jp-1 us-1 us-2"),
+        ("eu-1* eu-2 jp-1z jp-2*z us-1*", "eu-1 jp-2 us-1"),
+        ("eu-1* in-1* jp-1*z us-1", "eu-1 in-1 us-1"),
+        // With five voters, the loss of `us` would leave two.
+        ("eu-1*z eu-2* jp-1* us-1* us-2*", "eu-2 jp-1 us-1"),
+    ] {
+        assert_eq!(choose_shared_voters(nodes, LogVersion::NEWEST), voters, "{nodes}");
+    }
+}
+
+#[test]
+fn a_recovered_group_does_not_wait_for_the_lost_domains() {
+    let voters = choose_shared_voters("eu-1* eu-2 eu-3 jp-1z us-1z", LogVersion::NEWEST);
+    assert_eq!(voters, "eu-1 eu-2 eu-3");
 }
