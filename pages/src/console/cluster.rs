@@ -6,6 +6,7 @@ use maud::{Markup, html};
 
 use super::StaffView;
 use super::parts::{render_intro, render_panel, render_table};
+use super::regions::{RegionSummary, review_layout};
 use super::text::reveal_controls;
 
 fn render_node(node: &v1::NodeStatus) -> Markup {
@@ -32,6 +33,24 @@ fn render_domain(domain: &v1::DomainStatus) -> Markup {
             h3.label { (region) }
             ul.machines { @for node in domain.nodes.iter().filter(|node| node.region == *region) { (render_node(node)) } }
         } },
+    )
+}
+
+/// Renders the round trips between the regions, and the cost of losing each.
+fn render_regions(regions: &[RegionSummary]) -> Markup {
+    let mut columns = vec!["Region", "Its loss would stop"];
+    columns.extend(regions.iter().map(|region| region.name.as_str()));
+    let rows = html! { @for region in regions { tr {
+        th scope="row" { (region.name) }
+        td { (region.loss) }
+        @for other in regions { td { @match region.round_trips_ms.get(&other.name) {
+            Some(ms) => { (ms) " ms" }
+            None => { span.muted { "—" } }
+        } } }
+    } } };
+    render_panel(
+        "Regions",
+        render_table("The loss of each region, and its round trips", &columns, rows),
     )
 }
 
@@ -66,6 +85,7 @@ pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
     let columns: Vec<_> =
         ["Group"].into_iter().chain(nodes.iter().map(|(_, node)| *node)).collect();
     let rows = html! { @for group in &status.groups { (render_group(group, &nodes)) } };
+    let layout = review_layout(status);
     view.render_page("Cluster", "Cluster", &html! {
         (render_intro(
             html! { "Where the data are, " em { "right now." } },
@@ -77,7 +97,10 @@ pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
             @for (_, node) in located() { @for text in node.pending.iter().chain(&node.warnings) {
                 p.alert { b { (node.node) ": " } (reveal_controls(text)) }
             } }
+            @for fault in &layout.faults { p.alert { b { "To mend: " } (reveal_controls(fault)) } }
+            @for note in &layout.notes { p { b { "Note: " } (reveal_controls(note)) } }
             .thirds { @for domain in &status.domains { (render_domain(domain)) } }
+            @if !layout.regions.is_empty() { (render_regions(&layout.regions)) }
             (render_panel("Groups", render_table("The members of each group", &columns, rows)))
         }
     })

@@ -36,7 +36,7 @@ use crate::service::grpc_service::grpc_service;
 
 /// A peer that was not heard of for this long counts as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
-/// A node abroad may take this long to say how its groups are.
+/// A node may work this long to say how its groups are. The mesh adds the way there and back.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Bytes of an echo's answer.
 const ECHO_BYTES_MAX: usize = 1 << 20;
@@ -170,6 +170,22 @@ impl ClusterService {
         Some((self.context.now().0 - written_at.0).max(0) / 1000)
     }
 
+    /// Returns the milliseconds to the nearest linked node of each other region, by `domain/region`.
+    fn list_round_trips(&self) -> BTreeMap<String, u32> {
+        let own = &self.context.identity;
+        let mut round_trips = BTreeMap::new();
+        for site in self.control.view().sites() {
+            if site.domain == own.domain && site.region == own.region {
+                continue;
+            }
+            let Some(round_trip) = self.mesh.round_trip_to(&site.node_id()) else { continue };
+            let ms = u32::try_from(round_trip.as_millis()).unwrap_or(u32::MAX);
+            let least = round_trips.entry(format!("{}/{}", site.domain, site.region)).or_insert(ms);
+            *least = ms.min(*least);
+        }
+        round_trips
+    }
+
     fn own_status(&self, reader: &DomainId) -> v1::NodeStatus {
         let identity = &self.context.identity;
         let machine = &self.machine;
@@ -204,6 +220,7 @@ impl ClusterService {
             backup_age_seconds: self.backup_age_seconds(),
             makes_backup: machine.config.storage.backup.is_some(),
             symptoms: select(NodeProblem::is_symptom),
+            round_trips_ms: self.list_round_trips(),
         }
     }
 
@@ -216,6 +233,7 @@ impl ClusterService {
                 domain: identity.domain.to_string(),
                 edge: None,
                 nodes: vec![self.own_status(reader)],
+                edges: Vec::new(),
             }],
             groups: self.groups.iter().map(|group| group_status(&group)).collect(),
             placement_violations: self.placement_violations(),
@@ -234,13 +252,6 @@ impl ClusterService {
         let mut warnings = view.ledger.list_warnings(self.context.now());
         warnings.extend(self.machine.config.tokens.list_warnings());
         warnings.extend(self.machine.upkeep.describe_versions());
-        let without_edge =
-            view.domains.iter().filter(|(_, own)| own.edge_url.is_none() && view.domains.len() > 1);
-        warnings.extend(without_edge.map(|(domain, _)| {
-            format!(
-                "domain {domain} names no edge, so its users can't consent or erase abroad; set `edge` in its nodes' settings"
-            )
-        }));
         let mut whole =
             v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.values().cloned()) };
         for group in &mut whole.groups {
@@ -290,6 +301,7 @@ impl ClusterService {
             domain: domain.to_string(),
             edge: view.domains.get(domain).and_then(|record| record.edge_url.clone()),
             nodes: nodes.map(status).collect(),
+            edges: crate::operations::list_domain_edges(&view.ledger, domain, answers),
         }
     }
 

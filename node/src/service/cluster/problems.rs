@@ -16,13 +16,13 @@ use tokio::time::sleep;
 use super::ClusterService;
 use crate::machine::{NodeProblem, Severity};
 
-/// A replica that was last confirmed longer ago than this has not caught up.
+/// A replica that was last confirmed longer ago than this, plus its group's travel time, has not caught up.
 const CATCH_UP_AGE_MAX: Duration = Duration::from_secs(5);
 /// A problem is logged once two looks in a row have found it. So a normal start logs none.
 const LOOK_INTERVAL: Duration = Duration::from_secs(6);
 
 fn is_behind(group: &RaftGroup) -> bool {
-    group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX)
+    group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX + group.travel_time())
 }
 
 fn describe_lag(group: &RaftGroup) -> String {
