@@ -33,14 +33,16 @@ class Closing(OperatedCluster):
                 f"http://{domain}-edge:8080",
             ]
             self.run_program("cluster", "init", "--cluster", "shop", "--domain", domain, *options)
-        for count, domain in enumerate(PLACES, 1):
+        for count, domain in enumerate(("eu", "us"), 1):
             self.net.join(domain, self.invite(domain, domain, "--host", domain))
-            self.wait_for_status(f"is well: {count} of {count}")
-        for domain in ("eu", "us"):
+            self.wait_for_status(f"{count} of {count}", code=count - 1)
             router = ["--role", "router", "--location", PLACES[domain]]
             self.net.join(f"{domain}-edge", self.invite(f"{domain}-edge", domain, *router))
+            self.wait_for_status(f"is well: {count} of {count}")
+        self.net.join("in", self.invite("in", "in", "--host", "in"))
+        self.assertIn("domain in has no usable address", self.wait_for_status("3 of 3", code=1))
         eventually(lambda: put_items(EU, self.login.mint("shop", "items:write")))
-        eventually(lambda: self.run_program("status").count("; voters 3") == 2)
+        eventually(lambda: self.run_program("status", code=1).count("; voters 3") == 2)
         self.run_program("cluster", "new-keys", "--domain", "in")
         token = self.visit_germany("gus")
         through = ["--through", "eu", "--accept-loss"]

@@ -94,7 +94,7 @@ class Region(unittest.TestCase):
 
     def test_01_three_empty_machines_become_a_region(self):
         began = time.monotonic()
-        self.operate("init", "--cluster", "shop", *self.login.init_options())
+        self.operate("init", "--cluster", "shop", "--edge", EDGE, *self.login.init_options())
         self.assertIn("--host", self.operate("invite", "--region", "eu-west", fails=True))
         self.operate("invite", "--region", "eu-west", "--host", "mistyped")
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200"}
@@ -249,7 +249,8 @@ class Region(unittest.TestCase):
 
     def test_09_a_new_domain_joins_while_the_first_one_runs(self):
         load = self.load("fred")
-        self.operate("init", "--cluster", "shop", *self.login.init_options(), domain="us")
+        options = ["--edge", "http://edge3:8080", *self.login.init_options()]
+        self.operate("init", "--cluster", "shop", *options, domain="us")
         self.operate("trust")
         self.add("u", "--host", "u", domain="us")
         self.add("edge3", "--role", "router", "--location", "US-CA", domain="us")

@@ -118,7 +118,7 @@ class Traps(OperatedCluster):
         self.net.plug("far", round_trip=0.32)
         self.net.names["far-router"] = self.net.names["far"]
         self.net.join("far", self.invite("far", "us", "--host", "far"))
-        self.assertIn("domain eu names no edge", self.wait_for_status("is well: 2 of 2"))
+        self.assertIn("domain eu names no edge", self.wait_for_status("2 of 2", code=1))
         line = self.invite("far-router", "us", "--role", "router", "--location", "US-CA")
         self.net.join("far-router", line)
         token = self.login.mint("anna")
@@ -145,7 +145,7 @@ class Traps(OperatedCluster):
         doctor = self.net.command("far", "doctor", "--config", self.config("far"))
         eventually(lambda: b"UDP" in subprocess.run(doctor, capture_output=True).stdout)
         shell(f"{nft} delete table inet wall")
-        self.wait_for_status("is well")
+        self.assertIn("names no edge", self.wait_for_status("things to mend: 1\n", code=1))
 
     def test_06_traces_that_fail_are_told_once(self):
         log = self.net.processes["edge"].log

@@ -1,5 +1,6 @@
 //! The operator's calls to the nodes of a domain.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +14,9 @@ use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::operations_client::OperationsClient;
 use bailiwick_proto::edge::{KnownNode, Operation, ReportRequest};
 use bailiwick_proto::failure::Failure;
+use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 
 use super::args::AccessArgs;
@@ -23,9 +25,8 @@ use super::roster::RosterNode;
 use super::survey::{ClusterSurvey, choose_survey};
 use crate::setup::{OperationError, print_line};
 
+/// Enough for TCP and TLS with a node that is 350 ms away, and for one lost packet in each.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The wait for a node that its peers don't reach. Mostly it is gone.
-const SILENT_NODE_TIMEOUT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// The life of the certificate that a command makes for itself.
 const SESSION_LIFETIME: Duration = Duration::from_secs(3600);
@@ -66,6 +67,19 @@ fn survey_error(address: &HostAddress, status: tonic::Status) -> OperationError 
     OperationError::ExpiredCertificate {
         address: address.to_string(),
         cause: status_to_failure(status).message,
+    }
+}
+
+/// Returns the address of a node that says why it can't start, and that reason.
+fn read_start_failure(error: &OperationError) -> Option<(String, String)> {
+    match error {
+        OperationError::Node { address, failure } if failure.kind == ErrorKind::Broken => {
+            Some((address.clone(), failure.message.clone()))
+        }
+        OperationError::ExpiredCertificate { address, .. } => {
+            Some((address.clone(), format!("its certificate has ended: {EXPIRY_REMEDY}")))
+        }
+        _ => None,
     }
 }
 
@@ -157,29 +171,29 @@ impl OperatorSession {
         })
     }
 
-    /// Asks a node why it can't start. `None` if it does not say so.
-    pub(super) async fn fetch_start_failure(&self, node: &KnownNode) -> Option<String> {
-        let asked = timeout(SILENT_NODE_TIMEOUT, self.ask(node.edge_address.parse().ok()?)).await;
-        match asked.ok()?.err()? {
-            OperationError::Node { failure, .. } if failure.kind == ErrorKind::Broken => {
-                Some(failure.message)
-            }
-            OperationError::ExpiredCertificate { .. } => {
-                Some(format!("its certificate has ended: {EXPIRY_REMEDY}"))
-            }
-            _ => None,
-        }
+    /// Asks all known nodes.
+    pub(super) async fn fetch_report(&self) -> Result<ClusterSurvey, OperationError> {
+        self.ask_all(self.list_contacts()?, &mut BTreeMap::new()).await
     }
 
-    /// Asks all known nodes. The answer of one that is ready counts, and of those the one that reaches most others.
-    pub(super) async fn fetch_report(&self) -> Result<ClusterSurvey, OperationError> {
-        let contacts = self.list_contacts()?;
+    /// Asks these nodes. The answer of one that is ready counts, and of those the one that reaches most others.
+    ///
+    /// A node that can't start is silent to its peers, but may answer its operator. `start_failures` gets its reason
+    /// under its address.
+    pub(super) async fn ask_all(
+        &self,
+        contacts: Vec<HostAddress>,
+        start_failures: &mut BTreeMap<String, String>,
+    ) -> Result<ClusterSurvey, OperationError> {
         if contacts.is_empty() {
             return Err(OperationError::refused(
                 "no node is known: name one with --node HOST:7100",
             ));
         }
         let asked: FuturesUnordered<_> = contacts.into_iter().map(|node| self.ask(node)).collect();
+        let asked = asked.inspect(|answer| {
+            start_failures.extend(answer.as_ref().err().and_then(read_start_failure));
+        });
         let survey = choose_survey(asked).await.map_err(|last| {
             let remedy = if matches!(last, Some(OperationError::ExpiredCertificate { .. })) {
                 EXPIRY_REMEDY

@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::setup::OperationError;
 
-/// The wait for a fuller answer, once a ready node has given one with gaps.
+/// The wait for a fuller answer, once a ready node has given one with gaps. The nodes of a domain are about
+/// equally far from the operator, so the distance adds nothing.
 const SECOND_OPINION_WAIT: Duration = Duration::from_secs(1);
 
 /// The answer of one node about the whole cluster.
@@ -26,6 +27,11 @@ fn describe_missing_holders(group: &v1::GroupStatus) -> String {
         "no node that answers holds {}: start its nodes; if all are lost, restore the domain",
         group.group
     )
+}
+
+/// A node that has just failed counts as reachable for some seconds more.
+fn has_answered(node: &v1::NodeStatus) -> bool {
+    node.reachable && (node.ready || node.key_epoch.is_some())
 }
 
 impl ClusterSurvey {
@@ -51,7 +57,8 @@ impl ClusterSurvey {
         self.status.domains.iter().flat_map(|domain| &domain.nodes)
     }
 
-    fn rate_fullness(&self) -> (bool, usize) {
+    /// Returns a key by which a fuller answer is greater.
+    pub(super) fn rate_fullness(&self) -> (bool, usize) {
         (self.report.is_ready, self.all_statuses().filter(|node| node.reachable).count())
     }
 }
@@ -80,7 +87,7 @@ pub(super) async fn choose_survey<E>(
             (Some(Ok(new)), _) => Ok(new),
         };
         if let Some(ready) = best.as_ref().ok().filter(|survey| survey.report.is_ready) {
-            if ready.all_statuses().all(|node| node.reachable) {
+            if ready.all_statuses().all(has_answered) {
                 return best;
             }
             deadline.get_or_insert_with(|| Instant::now() + SECOND_OPINION_WAIT);
@@ -95,7 +102,11 @@ mod tests {
     use super::*;
 
     fn new_survey(source: &str, is_ready: bool, reached: [bool; 3]) -> ClusterSurvey {
-        let nodes = reached.map(|reachable| v1::NodeStatus { reachable, ..Default::default() });
+        let nodes = reached.map(|reachable| v1::NodeStatus {
+            reachable,
+            ready: reachable,
+            ..Default::default()
+        });
         let domain = v1::DomainStatus { nodes: nodes.into(), ..Default::default() };
         ClusterSurvey {
             source: source.parse().unwrap(),

@@ -3,15 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{DomainId, GroupId};
+use bailiwick_pages::console::review_layout;
 use bailiwick_proto::v1;
 
-use super::{StartFailures, find_working_router, list_routers};
+use super::overview::ClusterOverview;
+use super::{find_working_router, list_routers};
 use crate::cluster::survey::ClusterSurvey;
 
 const FIRST_AID: &str = "start each, check its UDP port (7000), or run `bailiwick doctor` there";
 
 fn find_home(group: &v1::GroupStatus) -> Option<DomainId> {
     group.group.parse::<GroupId>().ok()?.pinned_to().cloned()
+}
+
+pub(super) fn is_group_of(group: &v1::GroupStatus, domain: &str) -> bool {
+    find_home(group).is_some_and(|home| home.as_str() == domain)
 }
 
 pub(super) fn is_silent(status: &v1::ClusterStatus, member: &v1::MemberStatus) -> bool {
@@ -27,9 +33,11 @@ pub(super) fn lacks_quorum(status: &v1::ClusterStatus, group: &v1::GroupStatus) 
 
 /// Returns whether silent nodes cost a users group of the domain its quorum.
 pub(super) fn is_stalled(status: &v1::ClusterStatus, domain: &v1::DomainStatus) -> bool {
-    let is_own = |group| find_home(group).is_some_and(|home| home.as_str() == domain.domain);
     domain.nodes.iter().any(|node| !node.reachable)
-        && status.groups.iter().any(|group| is_own(group) && lacks_quorum(status, group))
+        && status
+            .groups
+            .iter()
+            .any(|group| is_group_of(group, &domain.domain) && lacks_quorum(status, group))
 }
 
 /// Names groups in few words, such as `control, 12 users groups of eu`.
@@ -45,12 +53,9 @@ pub(super) fn name_groups(groups: &[&v1::GroupStatus]) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the faults, each with its remedy. `own` is the operator's domain.
-pub(super) fn list_faults(
-    survey: &ClusterSurvey,
-    own: &str,
-    start_failures: &StartFailures,
-) -> Vec<String> {
+/// Returns the faults, each with its remedy.
+pub(super) fn list_faults(overview: &ClusterOverview) -> Vec<String> {
+    let ClusterOverview { domain: own, survey, start_failures, .. } = overview;
     let status = &survey.status;
     let mut faults = status.placement_violations.clone();
     faults.extend(start_failures.iter().map(|((_, name), why)| format!("{name}: {why}")));
@@ -61,16 +66,21 @@ pub(super) fn list_faults(
         .domains
         .iter()
         .partition(|it| !it.nodes.is_empty() && it.nodes.iter().all(|node| !node.reachable));
-    for v1::DomainStatus { domain, .. } in silent {
+    for v1::DomainStatus { domain, nodes, .. } in silent {
+        if nodes.iter().all(|node| overview.has_start_failure(domain, node)) {
+            continue;
+        }
         faults.push(format!(
             "no node of {domain} answers: {FIRST_AID}; if all are lost, restore the domain, or see `bailiwick cluster close --domain {domain} --through {own}`"
         ));
     }
+    faults.extend(overview.cut_off.iter().map(|domain| {
+        format!("domain {domain} runs, but {own} does not reach it: check the link, and open the UDP ports (7000) both ways")
+    }));
     faults.extend(lost_quorums);
     for domain in answering {
-        let nodes = domain.nodes.iter().filter(|node| {
-            !start_failures.contains_key(&(domain.domain.clone(), node.node.clone()))
-        });
+        let nodes =
+            domain.nodes.iter().filter(|it| !overview.has_start_failure(&domain.domain, it));
         let (reachable, silent): (Vec<_>, Vec<_>) = nodes.partition(|node| node.reachable);
         if can_replace {
             faults
@@ -84,11 +94,19 @@ pub(super) fn list_faults(
             ));
         }
     }
+    faults.extend(review_layout(status).faults);
+    for (domain, source) in &overview.outsiders {
+        faults.push(if status.domains.is_empty() {
+            format!("{source} has not joined a cluster yet: wait, check that the UDP ports (7000) of all nodes are open, or read its log")
+        } else {
+            format!("domain {domain} is closed, or has yet to join: `bailiwick doctor` on {source} tells which")
+        });
+    }
     faults
 }
 
 /// In a folder of several domains, a command must name one.
-fn format_domain_flag(status: &v1::ClusterStatus, domain: &str) -> String {
+pub(super) fn format_domain_flag(status: &v1::ClusterStatus, domain: &str) -> String {
     if status.domains.len() > 1 { format!(" --domain {domain}") } else { String::new() }
 }
 

@@ -1,22 +1,22 @@
 //! `bailiwick status`: the cluster in words.
 
 mod causes;
+mod overview;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
 use bailiwick_core::time::DAY_SECONDS;
-use bailiwick_pages::console::reveal_controls;
+use bailiwick_pages::console::{RegionSummary, reveal_controls, review_layout};
 use bailiwick_proto::v1;
 
-use self::causes::{is_silent, is_stalled, lacks_quorum, list_faults, name_groups};
-use super::OperatorSession;
-use super::survey::ClusterSurvey;
+use self::causes::{
+    format_domain_flag, is_silent, is_stalled, lacks_quorum, list_faults, name_groups,
+};
+use self::overview::{ClusterOverview, fetch_overview};
+use super::args::AccessArgs;
 use crate::setup::{OperationError, print_line};
-
-/// The reasons why nodes can't start, by domain and node.
-type StartFailures = BTreeMap<(String, String), String>;
 
 /// A router renews its lease each second.
 const ROUTER_SILENCE_S_MAX: u64 = 5;
@@ -107,14 +107,27 @@ fn describe_holders(group: &v1::GroupStatus) -> String {
     }
 }
 
+fn describe_regions(regions: &[RegionSummary]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for RegionSummary { name, round_trips_ms, loss } in regions {
+        lines.push(format!("{name:<18} its loss would stop {loss}"));
+        let trips: Vec<_> = round_trips_ms.iter().map(|(to, ms)| format!("{to} {ms} ms")).collect();
+        if !trips.is_empty() {
+            lines.push(format!("{:<18} round trips: {}", "", trips.join(", ")));
+        }
+    }
+    lines
+}
+
 /// Returns what is worth knowing, although nothing is broken.
-fn list_notes(survey: &ClusterSurvey) -> Vec<String> {
-    let status = &survey.status;
+fn list_notes(overview: &ClusterOverview) -> Vec<String> {
+    let status = &overview.survey.status;
     let mut notes = status.warnings.clone();
-    if !survey.report.former_issuer_keys.is_empty() {
-        notes.push(
-            "former issuing keys still count: `bailiwick cluster revoke --former-issuers`".into(),
-        );
+    for domain in &overview.with_former_issuers {
+        notes.push(format!(
+            "former issuing keys still count: `bailiwick cluster revoke --former-issuers{}`",
+            format_domain_flag(status, domain)
+        ));
     }
     for domain in &status.domains {
         if domain.nodes.len() < 3 {
@@ -150,8 +163,8 @@ fn add_section(lines: &mut Vec<String>, title: &str, texts: &[String]) {
     }
 }
 
-fn describe_cluster(survey: &ClusterSurvey, faults: &[String]) -> Vec<String> {
-    let status = &survey.status;
+fn describe_cluster(overview: &ClusterOverview, faults: &[String]) -> Vec<String> {
+    let status = &overview.survey.status;
     let nodes = || status.domains.iter().flat_map(|domain| &domain.nodes);
     let ready = nodes().filter(|node| node.ready).count();
     let all = nodes().count();
@@ -190,53 +203,25 @@ fn describe_cluster(survey: &ClusterSurvey, faults: &[String]) -> Vec<String> {
                 .into(),
         );
     }
-    add_section(&mut lines, "Notes", &list_notes(survey));
+    let layout = review_layout(status);
+    add_section(&mut lines, "Regions", &describe_regions(&layout.regions));
+    add_section(&mut lines, "Notes", &[layout.notes, list_notes(overview)].concat());
     lines
 }
 
-impl OperatorSession {
-    /// A node that can't start is silent to its peers, but may answer its operator.
-    async fn add_start_failures(&self, survey: &mut ClusterSurvey) -> StartFailures {
-        let known: Vec<_> = self.own_nodes(survey).cloned().collect();
-        let own = survey.status.domains.iter_mut().filter(|own| own.domain == self.domain());
-        let silent = own
-            .flat_map(|own| &mut own.nodes)
-            .filter(|node| !node.ready && node.key_epoch.is_none());
-        let asked = silent.map(|node| async {
-            let known = known.iter().find(|known| known.name == node.node)?;
-            let why = format!("it can't start: {}", self.fetch_start_failure(known).await?);
-            node.pending = vec![why.clone()];
-            Some(((self.domain().to_owned(), node.node.clone()), why))
-        });
-        futures::future::join_all(asked).await.into_iter().flatten().collect()
+pub(super) async fn show_status(access: AccessArgs, is_json: bool) -> Result<(), OperationError> {
+    let overview = fetch_overview(access).await?;
+    let faults = list_faults(&overview);
+    if is_json {
+        print_line(serde_json::json!(overview.survey.status))
+    } else {
+        // Nodes of other domains have written some of the texts.
+        for line in &describe_cluster(&overview, &faults) {
+            print_line(reveal_controls(line));
+        }
     }
-
-    pub(super) async fn show_status(&self, is_json: bool) -> Result<(), OperationError> {
-        let mut survey = self.fetch_report().await?;
-        let start_failures = self.add_start_failures(&mut survey).await;
-        let mut faults = list_faults(&survey, self.domain(), &start_failures);
-        if survey.status.domains.is_empty() {
-            faults.push(format!(
-                "{} has not joined a cluster yet: wait, check that the UDP ports (7000) of all nodes are open, or read its log",
-                survey.source ));
-        } else if survey.statuses_in(self.domain()).next().is_none() {
-            faults.push(format!(
-                "domain {} is closed, or has yet to join: `bailiwick doctor` on {} tells which",
-                self.domain(),
-                survey.source
-            ));
-        }
-        if is_json {
-            print_line(serde_json::json!(survey.status))
-        } else {
-            // Nodes of other domains have written some of the texts.
-            for line in &describe_cluster(&survey, &faults) {
-                print_line(reveal_controls(line));
-            }
-        }
-        match faults.len() {
-            0 => Ok(()),
-            count => Err(OperationError::refused(format!("things to mend: {count}"))),
-        }
+    match faults.len() {
+        0 => Ok(()),
+        count => Err(OperationError::refused(format!("things to mend: {count}"))),
     }
 }
