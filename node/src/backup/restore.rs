@@ -10,11 +10,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bailiwick_base::durable;
-use bailiwick_core::ids::{GroupId, UnixMillis};
+use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::ProcessIdentity;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::GraceScope;
+use bailiwick_net::{ProcessIdentity, TrustBundle};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::TERM_JUMP;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
@@ -197,6 +197,7 @@ impl NodeRestore {
             let has_other_domains = !self.options.whole_cluster
                 && members.membership().nodes().any(|(_, it)| it.domain != self.identity.domain);
             if has_other_domains {
+                self.check_trust(config)?;
                 if self.layout.is_shard_split() && reader.log_version() < LogVersion::DIVIDED_GROUPS
                 {
                     return Err(BackupError::other(
@@ -204,6 +205,9 @@ impl NodeRestore {
                     ));
                 }
                 self.report = vec!["The law and the catalog will come from the other domains. If none is left, restore with --whole-cluster.".into()];
+                if config.seeds.is_empty() {
+                    self.report.push("This node knows no node of another domain, so it waits to be called at a former address. At a new one, restore with a newer copy of pki/.".into());
+                }
                 return self.store.remove_group(group).map_err(BackupError::other);
             }
             point.note_group(group, reached);
@@ -292,6 +296,23 @@ impl NodeRestore {
                 "{refusal}: restore with a new line of `bailiwick cluster invite --restore`"
             ))
         })
+    }
+
+    /// A node that does not trust a domain can't follow the log, and would wait for ever.
+    fn check_trust(&self, config: &NodeConfig) -> Result<(), BackupError> {
+        let bundle = TrustBundle::load(&config.trust_dir).map_err(BackupError::other)?;
+        let view = self.control.view();
+        let domains = view.ledger.domains().keys();
+        let unknown = domains.filter(|domain| !bundle.domains.contains_key(*domain));
+        let unknown: Vec<_> = unknown.map(DomainId::as_str).collect();
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::other(format!(
+            "this copy of pki/ is older than the backup, and lacks the trust in {}: restore with a copy from after \
+             the last `cluster init`, or see `Copies of pki/` in docs/regions.md",
+            unknown.join(", ")
+        )))
     }
 
     /// Without its receipt key, the domain could neither register the node nor replace the key.
