@@ -96,7 +96,7 @@ fn notify_supervisor(state: NotifyState<'_>) {
 }
 
 /// Waits for the stop signal, or for the failure of a task that the process needs.
-pub(crate) async fn wait_for_shutdown(
+async fn wait_for_shutdown(
     stop: &CancellationToken,
     tasks: &TaskSupervisor,
 ) -> Result<(), ServeError> {
@@ -182,6 +182,20 @@ pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result
     let ended = wait_for_shutdown(&stop, &tasks).await;
     router.stop(STOP_TIMEOUT).await;
     ended
+}
+
+/// Waits for the end of a process with both roles. The router stops first, so that its last requests find the node.
+pub(crate) async fn serve_node_and_router(
+    node: Node,
+    router: Router,
+    stop: &CancellationToken,
+    tasks: &TaskSupervisor,
+) -> Result<(), ServeError> {
+    let ended = wait_for_shutdown(stop, tasks).await;
+    router.stop(STOP_TIMEOUT).await;
+    ended?;
+    node.stop(STOP_TIMEOUT).await;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -187,6 +187,11 @@ class LaterDays(ServeStory):
     def wait_for_status(self, pattern, count=1):
         eventually(lambda: len(re.findall(pattern, self.run_command("status"))) == count)
 
+    def lacks_only_a_router_in_us(self):
+        done = run_to_end([PROGRAM, "status"], cwd=self.shop)
+        assert "4 of 4 nodes" in done.stdout and "us has no usable address" in done.stdout, done
+        return "things to mend: 1\n" in done.stderr
+
     def test_it_grows_to_three_nodes_and_a_second_domain_under_load(self):
         self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")
         self.open_shop_on("a")
@@ -196,10 +201,9 @@ class LaterDays(ServeStory):
         self.wait_for_status("voters 3", 14)
         second = ["--cluster", "shop", "--domain", "us", "--edge", "http://d:8080"]
         self.run_command("cluster", "init", *second)
-        self.run_command("cluster", "trust", "--domain", "eu")
         first = ["--domain", "us", "--region", "us-east", "--host", "d"]
         self.net.join("d", self.run_command("cluster", "invite", *first))
-        self.wait_for_status("4 of 4 nodes")
+        eventually(self.lacks_only_a_router_in_us)
         load.finish()
         self.assertTrue(self.run_command("key", "create", "mail").startswith("bwk_eu_"))
 
@@ -210,9 +214,7 @@ class LaterDays(ServeStory):
         join = self.net.command("e", "join", "--host", "e", "--dir", self.root / "c/etc")
         self.net.processes["e"] = Process(join, self.root / "e.log")
         roster = self.shop / "pki/eu/roster.toml"
-        eventually(
-            lambda: "4 of 4" in self.run_command("status") and '"e:7100"' in roster.read_text()
-        )
+        eventually(lambda: self.lacks_only_a_router_in_us() and '"e:7100"' in roster.read_text())
 
     def test_an_empty_machine_restores_it_from_the_first_day_s_pki(self):
         serve = self.start_on("a", "--host-places", "UK", "--backup", "../backup")
@@ -244,6 +246,30 @@ class LaterDays(ServeStory):
         shutil.rmtree(self.shop / "data")
         self.start_serve("--restore", launch=self.net.command("b"))
         load.check_stored()
+
+    def test_a_restore_names_the_domain_that_the_first_day_s_pki_lacks(self):
+        serve = self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")
+        shutil.copytree(self.shop / "pki", self.root / "first")
+        self.open_shop_on("a")
+        init = ["cluster", "init", "--cluster", "shop", "--domain", "us", "--edge", "http://d:8080"]
+        machine = ["--region", "us-east", "--host", "d", "--location", "US-CA"]
+        self.net.join("d", self.run_command(*init, *machine))
+        self.wait_for_status("is well: 2 of 2")
+        self.assertEqual(self.run_command("cluster", "trust").count("trust eu, us"), 2)
+        self.run_command("backup", "now", "--domain", "eu")
+        serve.kill()
+        (self.shop / "pki").rename(self.root / "newer")
+        shutil.rmtree(self.shop)
+
+        shutil.copytree(self.root / "first", self.shop / "pki")
+        self.net.plug("b")
+        restore = ["--location", "DE", "--restore"]
+        self.assert_refused("lacks the trust in us", *restore, launch=self.net.command("b"))
+        shutil.rmtree(self.shop / "pki")
+        (self.root / "newer").rename(self.shop / "pki")
+        self.start_serve(*restore, launch=self.net.command("b"))
+        eventually(lambda: ask_list("http://b:8080")["items"])
+        self.assertIn("joined eu go on", self.run_command("cluster", "revoke", "--former-issuers"))
 
     def test_a_killed_setup_goes_on_and_the_serving_process_opens_no_root_key(self):
         cut = Process(

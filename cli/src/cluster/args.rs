@@ -7,6 +7,8 @@ use bailiwick_proto::address::HostAddress;
 use clap::{Args, Subcommand, ValueEnum};
 
 pub(super) const NEW_DOMAIN_GROUPS: u16 = 12;
+pub(super) const VALID_MINUTES_DEFAULT: u64 = 60;
+const FIRST_MACHINE: &str = "To invite the first machine";
 
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
@@ -30,7 +32,7 @@ pub(crate) struct AccessArgs {
     /// The operator's folder, with the root keys. Keep it off the cluster's machines. The folder of `dev` or `serve` works too.
     #[arg(long, global = true, default_value = "pki", env = "BAILIWICK_OPERATOR_DIR")]
     pub(super) dir: PathBuf,
-    /// The domain. The default is the folder's only one.
+    /// The domain. The default is the folder's only one, or the one that has the named region or machine.
     #[arg(long, global = true)]
     pub(super) domain: Option<DomainId>,
     /// A node to ask first, as HOST:7100. The folder remembers the nodes that it has seen.
@@ -40,7 +42,7 @@ pub(crate) struct AccessArgs {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
-    /// Create the root key, the secrets and the settings of a domain.
+    /// Create a domain, and let the running ones trust it. With --region, also invite its first machine.
     Init(InitArgs),
     /// Print the line with which one machine joins.
     Invite(InviteArgs),
@@ -108,7 +110,7 @@ pub(super) enum ClusterCommand {
     NewEpoch,
     /// Replace the domain's receipt key and the cluster's secret, for example after a node was stolen.
     NewKeys,
-    /// Let the running nodes trust all domains in the folder's trust bundle, and the first keys in its owners.toml.
+    /// Let the running nodes of each domain trust all domains in the folder's trust bundle, and the first keys in its owners.toml.
     Trust,
     /// Use the rules of the new release. The former one can't be put back afterwards, and old data expire.
     FinalizeUpgrade {
@@ -122,6 +124,19 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         accept_clock: bool,
     },
+}
+
+impl ClusterCommand {
+    /// Returns the node or router that the command names.
+    pub(super) fn find_machine(&self) -> Option<&NodeName> {
+        match self {
+            Self::Drain { name, .. } | Self::Remove { name } | Self::Replace { name, .. } => {
+                Some(name)
+            }
+            Self::Revoke(RevokeArgs { name, .. }) | Self::Issuer { name } => name.as_ref(),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -147,15 +162,29 @@ pub(super) struct InitArgs {
     /// Places without a domain of their own, whose people this domain stores too, such as UK,CH.
     #[arg(long, value_delimiter = ',', value_name = "PLACES")]
     pub(super) host_places: Vec<Jurisdiction>,
+    /// The place of the domain's backup: s3://BUCKET/PREFIX, or a folder that its nodes share.
+    #[arg(long, value_name = "PLACE")]
+    pub(super) backup: Option<String>,
+    /// The region of the first machine, such as us-east. The command prints the line that starts a node and a router there.
+    #[arg(long, requires_all = ["host", "location"], help_heading = FIRST_MACHINE)]
+    pub(super) region: Option<RegionId>,
+    /// The name under which others reach that machine.
+    #[arg(long, requires = "region", help_heading = FIRST_MACHINE)]
+    pub(super) host: Option<String>,
+    /// The place where it stands, such as US-CA.
+    #[arg(long, requires = "region", help_heading = FIRST_MACHINE)]
+    pub(super) location: Option<Jurisdiction>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum InvitedRole {
     Node,
     Router,
+    /// A node and a router in one process. --name and --port are the node's, and the router takes PORT+1080.
+    Both,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(super) struct InviteArgs {
     /// The region in which the machine stands, such as eu-west.
     #[arg(long)]
@@ -173,10 +202,10 @@ pub(super) struct InviteArgs {
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..64_000))]
     pub(super) port: Option<u16>,
     /// The place where a router stands, such as EU-DE.
-    #[arg(long, required_if_eq("role", "router"))]
+    #[arg(long, required_if_eq_any([("role", "router"), ("role", "both")]))]
     pub(super) location: Option<Jurisdiction>,
     /// The time in which the line can be used. That of a first node ends after an hour at most.
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=10_080))]
+    #[arg(long, default_value_t = VALID_MINUTES_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=10_080))]
     pub(super) valid_minutes: u64,
     /// Make the line for the domain's first node again, if the earlier one was never used.
     #[arg(long)]
@@ -200,6 +229,7 @@ pub(super) struct RevokeArgs {
     #[arg(long)]
     pub(super) invitation: Option<String>,
     /// All issuing keys but the newest, and what they have signed for others than the machines that have joined.
+    /// Without --domain, it acts in the domain of `serve`, or else in each.
     #[arg(long)]
     pub(super) former_issuers: bool,
 }

@@ -1,13 +1,15 @@
 //! `bailiwick backup` and `bailiwick restore`.
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bailiwick_base::secret::FileError;
 use bailiwick_node::backup::{BackupError, BackupReader, restore_node};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_proto::edge::operation::Action;
-use bailiwick_proto::edge::{BackupOrder, RestoreOrder};
+use bailiwick_proto::edge::{BackupOrder, KnownNode, RestoreOrder};
 use clap::{Args, Subcommand};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -15,8 +17,8 @@ use tokio::time::timeout;
 
 use super::OperatorSession;
 use super::args::AccessArgs;
-use crate::setup::settings::set_users_groups;
-use crate::setup::{OperationError, print_line};
+use crate::setup::settings::{rewrite_settings, set_users_groups};
+use crate::setup::{OperationError, print_line, read_or_empty};
 
 const LEDGER_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -84,6 +86,23 @@ impl RestoreOptions {
             groups: self.groups.map(u32::from),
         }
     }
+}
+
+/// Names the other domains' nodes in settings that know none: those of a first node, or of a try with an older `pki/`.
+pub(crate) fn fill_empty_seeds(config: &Path, peers: &[KnownNode]) -> Result<(), OperationError> {
+    let mut seeds = Vec::new();
+    for node in peers {
+        let name = node.name.as_str();
+        let address = node.peer_address.as_str();
+        seeds.push(toml::Value::from(BTreeMap::from([("name", name), ("peers", address)])));
+    }
+    let before = read_or_empty(config)?;
+    let text =
+        before.replacen("\nseeds = []", &format!("\nseeds = {}", toml::Value::from(seeds)), 1);
+    if text != before {
+        rewrite_settings(config, &text).map_err(FileError::io("write", config))?;
+    }
+    Ok(())
 }
 
 /// Restores the node of a `cluster invite --restore`. Once that is done, the line starts it like any other.

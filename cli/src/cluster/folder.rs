@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use bailiwick_base::secret;
 use bailiwick_cli_client::ServeFolder;
 use bailiwick_cli_client::dev::StateLayout;
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, NodeName, RegionId};
 use bailiwick_net::TrustBundle;
 use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::pki::TRUST_DIR;
@@ -66,6 +66,50 @@ impl AccessArgs {
         if each.is_empty() { vec![self.clone()] } else { each }
     }
 
+    /// Returns the access to each domain that the folder operates, and whose roster passes `test`.
+    fn filter_domains(&self, test: impl Fn(&MachineRoster) -> bool) -> Vec<Self> {
+        let dir = self.find_dir();
+        let mut domains = self.for_each_domain();
+        domains.retain(|access| {
+            let roster = access.domain.as_ref().and_then(|domain| read_roster(&dir, domain).ok());
+            roster.is_some_and(|roster| test(&roster))
+        });
+        domains
+    }
+
+    /// Returns the access to each domain of which the folder knows a node.
+    pub(super) fn list_started_domains(&self) -> Vec<Self> {
+        self.filter_domains(|roster| !roster.nodes.is_empty())
+    }
+
+    /// Returns the access to the named domain, or else to each one that has nodes.
+    pub(super) fn for_each_started_domain(&self) -> Vec<Self> {
+        let started = self.list_started_domains();
+        if started.is_empty() || self.node.is_some() { vec![self.clone()] } else { started }
+    }
+
+    /// Names the only domain whose roster passes `test`, if none is named.
+    fn with_only_domain(&self, test: impl Fn(&MachineRoster) -> bool) -> Self {
+        match self.filter_domains(test).as_slice() {
+            [only] => only.clone(),
+            _ => self.clone(),
+        }
+    }
+
+    /// Names the domain with a node in this region, if none is named.
+    pub(super) fn with_domain_of_region(&self, region: &RegionId) -> Self {
+        self.with_only_domain(|roster| {
+            roster.nodes.values().any(|node| node.region == region.as_str())
+        })
+    }
+
+    /// Names the domain of this node or router, if none is named.
+    pub(super) fn with_domain_of_machine(&self, name: &NodeName) -> Self {
+        self.with_only_domain(|roster| {
+            roster.nodes.contains_key(name.as_str()) || roster.invited.contains(name.as_str())
+        })
+    }
+
     /// Names the domain of `serve`, or the first one of a development cluster, if none is named.
     pub(super) fn with_local_domain(self) -> Self {
         if let Some(node) =
@@ -77,7 +121,7 @@ impl AccessArgs {
     }
 
     /// Names the folder's first domain if none is named. Any domain's nodes report on the whole cluster.
-    pub(super) fn with_any_domain(self) -> Self {
+    fn with_any_domain(self) -> Self {
         self.for_each_domain().into_iter().next().unwrap_or(self)
     }
 }

@@ -1,4 +1,4 @@
-//! `bailiwick cluster init`: the root key, the secrets and the settings of a new domain.
+//! `bailiwick cluster init`: the root key, the secrets and the settings of a new domain, and the others' trust in it.
 
 use std::path::Path;
 
@@ -6,11 +6,32 @@ use bailiwick_base::secret::{self, FileError};
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::pki::TRUST_DIR;
 
-use super::args::{AccessArgs, InitArgs};
+use super::args::{AccessArgs, InitArgs, InviteArgs, InvitedRole, VALID_MINUTES_DEFAULT};
 use super::folder::SETTINGS_FILE;
+use super::{OperatorSession, RestoreOptions};
 use crate::setup::places::{find_hosted_packs, write_hosted_packs};
-use crate::setup::settings::check_settings;
+use crate::setup::settings::{advertised_addresses, check_settings};
 use crate::setup::{JWKS_FILE, OperationError, print_line};
+
+/// Gives the folder's trust bundle to the nodes of all domains. Returns a line for each domain that may lack it.
+async fn send_trust_to_all(dir: &Path) -> Vec<String> {
+    let all = AccessArgs { dir: dir.to_owned(), domain: None, node: None };
+    let mut failures = Vec::new();
+    for access in all.list_started_domains() {
+        let Some(domain) = &access.domain else { continue };
+        let sent = match OperatorSession::open(&access) {
+            Ok(session) => session.send_trust().await,
+            Err(error) => Err(error),
+        };
+        match sent {
+            Ok(()) => eprintln!("The nodes and routers of {domain} trust the new domain."),
+            Err(error) => failures.push(format!(
+                "Before the first node joins, `bailiwick cluster trust --domain {domain}` must pass: {error}"
+            )),
+        }
+    }
+    failures
+}
 
 impl InitArgs {
     fn format_settings(&self) -> String {
@@ -18,12 +39,15 @@ impl InitArgs {
         let scopes = toml::Value::from(self.scopes.clone());
         let provider = self.issuer.as_deref().map(toml::Value::from);
         let provider = provider.map(|issuer| format!("issuer = {issuer}\nscopes = {scopes}\n"));
+        let backup = self.backup.as_deref().map(toml::Value::from);
+        let storage = backup.map(|place| format!("[storage]\nbackup = {place}\n\n"));
         format!(
             "# Each invitation carries these settings. A node takes all of them, a router the table [tokens].\n\
              # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n\
-             users_groups = {}\n{}\n[tokens]\n{}",
+             users_groups = {}\n{}\n{}[tokens]\n{}",
             self.groups,
             edge.unwrap_or_default(),
+            storage.unwrap_or_default(),
             provider.unwrap_or_default(),
         )
     }
@@ -46,23 +70,54 @@ impl InitArgs {
         write_hosted_packs(&dir.join(TRUST_DIR), domain, &hosted)
     }
 
-    pub(super) fn run(&self, access: &AccessArgs) -> Result<(), OperationError> {
+    pub(super) async fn run(self, access: &AccessArgs) -> Result<(), OperationError> {
         let domain = access
             .domain
             .as_ref()
             .ok_or_else(|| OperationError::refused("name the domain, as in --domain eu"))?;
+        if let Some(host) = &self.host {
+            advertised_addresses(host, 0)?;
+        }
         self.write_domain(&access.dir, domain)?;
         if self.edge.is_none() {
             eprintln!(
                 "Without --edge, the users of {domain} can't consent or erase at the routers of other domains."
             );
         }
-        print_line(format_args!(
-            "Domain {domain} of cluster {} is ready in {}. Back the folder up, and keep it off the nodes.\n\
-             Invite its first node:\n  bailiwick cluster invite --domain {domain} --region REGION --host HOST",
-            self.cluster,
-            access.dir.display()
-        ));
-        Ok(())
+        let failures = send_trust_to_all(&access.dir).await;
+        for failure in &failures {
+            eprintln!("{failure}");
+        }
+        let (Some(region), Some(host), Some(location)) = (self.region, self.host, self.location)
+        else {
+            print_line(format_args!(
+                "Domain {domain} of cluster {} is ready in {}. Back the folder up, and keep it off the nodes.\n\
+                 Invite its first node:\n  bailiwick cluster invite --domain {domain} --region REGION --host HOST",
+                self.cluster,
+                access.dir.display()
+            ));
+            return Ok(());
+        };
+        if !failures.is_empty() {
+            return Err(OperationError::refused(format!(
+                "domain {domain} is made, but not all nodes trust it. Once they do, run:\n  \
+                 bailiwick cluster invite --domain {domain} --role both --region {region} --host {host} --location {location}"
+            )));
+        }
+        let machine = InviteArgs {
+            region,
+            role: InvitedRole::Both,
+            name: None,
+            host: Some(host),
+            port: None,
+            location: Some(location),
+            valid_minutes: VALID_MINUTES_DEFAULT,
+            first: false,
+            restore: false,
+            restore_options: RestoreOptions::default(),
+        };
+        // --node would count as a running node of the new domain.
+        let access = AccessArgs { node: None, ..access.clone() };
+        OperatorSession::open(&access)?.invite(&machine).await.map(print_line)
     }
 }

@@ -12,10 +12,10 @@ use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::config::USERS_GROUPS_DEFAULT;
 use bailiwick_proto::edge::{Founding, Invitation, KnownNode, RestoreOrder};
 
-use super::OperatorSession;
 use super::args::{InviteArgs, InvitedRole};
 use super::folder::SETTINGS_FILE;
 use super::roster::{MachineRoster, RosterNode};
+use super::{OperatorSession, RestoreOptions};
 use crate::setup::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
 use crate::setup::settings::{
     advertised_addresses, check_settings, find_backup_place, find_users_groups, set_users_groups,
@@ -24,6 +24,18 @@ use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
 /// The line of a first node holds the domain's secrets, and lets a machine found. So it ends soon.
 const FOUNDING_MINUTES_MAX: u64 = 60;
+/// The distance between the usual ports of a node and a router, 7000 and 8080.
+const ROUTER_PORT_OFFSET: u16 = 1080;
+/// It stands between a node's line and its router's. Neither line has this character.
+const ROUTER_LINE_MARK: char = '+';
+
+/// Returns the first invitation of a line, and the router's if `--role both` has made the line.
+pub(crate) fn split_router_line(line: &str) -> (&str, Option<&str>) {
+    match line.split_once(ROUTER_LINE_MARK) {
+        Some((node, router)) => (node, Some(router)),
+        None => (line, None),
+    }
+}
 
 fn choose_name(args: &InviteArgs, roster: &MachineRoster) -> Result<NodeName, OperationError> {
     let middle = if args.role == InvitedRole::Router { "-router" } else { "" };
@@ -59,9 +71,34 @@ pub(super) struct NewInvitation {
 
 impl OperatorSession {
     pub(super) async fn invite(&self, args: &InviteArgs) -> Result<String, OperationError> {
-        let NewInvitation { line, advice } = self.create_invitation(args).await?;
-        eprintln!("{advice}");
-        Ok(line)
+        let invitation = if args.role == InvitedRole::Both {
+            self.invite_node_and_router(args).await?
+        } else {
+            self.create_invitation(args).await?
+        };
+        eprintln!("{}", invitation.advice);
+        Ok(invitation.line)
+    }
+
+    /// Returns the node's line with the router's at its end.
+    async fn invite_node_and_router(
+        &self,
+        args: &InviteArgs,
+    ) -> Result<NewInvitation, OperationError> {
+        let node = InviteArgs { role: InvitedRole::Node, ..args.clone() };
+        let router = InviteArgs {
+            role: InvitedRole::Router,
+            name: None,
+            port: args.port.map(|port| port.saturating_add(ROUTER_PORT_OFFSET)),
+            first: false,
+            restore: false,
+            restore_options: RestoreOptions::default(),
+            ..args.clone()
+        };
+        let mut invitation = self.create_invitation(&node).await?;
+        invitation.line.push(ROUTER_LINE_MARK);
+        invitation.line += &self.create_invitation(&router).await?.line;
+        Ok(invitation)
     }
 
     pub(super) async fn create_invitation(
@@ -127,7 +164,15 @@ impl OperatorSession {
             founding: if is_first { Some(self.prepare_founding(args).await?) } else { None },
         };
         self.record_invitation(&identity, &invitation)?;
-        let secrets = if is_first { " It holds the domain's keys." } else { "" };
+        let secrets = if is_first {
+            format!(
+                " It holds the domain's keys.\n\
+                 Copy {} to a safe place now, off the nodes. An older copy may not restore this cluster.",
+                folder.dir.display()
+            )
+        } else {
+            String::new()
+        };
         let advice = format!(
             "Run `bailiwick join LINE` on the machine of {} within {minutes} minutes. Keep the line secret.{secrets}",
             identity.name

@@ -172,11 +172,17 @@ impl OperatorSession {
         Ok(())
     }
 
-    pub(super) async fn spread_trust(&self) -> Result<(), OperationError> {
+    /// Gives all nodes of the domain the folder's trust bundle.
+    pub(super) async fn send_trust(&self) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         for entry in self.folder.bundle.to_entries() {
             self.apply_everywhere(&survey, &Action::TrustDomain(entry)).await?;
         }
+        Ok(())
+    }
+
+    pub(super) async fn spread_trust(&self) -> Result<(), OperationError> {
+        self.send_trust().await?;
         let names = self
             .folder
             .bundle

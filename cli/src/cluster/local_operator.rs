@@ -84,6 +84,10 @@ impl LocalOperator {
             edge: None,
             groups: NEW_DOMAIN_GROUPS,
             host_places: Vec::new(),
+            backup: None,
+            region: None,
+            host: None,
+            location: None,
         };
         // An existing folder may be a mount point. A new one appears whole, or not at all.
         if self.dir.exists() {

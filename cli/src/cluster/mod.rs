@@ -24,7 +24,10 @@ mod survey;
 
 use self::args::ClusterCommand;
 pub(crate) use self::args::{ClusterArgs, StatusArgs};
-pub(crate) use self::backup::{BackupArgs, RestoreArgs, RestoreOptions, restore_invited};
+pub(crate) use self::backup::{
+    BackupArgs, RestoreArgs, RestoreOptions, fill_empty_seeds, restore_invited,
+};
+pub(crate) use self::invite::split_router_line;
 pub(crate) use self::local_operator::{LocalInvitee, LocalOperator};
 pub(crate) use self::server_keys::KeyArgs;
 use self::session::OperatorSession;
@@ -32,11 +35,17 @@ use crate::setup::{OperationError, print_line};
 
 impl ClusterArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        let Self { access, command } = self;
+        let Self { mut access, command } = self;
+        if let Some(name) = command.find_machine() {
+            access = access.with_domain_of_machine(name);
+        }
         let open = || OperatorSession::open(&access);
         match command {
-            ClusterCommand::Init(args) => args.run(&access),
-            ClusterCommand::Invite(args) => open()?.invite(&args).await.map(print_line),
+            ClusterCommand::Init(args) => args.run(&access).await,
+            ClusterCommand::Invite(args) => {
+                let session = OperatorSession::open(&access.with_domain_of_region(&args.region))?;
+                session.invite(&args).await.map(print_line)
+            }
             ClusterCommand::Status { json } => StatusArgs { access, json }.run().await,
             ClusterCommand::Drain { name, undo: false } => open()?.drain(&name).await,
             ClusterCommand::Drain { name, undo: true } => open()?.resume(&name).await,
@@ -50,12 +59,23 @@ impl ClusterArgs {
             ClusterCommand::Close { through, accept_loss } => {
                 close::close_domain(&access, through, accept_loss).await
             }
+            ClusterCommand::Revoke(args) if args.former_issuers => {
+                for access in access.with_local_domain().for_each_started_domain() {
+                    OperatorSession::open(&access)?.revoke(&args).await?;
+                }
+                Ok(())
+            }
             ClusterCommand::Revoke(args) => open()?.revoke(&args).await,
             ClusterCommand::Issuer { name } => open()?.appoint_issuer(name.as_ref()).await,
             ClusterCommand::Revive => revive::revive_domains(&access).await,
             ClusterCommand::NewEpoch => open()?.spread_epoch().await,
             ClusterCommand::NewKeys => open()?.replace_keys().await,
-            ClusterCommand::Trust => open()?.spread_trust().await,
+            ClusterCommand::Trust => {
+                for access in access.for_each_started_domain() {
+                    OperatorSession::open(&access)?.spread_trust().await?;
+                }
+                Ok(())
+            }
             ClusterCommand::FinalizeUpgrade { dry_run } => open()?.finalize_upgrade(dry_run).await,
             ClusterCommand::Compact { accept_clock } => {
                 for access in access.for_each_domain() {
@@ -69,8 +89,6 @@ impl ClusterArgs {
 
 impl StatusArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        OperatorSession::open(&self.access.with_local_domain().with_any_domain())?
-            .show_status(self.json)
-            .await
+        status::show_status(self.access, self.json).await
     }
 }

@@ -10,6 +10,7 @@ use bailiwick_proto::edge::operation::Action;
 
 use super::OperatorSession;
 use super::args::RevokeArgs;
+use super::invite::split_router_line;
 use super::members::ROUTER_DELAY;
 use crate::setup::invitation::{founding_issuer_hash, line_to_invitation};
 use crate::setup::{OperationError, print_line};
@@ -21,7 +22,13 @@ impl OperatorSession {
             (_, Some(file), _) => {
                 self.revoke_key(CertificateDetails::from_file(file)?.key_hash()).await
             }
-            (.., Some(line)) => self.revoke_invitation(line).await,
+            (.., Some(line)) => {
+                let (line, router_line) = split_router_line(line);
+                if let Some(router_line) = router_line {
+                    self.revoke_invitation(router_line).await?;
+                }
+                self.revoke_invitation(line).await
+            }
             _ => self.revoke_former_issuers().await,
         };
         revoked?;
@@ -119,8 +126,9 @@ impl OperatorSession {
             self.state(Action::RevokeKey(key.clone())).await?;
         }
         print_line(format_args!(
-            "Former issuing keys revoked: {}. The machines that have joined go on.",
-            keys.len()
+            "Former issuing keys revoked: {}. The machines that have joined {} go on.",
+            keys.len(),
+            self.domain()
         ));
         Ok(())
     }

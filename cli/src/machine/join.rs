@@ -19,7 +19,7 @@ use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 
 use super::enroll::{answer_founder, ask_issuer, check_validity};
 use super::router_nodes::replace_router_nodes;
-use crate::cluster::restore_invited;
+use crate::cluster::{fill_empty_seeds, restore_invited, split_router_line};
 use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
 use crate::setup::settings::{
@@ -50,7 +50,7 @@ pub(crate) struct JoinArgs {
     process: ProcessArgs,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct JoinTarget {
     /// The folder for settings, certificates and keys. It must stay writable.
     #[arg(long, default_value = "/etc/bailiwick")]
@@ -118,15 +118,20 @@ fn close_secrets(dir: &Path) {
 }
 
 impl JoinArgs {
-    pub(crate) async fn run(self) -> Result<(), OperationError> {
+    pub(crate) async fn run(mut self) -> Result<(), OperationError> {
         let stop = prepare_process(&self.process)?;
         let line = match (&self.line, &self.invitation_file) {
             (_, Some(file)) => Some(fs::read_to_string(file).map_err(FileError::io("read", file))?),
             (line, None) => line.clone(),
         };
+        let (line, router_line) = match line.as_deref().map(split_router_line) {
+            Some((line, router_line)) => (Some(line), router_line),
+            None => (None, None),
+        };
+        let router = self.prepare_local_router(line, router_line)?;
         let role = match line {
             Some(line) => {
-                let joining = stop.run_until_cancelled(self.target.write_files(&line));
+                let joining = stop.run_until_cancelled(self.target.write_files(line));
                 let Some(joined) = joining.await else { return Ok(()) };
                 joined?
             }
@@ -138,8 +143,37 @@ impl JoinArgs {
         let config = self.target.dir.join(format!("{role}.toml"));
         match (self.no_serve, role) {
             (true, _) => Ok(()),
-            (false, ProcessRole::Node) => Ok(serve_node(&config, &self.process, stop).await?),
+            (false, ProcessRole::Node) => match router {
+                Some(router) => {
+                    self.target.serve_with_router(&router, router_line, &self.process, &stop).await
+                }
+                None => Ok(serve_node(&config, &self.process, stop).await?),
+            },
             (false, _) => Ok(serve_router(&config, stop).await?),
+        }
+    }
+
+    /// Returns the router that shares the node's process, if the line or the folder has one.
+    fn prepare_local_router(
+        &mut self,
+        line: Option<&str>,
+        router_line: Option<&str>,
+    ) -> Result<Option<JoinTarget>, OperationError> {
+        match (line, router_line) {
+            (_, Some(_)) if self.no_serve => Err(OperationError::refused(
+                "--no-serve: this line's router can join only while its node runs. For two services, invite them apart",
+            )),
+            (_, Some(router_line)) => {
+                // A line that is cut off must not use the node's invitation up.
+                line_to_invitation(router_line)?;
+                Ok(Some(self.target.split_off_router()))
+            }
+            (None, None) if self.target.has_local_router() => {
+                let router = self.target.split_off_router();
+                router.correct_edge()?;
+                Ok(Some(router))
+            }
+            _ => Ok(None),
         }
     }
 }
@@ -207,7 +241,8 @@ impl JoinTarget {
         if self.edge.is_some() {
             self.correct_edge()?;
         }
-        if let Some(order) = joiner.invitation.founding.and_then(|founding| founding.restore) {
+        if let Some(Founding { restore: Some(order), nodes, .. }) = joiner.invitation.founding {
+            fill_empty_seeds(&config, &nodes)?;
             restore_invited(&config, order).await?;
         }
         Ok(role)

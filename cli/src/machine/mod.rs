@@ -4,6 +4,7 @@ mod doctor;
 mod enroll;
 mod example_config;
 mod join;
+mod local_router;
 mod router_nodes;
 
 pub(crate) use doctor::DoctorArgs;

@@ -21,7 +21,9 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::args::StandaloneArgs;
 use self::plan::ServePlan;
-use crate::serve::{STOP_TIMEOUT, prepare_process, start_node, start_router, wait_for_shutdown};
+use crate::serve::{
+    STOP_TIMEOUT, prepare_process, serve_node_and_router, start_node, start_router,
+};
 use crate::setup::OperationError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -112,10 +114,6 @@ impl ServePlan {
         let is_ready = is_node_ready && wait_for(router.admin_address()).await;
         let state = if is_ready { "ready" } else { "still starting (see `bailiwick status`)" };
         self.print_banner(state, is_first)?;
-        let ended = wait_for_shutdown(stop, &tasks).await;
-        router.stop(STOP_TIMEOUT).await;
-        ended?;
-        node.stop(STOP_TIMEOUT).await;
-        Ok(())
+        Ok(serve_node_and_router(node, router, stop, &tasks).await?)
     }
 }
