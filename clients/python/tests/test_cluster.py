@@ -23,6 +23,8 @@ from bailiwick.models import BatchRequestEntry, Event, Item, RecommendRequest
 
 REPOSITORY = Path(__file__).parents[3]
 PROGRAM = os.environ.get("BAILIWICK")
+# A busy node buffers events, and links them later.
+STORED_IN_EU = "(linked|buffer)@eu"
 pytestmark = pytest.mark.skipif(not PROGRAM, reason="BAILIWICK names no program")
 
 
@@ -71,14 +73,15 @@ def test_the_manual_runs(cluster, key, monkeypatch):
     code = "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL))
     code += 'print("served by", find_user(7, "US-CA").recommend().served_by.domain)'
     output = run_python(cluster, key, "-c", code.replace("http://127.0.0.1:8080", cluster.eu))
-    assert "linked@eu" in output and "profile_std" in output
+    assert re.search(STORED_IN_EU, output) and "profile_std" in output
     assert "[('tent-2', 249" in output and "served by us" in output
 
 
 def test_the_example_runs_again_and_again(cluster, key):
     for _ in range(4):
         output = run_python(cluster, key, REPOSITORY / "examples/backend/shop.py")
-        for line in ("stored: linked@eu", "at login: 1", "\nmail to anna", "no mail to carl"):
+        assert re.search(f"stored: {STORED_IN_EU}", output), output
+        for line in ("at login: 1", "\nmail to anna", "no mail to carl"):
             assert line in output, output
 
 
@@ -94,7 +97,8 @@ def test_a_token_finds_home_from_abroad(cluster, client):
     with Client(cluster.us, timeout_s=20) as abroad:
         user = abroad.for_token(token.token)
         user.put_consent("granted")
-        assert user.record_events([Event(item="a", kind="view")]).stored == "linked@eu"
+        stored = user.record_events([Event(item="a", kind="view")]).stored
+        assert re.fullmatch(STORED_IN_EU, stored)
     assert client.for_user("zoë/5%", home="DE").get_consent().consent == "granted"
 
 
