@@ -52,6 +52,7 @@ mod tests {
             request_id: "7f".into(),
             asked_ms: -5,
             user: None,
+            timeout_ms: Some(1000),
         };
         for caller in [Caller { token: None, ..named.clone() }, named] {
             let mut metadata = MetadataMap::new();

@@ -33,7 +33,7 @@ RELEASE_0_3 = 11
 # The first log version with `new-keys`.
 NEW_KEYS = 13
 # The log version of this build. Release 0.5 has it too, and so leaves nothing to finalize.
-NEWEST = 14
+NEWEST = 15
 # The seconds from the start of a step to its kill, for each node of `eu`.
 KILL_DELAYS = (0.05, 0.3, 0.8)
 

@@ -180,6 +180,9 @@ pub struct Row {
     /// The `fill` of a request that has none.
     #[prost(bool, optional, tag = "8")]
     pub fill: ::core::option::Option<bool>,
+    /// Only in an answer: true if no leader confirmed the read in time. It may then lack the latest changes.
+    #[prost(bool, optional, tag = "9")]
+    pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The control arm of an experiment. Its fields are those of a row, and it inherits none.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -306,8 +309,11 @@ pub struct ListRowsResponse {
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub rows: ::prost::alloc::vec::Vec<Row>,
+    /// True if no leader confirmed the read in time. It may then lack the latest changes.
+    #[prost(bool, optional, tag = "2")]
+    pub is_unconfirmed: ::core::option::Option<bool>,
 }
-/// The company that is responsible for a domain's recommendations. All fields but the last are public.
+/// The company that is responsible for a domain's recommendations. All fields but `private_attributes` are public.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -346,6 +352,9 @@ pub struct Shop {
         serialize_with = "crate::json_field::write_present_list"
     )]
     pub private_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only in an answer: true if no leader confirmed `private_attributes` in time.
+    #[prost(bool, optional, tag = "9")]
+    pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The shop's texts in one language, by their keys. JSON writes the map itself.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -625,7 +634,8 @@ pub struct ListEdgesRequest {}
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEdgesResponse {
-    /// The nearest first: the edge of the caller's place, then the others by their distance from this router.
+    /// One entry for each public address, so a domain can appear more than once. The living ones come first: those of the
+    /// caller's place, then the others by their distance from this router.
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub edges: ::prost::alloc::vec::Vec<Edge>,
@@ -647,6 +657,10 @@ pub struct Edge {
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub url: ::prost::alloc::string::String,
+    /// True if no router is known to serve at this address now.
+    #[prost(bool, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_down: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1982,6 +1996,9 @@ pub struct Item {
         ::prost::alloc::string::String,
         SkuDetails,
     >,
+    /// Only in an answer: true if no leader confirmed the read in time. It may then lack the latest changes.
+    #[prost(bool, optional, tag = "20")]
+    pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The state of one SKU.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2019,6 +2036,9 @@ pub struct ListItemsResponse {
     /// Present if more items may follow.
     #[prost(string, optional, tag = "2")]
     pub next: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if no leader confirmed the read in time. It may then lack the latest changes.
+    #[prost(bool, optional, tag = "3")]
+    pub is_unconfirmed: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -2279,6 +2299,10 @@ pub struct DomainStatus {
     #[prost(message, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
+    /// All public addresses of the domain. Nodes before release 0.6 name none.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub edges: ::prost::alloc::vec::Vec<Edge>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -2345,6 +2369,13 @@ pub struct NodeStatus {
     #[prost(string, repeated, tag = "17")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub symptoms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The round trip from this node to the nearest node of each other region that it has a link to, by `domain/region`.
+    #[prost(btree_map = "string, uint32", tag = "18")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub round_trips_ms: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

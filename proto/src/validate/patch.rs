@@ -85,6 +85,7 @@ impl From<v1::PatchItemRequest> for v1::Item {
             editorial_rank: patch.editorial_rank.filter(|rank| *rank > 0),
             skus: list(patch.skus),
             sku_details: patch.sku_details,
+            is_unconfirmed: None,
         }
     }
 }

@@ -53,6 +53,7 @@ impl v1::Shop {
             authority: self.authority.clone(),
             private_attributes: self.private_attributes.clone(),
             texts,
+            is_unconfirmed: None,
         }
     }
 }
@@ -77,6 +78,7 @@ pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
         authority: validate_address("authority", shop.authority())?,
         private_attributes: validate_private_attributes(&shop.private_attributes)?,
         texts: shop.texts,
+        is_unconfirmed: None,
     })
 }
 

@@ -134,8 +134,13 @@ impl LogVersion {
     /// A domain hosts places before it has policy keys.
     pub const HOSTS_WITHOUT_STAFF: Self = Self(14);
 
+    /// A router has a public address of its own.
+    pub const ROUTER_EDGES: Self = Self(15);
+    /// With three or more domains, none has a majority of the voters of a group that spans them.
+    pub const SPREAD_VOTERS: Self = Self(15);
+
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self(14);
+    pub const NEWEST: Self = Self(15);
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     pub fn from_number(number: u32) -> Self {

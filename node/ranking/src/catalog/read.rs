@@ -67,7 +67,7 @@ pub fn list_items(reader: &StateReader, after: &str) -> Result<v1::ListItemsResp
     }
     let has_more = rows.len() == ITEMS_PER_PAGE_MAX || items.len() < rows.len();
     let next = if has_more { items.last().map(|last| last.item.clone()) } else { None };
-    Ok(v1::ListItemsResponse { items, next })
+    Ok(v1::ListItemsResponse { items, next, is_unconfirmed: None })
 }
 
 /// Returns the definition of a named row.

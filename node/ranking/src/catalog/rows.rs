@@ -130,6 +130,7 @@ pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
         attributes: row.attributes,
         sensitive: row.sensitive,
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
+        is_unconfirmed: None,
     }
 }
 
