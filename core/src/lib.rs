@@ -13,12 +13,14 @@
 //! | `ranking` | `pipeline` runs the stages. `filter` drops items, also sold-out ones. `blend` weighs, `slate` chooses |
 //! | `report` | the arithmetic of reports: counts, the floor under each cell, the lift of an experiment |
 //! | `routing`, `placement` | the domains that may answer a request; the nodes that may be members of a group |
+//! | `distance` | the time that a call across a border gets for its way |
 //! | `pinned` | the type of values that may not leave their domain |
 //! | `places`, `place_code` | countries and regions in free text, and the spellings of a place |
 //! | `ids`, `limits`, `error_kind` | checked ids, the bounds that crates share, and the nine kinds of errors |
 //! | `math`, `simd`, `rng` | arithmetic and random numbers with the same bits on every processor |
 
 pub mod circles;
+pub mod distance;
 pub mod error_kind;
 pub mod hash;
 pub mod ids;

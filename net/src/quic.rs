@@ -316,6 +316,10 @@ impl PeerConnection for QuicConnection {
         Box::pin(async move { self.wrap_stream(self.connection.accept_bi().await) })
     }
 
+    fn round_trip(&self) -> Duration {
+        self.connection.rtt()
+    }
+
     fn disconnect_reason(&self) -> Option<Disconnect> {
         self.connection.close_reason().map(|error| connection_error_to_disconnect(&error))
     }

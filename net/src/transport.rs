@@ -120,6 +120,9 @@ pub trait PeerConnection: Send + Sync + 'static {
     /// Waits for the next stream that the peer opens.
     fn accept_stream(&self) -> BoxFuture<'_, Result<BidiStream, Disconnect>>;
 
+    /// Returns the smoothed time that a packet and its acknowledgment take.
+    fn round_trip(&self) -> Duration;
+
     /// Returns why the connection ended, or `None` while it is open.
     fn disconnect_reason(&self) -> Option<Disconnect>;
 

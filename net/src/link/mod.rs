@@ -13,6 +13,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_core::distance::allow_travel_time;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Cleared;
 use bailiwick_proto::address::HostAddress;
@@ -185,6 +186,14 @@ impl AnyLink {
         self.core().main.disconnect_reason()
     }
 
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.core().main.round_trip()
+    }
+
+    pub(crate) fn travel_time(&self) -> Duration {
+        self.core().travel_time()
+    }
+
     /// Waits until the connection is lost.
     pub async fn wait_closed(&self) -> Disconnect {
         self.core().main.wait_closed().await
@@ -203,7 +212,8 @@ impl<S> PeerLink<S> {
         &self.core.context.peer
     }
 
-    /// Sends an exportable message on a new stream and waits for the reply.
+    /// Sends an exportable message on a new stream and waits for the reply. `timeout` is the time for the peer's work.
+    /// A link to another domain adds the time for the way.
     ///
     /// # Errors
     /// [`CallError`]. Only `Uncertain` and `PeerFailure` mean that the peer may have acted on the call.
@@ -278,6 +288,15 @@ impl LinkCore {
         })
     }
 
+    /// Inside a domain a slow link is a fault, and another node takes over. So it gets no time for its way.
+    fn travel_time(&self) -> Duration {
+        if self.context.peer.is_domestic() {
+            Duration::ZERO
+        } else {
+            allow_travel_time(self.main.round_trip())
+        }
+    }
+
     fn unreachable_error(&self, disconnect: &Disconnect) -> CallError {
         CallError::peer_unreachable(&self.context.peer.node_id(), disconnect)
     }
@@ -311,6 +330,8 @@ impl LinkCore {
         if len > max {
             return Err(CallError::TooLarge { len, max });
         }
+        // The peer gets that time too, since its work may need a third domain.
+        let timeout = timeout + self.travel_time();
         let deadline = Instant::now() + timeout;
         let header = StreamHeader { purpose: StreamPurpose::Call, target, timeout: Some(timeout) };
         let begun = timeout_at(deadline, self.send_head(&*self.main, &header)).await;

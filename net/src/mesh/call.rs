@@ -17,7 +17,8 @@ use crate::transport::Disconnect;
 const DOMESTIC_DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl Mesh {
-    /// Calls `peer`, and dials it if there is no link. `timeout` begins once the link stands.
+    /// Calls `peer`, and dials it if there is no link. `timeout` is the time for the peer's work, and begins once the
+    /// link stands. A call to another domain also gets [`Mesh::travel_time`].
     pub async fn call<C: PeerCall>(
         &self,
         peer: &NodeId,
@@ -29,6 +30,19 @@ impl Mesh {
         let malformed = |source| CallError::MalformedReply { peer: peer.clone(), source };
         let answer = reply.and_then(|reply| C::Answer::decode(reply).map_err(malformed));
         answer.inspect_err(|error| log_failure(C::METHOD, error))
+    }
+
+    /// Does the same, but a dial counts towards `timeout`. So a peer that is down delays the caller no longer than a
+    /// silent one. The dial goes on by itself.
+    pub async fn call_promptly<C: PeerCall>(
+        &self,
+        peer: &NodeId,
+        request: &C::Request,
+        timeout: Duration,
+    ) -> Result<C::Answer, CallError> {
+        let limit = timeout + self.travel_time(peer);
+        let answer = tokio::time::timeout(limit, self.call::<C>(peer, request, timeout)).await;
+        answer.map_err(|_| CallError::outcome_uncertain(peer, &Disconnect::TimedOut))?
     }
 
     /// The future is boxed, so that it is compiled once, and not into each caller.

@@ -194,6 +194,17 @@ impl Mesh {
         self.lock_slots().get(peer).is_some_and(PeerSlot::has_link)
     }
 
+    /// Returns the measured round trip to the peer, or `None` without a link.
+    pub fn round_trip_to(&self, peer: &NodeId) -> Option<Duration> {
+        Some(self.lock_slots().get(peer)?.open_link()?.round_trip())
+    }
+
+    /// Returns the time that a call to the peer gets for its way. It is zero inside the domain, and without a link.
+    pub fn travel_time(&self, peer: &NodeId) -> Duration {
+        let slots = self.lock_slots();
+        slots.get(peer).and_then(PeerSlot::open_link).map_or(Duration::ZERO, AnyLink::travel_time)
+    }
+
     /// Returns when a frame of the peer last arrived, whichever side had dialed.
     pub fn last_heard(&self, peer: &NodeId) -> Option<Instant> {
         self.lock_slots().get(peer).and_then(|slot| slot.activity.last_heard())
@@ -288,7 +299,14 @@ enum DialAttempt {
 
 impl PeerSlot {
     fn has_link(&self) -> bool {
-        matches!(&self.state, LinkState::Connected(link) if link.disconnect_reason().is_none())
+        self.open_link().is_some()
+    }
+
+    fn open_link(&self) -> Option<&AnyLink> {
+        match &self.state {
+            LinkState::Connected(link) if link.disconnect_reason().is_none() => Some(link),
+            _ => None,
+        }
     }
 
     /// Drops a connection that is lost or leads to an old address, and a back-off that is over.

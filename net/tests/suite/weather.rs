@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout};
 const STORMY: LinkFaults = LinkFaults {
     delay_min: Duration::from_millis(1),
     delay_max: Duration::from_millis(50),
-    border_delay: Duration::ZERO,
     loss_rate: 0.1,
     retransmit_delay: Duration::from_millis(200),
     disconnect_rate: 0.005,

@@ -12,7 +12,7 @@ use bailiwick_proto::peer::{DomainLawRequest, StatementNotice};
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{DomainLaw, DomainStatement, StatementBody};
 use prost::Message;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::{DomainOrder, ORDER_TIMEOUT, is_own_matter};
 use crate::join::join_all;
@@ -103,9 +103,8 @@ impl DomainOrder {
         let began = Instant::now();
         let asked_at = self.leases.now();
         let request = DomainLawRequest { position: self.control.view().shared_ledger.position() };
-        let call = self.mesh.call::<rpc::DomainLaw>(&node, &request, ORDER_TIMEOUT);
-        let DomainLaw { statements, position_min, cluster_secrets } =
-            timeout(ORDER_TIMEOUT, call).await.ok()?.ok()?;
+        let call = self.mesh.call_promptly::<rpc::DomainLaw>(&node, &request, ORDER_TIMEOUT);
+        let DomainLaw { statements, position_min, cluster_secrets } = call.await.ok()?;
         let bundle = self.machine.trust.current();
         let is_ordered = |statement| {
             read_content(domain, statement).is_some_and(|it| is_own_matter(&it))
@@ -158,8 +157,8 @@ impl DomainOrder {
             return true;
         }
         let notice = StatementNotice { signature: signature.to_vec() };
-        let call = self.mesh.call::<rpc::StatementNotice>(node, &notice, NOTICE_TIMEOUT);
-        matches!(timeout(NOTICE_TIMEOUT, call).await, Ok(Ok(confirmed)) if confirmed == notice)
+        let call = self.mesh.call_promptly::<rpc::StatementNotice>(node, &notice, NOTICE_TIMEOUT);
+        call.await.is_ok_and(|confirmed| confirmed == notice)
     }
 
     /// Confirms a statement of a peer's domain. Unless `control` has it, the law is fetched again: only that outdates

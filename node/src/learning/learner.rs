@@ -35,6 +35,8 @@ pub(crate) const FORMAT: u32 = 1;
 pub(crate) const SESSION_FORMAT: u32 = 4;
 /// Time limit for a call to a peer, and for a read barrier of a group.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A status asks all nodes at once which model they serve.
+const SERVING_TIMEOUT: Duration = Duration::from_millis(800);
 /// Maximum number of sessions that a node takes part in at one time.
 const SESSIONS_MAX: usize = 4;
 
@@ -238,6 +240,6 @@ impl FederatedLearning {
             return Some(self.report_serving());
         }
         let request = ServingRequest { format: FORMAT };
-        self.mesh.call::<rpc::ServedModel>(node, &request, Duration::from_millis(500)).await.ok()
+        self.mesh.call_promptly::<rpc::ServedModel>(node, &request, SERVING_TIMEOUT).await.ok()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_net::identity::ProcessIdentity;
@@ -277,6 +278,10 @@ impl PeerConnection for ConnectionEnd {
         })
     }
 
+    fn round_trip(&self) -> Duration {
+        self.guard.connection.network.find_round_trip(self.guard.identity(), self.peer_identity())
+    }
+
     fn disconnect_reason(&self) -> Option<Disconnect> {
         self.guard.connection.disconnect_reason(self.guard.side)
     }
@@ -337,12 +342,10 @@ impl SimFrameSink {
             permit = self.window.clone().acquire_owned() => permit.map_err(|_| Disconnect::StreamCut)?,
         };
         self.guard.notify_tap(&frame.body);
-        let faults = *self.guard.connection.network.faults.borrow();
+        let network = &self.guard.connection.network;
         let receiver = self.guard.connection.identity(self.guard.side.other());
-        match faults.draw_delivery([self.guard.identity(), receiver], &mut self.rng) {
+        match network.draw_delivery(self.guard.identity(), receiver, &mut self.rng) {
             Delivery::Delayed(delay) => {
-                let network = &self.guard.connection.network;
-                let delay = delay + network.delay_of(&self.guard.identity().name, &receiver.name);
                 // A stream keeps its order, so a late frame delays the frames behind it.
                 self.last_due = self.last_due.max(Instant::now() + delay);
                 let payload = FramePayload::Frame(frame, permit);

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_core::rng::SplitMix64;
-use bailiwick_net::identity::ProcessIdentity;
 use tokio::time::Instant;
+
+use super::Distance;
 
 /// The delay and loss of frames. The default has neither.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -15,8 +16,6 @@ pub struct LinkFaults {
     pub delay_min: Duration,
     /// The longest delay of a frame that is not lost.
     pub delay_max: Duration,
-    /// The extra delay of a frame from one domain to another.
-    pub border_delay: Duration,
     /// The share of frames that are lost and then sent again, from 0 to 1.
     pub loss_rate: f64,
     /// The extra delay of a frame that is sent again.
@@ -35,17 +34,13 @@ pub(crate) enum Delivery {
 }
 
 impl LinkFaults {
-    pub(crate) fn draw_delivery(
-        &self,
-        [from, to]: [&ProcessIdentity; 2],
-        rng: &mut SplitMix64,
-    ) -> Delivery {
+    pub(crate) fn draw_delivery(&self, distance: Distance, rng: &mut SplitMix64) -> Delivery {
         if rng.next_f64() < self.disconnect_rate {
             return Delivery::Disconnected;
         }
         let extra =
             if rng.next_f64() < self.loss_rate { self.retransmit_delay } else { Duration::ZERO };
-        let border = if from.domain == to.domain { Duration::ZERO } else { self.border_delay };
+        let border = distance.draw_delay(|| rng.next_f64());
         Delivery::Delayed(rng.next_duration(self.delay_min, self.delay_max) + extra + border)
     }
 }

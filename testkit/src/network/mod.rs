@@ -4,6 +4,7 @@
 //! broken connections.
 
 mod connection;
+mod distance;
 mod faults;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::network::connection::{ConnectionEnd, EndGuard, SharedConnection, fnv1a_hash};
 
+pub use crate::network::distance::Distance;
 pub use crate::network::faults::LinkFaults;
 use crate::network::faults::{Delivery, Partitions};
 use bailiwick_core::rng::SplitMix64;
@@ -90,6 +92,8 @@ pub(crate) struct SimState {
     pub(crate) partitions: watch::Sender<Partitions>,
     /// The extra delay from one process to another.
     way_delays: Mutex<BTreeMap<(NodeName, NodeName), Duration>>,
+    /// The distance from one domain to another.
+    distances: Mutex<BTreeMap<DomainId, BTreeMap<DomainId, Distance>>>,
     pub(crate) tap: OnceLock<FrameTap>,
     endpoints: Mutex<BTreeMap<SocketAddr, SimEndpoint>>,
     /// The number of dials so far from one process to another.
@@ -130,6 +134,7 @@ impl SimNetwork {
             faults: watch::Sender::new(faults),
             partitions: watch::Sender::default(),
             way_delays: Mutex::default(),
+            distances: Mutex::default(),
             tap: OnceLock::new(),
             endpoints: Mutex::default(),
             dial_counts: Mutex::default(),
@@ -168,6 +173,18 @@ impl SimNetwork {
     /// Changes the faults for frames that are sent from now on.
     pub fn set_faults(&self, faults: LinkFaults) {
         self.0.faults.send_replace(faults);
+    }
+
+    /// Moves two domains apart, for all links between their processes. No healing changes that.
+    pub fn set_distance(&self, one: &DomainId, other: &DomainId, distance: Distance) {
+        let mut distances = self.0.distances.lock();
+        distances.entry(one.clone()).or_default().insert(other.clone(), distance);
+        distances.entry(other.clone()).or_default().insert(one.clone(), distance);
+    }
+
+    /// Returns the distance between two domains.
+    pub fn find_distance(&self, one: &DomainId, other: &DomainId) -> Distance {
+        self.0.find_distance(one, other)
     }
 
     /// Cuts the direction from one process to another. The opposite direction stays open.
@@ -244,6 +261,33 @@ impl SimState {
         found.map_or(Duration::ZERO, |(_, delay)| *delay)
     }
 
+    fn find_distance(&self, one: &DomainId, other: &DomainId) -> Distance {
+        self.distances.lock().get(one).and_then(|to| to.get(other)).copied().unwrap_or_default()
+    }
+
+    fn draw_delivery(
+        &self,
+        from: &ProcessIdentity,
+        to: &ProcessIdentity,
+        rng: &mut SplitMix64,
+    ) -> Delivery {
+        let distance = self.find_distance(&from.domain, &to.domain);
+        match self.faults.borrow().draw_delivery(distance, rng) {
+            Delivery::Delayed(delay) => {
+                Delivery::Delayed(delay + self.delay_of(&from.name, &to.name))
+            }
+            Delivery::Disconnected => Delivery::Disconnected,
+        }
+    }
+
+    /// Returns the mean round trip of frames that are not lost, as a transport would measure it.
+    fn find_round_trip(&self, one: &ProcessIdentity, other: &ProcessIdentity) -> Duration {
+        let faults = *self.faults.borrow();
+        self.find_distance(&one.domain, &other.domain).round_trip
+            + (faults.delay_min + faults.delay_max)
+            + (self.delay_of(&one.name, &other.name) + self.delay_of(&other.name, &one.name))
+    }
+
     fn next_dial_number(&self, from: &NodeName, to: &NodeName) -> u64 {
         let mut dials = self.dial_counts.lock();
         let dial = dials.entry((from.clone(), to.clone())).or_default();
@@ -265,9 +309,8 @@ impl SimState {
         to: &ProcessIdentity,
         rng: &mut SplitMix64,
     ) -> Result<(), Disconnect> {
-        let faults = *self.faults.borrow();
-        match faults.draw_delivery([from, to], rng) {
-            Delivery::Delayed(delay) => sleep(delay + self.delay_of(&from.name, &to.name)).await,
+        match self.draw_delivery(from, to, rng) {
+            Delivery::Delayed(delay) => sleep(delay).await,
             Delivery::Disconnected => return Err(Disconnect::TimedOut),
         }
         self.wait_path_open(&from.name, &to.name).await;

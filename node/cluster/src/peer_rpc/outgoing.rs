@@ -295,7 +295,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
             // The stream opens only after the first request: see the module's header.
             let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
             if is_heartbeat {
-                let limit = option.hard_ttl() * HEARTBEAT_INTERVALS_MAX;
+                let limit = option.hard_ttl() * HEARTBEAT_INTERVALS_MAX
+                    + client.mesh.travel_time(&client.peer);
                 let answer = timeout(limit, client.send_heartbeat(first)).await;
                 return Ok(stream::iter([answer.map_err(|error| rpc_error(&error))?]).boxed());
             }

@@ -181,6 +181,17 @@ impl RaftGroup {
         members.nodes().map(|(id, member)| (member.node_id(), role(*id))).collect()
     }
 
+    /// Returns the time that a round of the group gets for its way: that to the farthest voter with a link. All reads
+    /// and writes add it to their time limits.
+    pub fn travel_time(&self) -> Duration {
+        if self.id.pinned_to().is_some() {
+            return Duration::ZERO;
+        }
+        let members = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let voters = members.voter_ids().filter_map(|id| members.membership().get_node(&id));
+        voters.map(|voter| self.mesh.travel_time(&voter.node_id())).max().unwrap_or_default()
+    }
+
     /// Checks that every member can apply the commands of `version`.
     ///
     /// # Errors
@@ -255,7 +266,9 @@ impl RaftGroup {
         attempt: impl Fn(Duration) -> F,
     ) -> Result<T, GroupError> {
         let began = Instant::now();
-        let transfer_timeout = LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4);
+        let travel_time = self.travel_time();
+        let transfer_timeout = LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4) + travel_time / 2;
+        let within = within + travel_time;
         loop {
             // On the heap, since every request's future would otherwise carry a whole call to a peer.
             match Box::pin(attempt(within.saturating_sub(began.elapsed()))).await {
@@ -282,8 +295,8 @@ impl RaftGroup {
         let deadline = Instant::now() + within;
         // After a stall, openraft refuses writes until the next answer to a heartbeat.
         if !self.has_live_leader() && self.freshness.was_leader_heard(HEALTHY_AGE_MAX) {
-            let _ =
-                Box::pin(self.read_index_locally(LEADER_TRANSFER_WAIT_MAX.min(within / 2))).await;
+            let wait = (LEADER_TRANSFER_WAIT_MAX + self.travel_time()).min(within / 2);
+            let _ = Box::pin(self.read_index_locally(wait)).await;
         }
         (self.proposal_check)(&command).map_err(GroupError::Refused)?;
         if matches!(self.raft.metrics().borrow_watched().running_state, Err(Fatal::Stopped)) {

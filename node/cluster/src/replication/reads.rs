@@ -87,7 +87,11 @@ impl RaftGroup {
     /// [`GroupError::Behind`] when it has not within the bound.
     pub async fn wait_applied(&self, index: u64, within: Duration) -> Result<(), GroupError> {
         let mut applied = self.reader().watch_applied_index();
-        let reached = timeout(within, applied.wait_for(|now| *now >= index)).await;
+        if *applied.borrow() >= index {
+            return Ok(());
+        }
+        let reached =
+            timeout(within + self.travel_time(), applied.wait_for(|now| *now >= index)).await;
         match reached {
             Ok(Ok(_)) => Ok(()),
             _ => Err(GroupError::Behind { group: self.id().clone() }),

@@ -85,7 +85,7 @@ impl FederatedLearning {
             self.models.card_store(),
             None,
         );
-        timeout(FETCH_TIMEOUT, fetch).await.ok()?.ok()?;
+        timeout(FETCH_TIMEOUT + self.order.client.group.travel_time(), fetch).await.ok()?.ok()?;
         self.run_blocking(read).await.ok()?
     }
 }

@@ -28,7 +28,7 @@ use super::grpc::RpcResult;
 use crate::service::grpc_service::grpc_service;
 use crate::upkeep::Upkeep;
 
-/// The time limit for asking the control group's leader, which may be far away.
+/// The time limit for asking the control group's leader.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Takes signed statements, and reports the state of the law.
@@ -199,7 +199,8 @@ impl LawService {
         drop(turn);
         if matches!(action, StaffAction::Activate { .. } | StaffAction::Suspend { .. }) {
             // If it takes longer, the answer says `spreading`.
-            let _ = tokio::time::timeout(BARRIER_TIMEOUT, self.rollout.settle_changes()).await;
+            let within = BARRIER_TIMEOUT + group.travel_time();
+            let _ = tokio::time::timeout(within, self.rollout.settle_changes()).await;
         }
         Ok((id, action))
     }

@@ -195,8 +195,8 @@ impl LawRollout {
             return None;
         }
         let request = LedgerHead { position: wanted, digest: Vec::new() };
-        let call = self.mesh.call::<rpc::LedgerHead>(node, &request, CALL_TIMEOUT);
-        let head = timeout(CALL_TIMEOUT, call).await.ok()?.ok()?;
+        let call = self.mesh.call_promptly::<rpc::LedgerHead>(node, &request, CALL_TIMEOUT);
+        let head = call.await.ok()?;
         // A position says nothing if other statements led to it.
         self.wait_for_position(head.position).await;
         self.ledger().extends(&head).then_some(head.position)
@@ -205,8 +205,8 @@ impl LawRollout {
     /// Returns the end of this node's ledger, as soon as it has reached `wanted` or after a short time.
     pub(crate) async fn wait_for_position(&self, wanted: u64) -> LedgerHead {
         let mut applied = self.client.group.reader().watch_applied_index();
-        let _ = timeout(CATCH_UP_TIMEOUT, applied.wait_for(|_| self.ledger().position() >= wanted))
-            .await;
+        let within = CATCH_UP_TIMEOUT + self.client.group.travel_time() / 2;
+        let _ = timeout(within, applied.wait_for(|_| self.ledger().position() >= wanted)).await;
         self.ledger().head()
     }
 }

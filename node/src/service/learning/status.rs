@@ -1,7 +1,5 @@
 //! The status of learning, as one domain reports it.
 
-use std::time::Duration;
-
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::ranking::{BlendPart, Blends, FitScale, Occasion};
 use bailiwick_learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
@@ -16,9 +14,6 @@ use super::card::{model_to_proto, model_with_card};
 use crate::join::join_all;
 use crate::learning::circles::{CircleView, terms_from_proto};
 use crate::learning::privacy_budget;
-
-/// The time limit for asking all nodes at once which model they serve.
-const SERVED_MODEL_TIMEOUT: Duration = Duration::from_millis(800);
 
 impl TrainingService {
     pub(super) async fn report_status(&self) -> v1::LearningStatus {
@@ -87,9 +82,8 @@ impl TrainingService {
     }
 
     async fn report_node(&self, node: &NodeId) -> v1::NodeModel {
-        let asked =
-            tokio::time::timeout(SERVED_MODEL_TIMEOUT, self.learning.fetch_serving(node)).await;
-        let Serving { sha256, lists_run, lists_ms } = asked.ok().flatten().unwrap_or_default();
+        let serving = self.learning.fetch_serving(node).await;
+        let Serving { sha256, lists_run, lists_ms } = serving.unwrap_or_default();
         v1::NodeModel {
             node: node.name.to_string(),
             sha256: (!sha256.is_empty()).then(|| HEXLOWER.encode(&sha256)),
