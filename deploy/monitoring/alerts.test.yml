@@ -438,6 +438,18 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickRequestsFailing, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickAnswersDegraded
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_degraded_answers_total{instance="bad", kind="list_without_home"}', values: 0+60x90}
+      - {series: 'bailiwick_degraded_answers_total{instance="good", kind="list_without_home"}', values: 0+1x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickAnswersDegraded", alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickAnswersDegraded, eval_time: 9m, exp_alerts: []}
   - name: BailiwickRouterShedding
     interval: 1m
     input_series:

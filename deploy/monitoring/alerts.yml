@@ -348,6 +348,15 @@ groups:
         annotations:
           summary: "Over 1 % of the requests to {{ $labels.instance }} fail"
           runbook: docs/runbook.md#bailiwickrequestsfailing
+      - alert: BailiwickAnswersDegraded
+        expr: |
+          sum by (instance, kind) (rate(bailiwick_degraded_answers_total[5m])) > 0.1
+          unless on (instance) bailiwick:has_known_cause
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gives degraded answers: {{ $labels.kind }}"
+          runbook: docs/runbook.md#bailiwickanswersdegraded
       - alert: BailiwickRouterShedding
         expr: |
           (

@@ -1,5 +1,7 @@
 //! The caller of a request, with the token verified on this node.
 
+use std::time::Duration;
+
 use bailiwick_auth::{KeyMode, TokenRole, TokenScope, VerifiedToken, check_access, is_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
@@ -12,6 +14,7 @@ use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{AccessRule, PublicRequest};
 use bailiwick_proto::validate::AttributeAccess;
+use tokio::time::Instant;
 use tonic::Request;
 
 use super::ServiceContext;
@@ -47,11 +50,18 @@ pub(super) struct VerifiedCaller {
     pub(super) asked_at: UnixMillis,
     /// That time, or this node's if it is earlier or the router states none.
     pub(super) stated_at: UnixMillis,
+    /// The time at which the router stops waiting, if it says so.
+    pub(super) deadline: Option<Instant>,
 }
 
 impl VerifiedCaller {
     fn claims(&self) -> Option<&VerifiedToken> {
         self.verified.as_ref().or(self.guest.as_ref())
+    }
+
+    /// Returns the time for which the request can still wait for other nodes. The rest is for an answer without them.
+    pub(super) fn time_for_peers(&self) -> Option<Duration> {
+        Some(self.deadline?.saturating_duration_since(Instant::now()) * 3 / 4)
     }
 
     /// The home jurisdiction. Unless a key states one, the home of an anonymous caller is the location.
@@ -291,6 +301,7 @@ impl ServiceContext {
                 0 => self.now(),
                 asked_ms => self.now().min(UnixMillis(asked_ms)),
             },
+            deadline: caller.timeout_ms.map(|ms| Instant::now() + Duration::from_millis(ms.into())),
         })
     }
 
@@ -319,6 +330,7 @@ impl ServiceContext {
             home_unreachable: false,
             asked_at: UnixMillis(0),
             stated_at: self.now(),
+            deadline: None,
         })
     }
 }

@@ -68,6 +68,7 @@ pub struct ServiceContext {
     /// The log of decisions.
     pub decision_log: DecisionLog,
     pub(crate) stage_meter: super::stage_meter::StageMeter,
+    pub(crate) degraded_answers: super::degraded::DegradedAnswers,
     /// Limits of reads and writes.
     pub time_limits: TimeLimits,
     pub clock: Clock,

@@ -20,8 +20,6 @@ use bailiwick_proto::store::{
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::items_server::Items;
 use bailiwick_proto::validate::{self, ItemRecord};
-use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::machine::StateReader;
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 use tonic::{Request, Response, Streaming};
@@ -29,6 +27,7 @@ use tonic::{Request, Response, Streaming};
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
 use crate::service::grpc_service::grpc_service;
+use crate::service::latest_read::LatestRead;
 
 const LOST_LIMIT: &str =
     "the item lost an age limit, a bar, an end or a sensitive mark that it had";
@@ -60,8 +59,9 @@ grpc_service!(
             caller.require_token()?;
             let id = item_id(&request.item)?;
             let access = caller.attribute_access();
-            let item = self.read_latest(|reader| read::read_item(reader, &id, access)).await?;
-            Ok(Response::new(item.ok_or_else(no_such_item)?))
+            let read = self.read_latest(&caller, |reader| read::read_item(reader, &id, access));
+            let LatestRead { value, is_unconfirmed } = read.await?.require_value(no_such_item)?;
+            Ok(Response::new(v1::Item { is_unconfirmed, ..value }))
         }
 
         async fn list(
@@ -70,9 +70,10 @@ grpc_service!(
         ) -> RpcResult<v1::ListItemsResponse> {
             let (caller, request) = self.context.accept(request)?;
             caller.require_scope(TokenScope::ItemsWrite)?;
-            Ok(Response::new(
-                self.read_latest(|reader| read::list_items(reader, request.after_item())).await?,
-            ))
+            let after = request.after_item();
+            let LatestRead { value, is_unconfirmed } =
+                self.read_latest(&caller, |reader| read::list_items(reader, after)).await?;
+            Ok(Response::new(v1::ListItemsResponse { is_unconfirmed, ..value }))
         }
 
         async fn patch_many(
@@ -273,16 +274,6 @@ impl CatalogService {
             .extend(outcome.lost_limits.into_iter().map(|at| at_line(at, LOST_LIMIT.into())));
         answer.revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
         Ok(answer)
-    }
-
-    /// Reads the rows as of now, so that a read sees every write before it. Without a leader, this replica's state counts.
-    pub(super) async fn read_latest<T>(
-        &self,
-        read: impl FnOnce(&StateReader) -> Result<T, StoreError>,
-    ) -> Result<T, Failure> {
-        let group = self.catalog_group()?;
-        let _ = group.read_barrier(self.context.time_limits.read_timeout).await;
-        read(group.reader()).map_err(|error| Failure::new(error.kind(), error.to_string()))
     }
 
     /// Refuses an item that is barred in an unknown place. The bar would have no effect.

@@ -18,6 +18,7 @@ use super::CatalogService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use crate::service::grpc_service::grpc_service;
+use crate::service::latest_read::LatestRead;
 
 grpc_service!(
     /// Answers `/v1/rows`.
@@ -38,7 +39,7 @@ grpc_service!(
             if name.parse::<RowKind>().is_ok() {
                 self.catalog_group()?.require_log_version(LogVersion::BUILT_IN_ROWS)?;
             }
-            let definition = Some(v1::Row { name, ..row });
+            let definition = Some(v1::Row { name, is_unconfirmed: None, ..row });
             let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
             let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
             let named: BTreeSet<_> =
@@ -54,7 +55,9 @@ grpc_service!(
                 Ok(notices)
             };
             // The row is stored, so a failed look is no error.
-            answer.get_mut().notices = self.read_latest(list_unknown).await.unwrap_or_default();
+            if let Ok(read) = self.read_latest(&caller, list_unknown).await {
+                answer.get_mut().notices = read.value;
+            }
             Ok(answer)
         }
 
@@ -62,18 +65,20 @@ grpc_service!(
             let (caller, request) = self.context.accept(request)?;
             caller.require_scope(TokenScope::ItemsWrite)?;
             let name = parse_row_name("name", request.name)?;
-            let row = self.read_latest(|reader| read::read_named_row(reader, &name)).await?;
-            Ok(Response::new(row.ok_or_else(no_such_row)?))
+            let read = self.read_latest(&caller, |reader| read::read_named_row(reader, &name));
+            let LatestRead { value, is_unconfirmed } = read.await?.require_value(no_such_row)?;
+            Ok(Response::new(v1::Row { is_unconfirmed, ..value }))
         }
 
         async fn list(
             &self,
             request: Request<v1::ListRowsRequest>,
         ) -> RpcResult<v1::ListRowsResponse> {
-            self.context.accept(request)?.0.require_scope(TokenScope::ItemsWrite)?;
-            Ok(Response::new(v1::ListRowsResponse {
-                rows: self.read_latest(read::list_named_rows).await?,
-            }))
+            let (caller, _) = self.context.accept(request)?;
+            caller.require_scope(TokenScope::ItemsWrite)?;
+            let LatestRead { value: rows, is_unconfirmed } =
+                self.read_latest(&caller, read::list_named_rows).await?;
+            Ok(Response::new(v1::ListRowsResponse { rows, is_unconfirmed }))
         }
 
         async fn delete(

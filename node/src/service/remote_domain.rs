@@ -10,9 +10,11 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ReceiptRequest, SliceNotice, SliceNoticeAnswer};
 
+use super::caller::VerifiedCaller;
+
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;
-/// The time limit of a call to another domain in a recommendation.
+/// The least time for the work of a user's home in a request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A client of the nodes of other domains.
@@ -20,13 +22,16 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_millis(250);
 pub struct RemoteDomainClient {
     mesh: Arc<Mesh>,
     control: Arc<ControlState>,
+    /// The time for the work of one node. The mesh adds the time for the way.
     timeout: Duration,
+    /// The time for all nodes of a domain, and for the ways. Without it, they get as much as one node.
+    total_timeout: Option<Duration>,
 }
 
 impl RemoteDomainClient {
     /// A client with a time limit that fits into a recommendation.
     pub fn new(mesh: Arc<Mesh>, control: Arc<ControlState>) -> Self {
-        Self { mesh, control, timeout: DEFAULT_TIMEOUT }
+        Self { mesh, control, timeout: DEFAULT_TIMEOUT, total_timeout: None }
     }
 
     /// The same client with another time limit.
@@ -34,10 +39,21 @@ impl RemoteDomainClient {
         Self { timeout, ..self.clone() }
     }
 
-    /// Fetches a fresh consent receipt of the token's user; `None` if home does not answer.
-    pub(super) async fn fetch_receipt(&self, home: &DomainId, token: &str) -> Option<String> {
+    /// The same client for a request that waits. It leaves the request time to answer without the other domain.
+    pub(super) fn for_caller(&self, caller: &VerifiedCaller) -> Self {
+        let total_timeout = caller.time_for_peers();
+        let timeout = self.timeout.max(total_timeout.unwrap_or_default() / 3);
+        Self { timeout, total_timeout, ..self.clone() }
+    }
+
+    /// Fetches a fresh consent receipt of the token's user.
+    pub(super) async fn fetch_receipt(
+        &self,
+        home: &DomainId,
+        token: &str,
+    ) -> Result<String, Failure> {
         let request = ReceiptRequest { format: FORMAT, token: token.to_owned() };
-        Some(self.call_domain::<rpc::ConsentReceipt>(home, &request).await.ok()?.receipt)
+        Ok(self.call_domain::<rpc::ConsentReceipt>(home, &request).await?.receipt)
     }
 
     /// Reports to home that this domain holds a slice. Returns the answer once home has recorded it.
@@ -53,6 +69,12 @@ impl RemoteDomainClient {
     /// Returns whether this node is connected to a node of the domain.
     pub(super) fn has_link(&self, domain: &DomainId) -> bool {
         self.domain_nodes(domain).iter().any(|node| self.mesh.has_link(node))
+    }
+
+    /// Returns the time that a call to the domain gets for its way.
+    pub(super) fn travel_time(&self, domain: &DomainId) -> Duration {
+        let nodes = self.domain_nodes(domain);
+        nodes.iter().map(|node| self.mesh.travel_time(node)).max().unwrap_or_default()
     }
 
     /// Returns the domains that have nodes, except `own`.
@@ -82,15 +104,16 @@ impl RemoteDomainClient {
             }
             Err(last_error.map_or_else(silent, Failure::from))
         };
-        tokio::time::timeout(self.timeout, call_in_turn).await.map_err(|_| silent())?
+        let limit = self.total_timeout.unwrap_or_else(|| self.timeout + self.travel_time(domain));
+        tokio::time::timeout(limit, call_in_turn).await.map_err(|_| silent())?
     }
 
-    /// Returns the nodes of a domain, connected ones first.
+    /// Returns the nodes of a domain, connected and near ones first.
     pub(super) fn domain_nodes(&self, domain: &DomainId) -> Vec<NodeId> {
         let view = self.control.view();
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
         let mut nodes: Vec<NodeId> = nodes.map(|node| node.site.node_id()).collect();
-        nodes.sort_by_key(|name| !self.mesh.has_link(name));
+        nodes.sort_by_cached_key(|name| (!self.mesh.has_link(name), self.mesh.travel_time(name)));
         nodes
     }
 }

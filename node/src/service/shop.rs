@@ -2,7 +2,6 @@
 //! The catalog stores the private attributes, so no copy of a shop has them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_languages::{Language, check_replacement};
@@ -16,23 +15,22 @@ use bailiwick_proto::validate::{AttributeAccess, validate_shop};
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
+use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
+use super::latest_read::LatestRead;
 use super::{CatalogService, UserService};
 use crate::service::grpc_service::grpc_service;
-
-/// The shop stays readable in a domain that is cut off from the catalog's leader.
-const BARRIER_TIMEOUT: Duration = Duration::from_millis(300);
 
 grpc_service!(
     /// Answers `/v1/shop`.
     impl Shops for UserService {
         async fn get(&self, request: Request<v1::GetShopRequest>) -> RpcResult<v1::Shop> {
             let (caller, request) = self.context.accept(request)?;
-            let (shop, private_attributes) = tokio::try_join!(
+            let (shop, LatestRead { value: private_attributes, is_unconfirmed }) = tokio::try_join!(
                 self.read_shop(request.language()),
-                self.items.list_private_attributes(caller.attribute_access()),
+                self.items.list_private_attributes(&caller),
             )?;
-            Ok(Response::new(v1::Shop { private_attributes, ..shop }))
+            Ok(Response::new(v1::Shop { private_attributes, is_unconfirmed, ..shop }))
         }
 
         async fn put(&self, request: Request<v1::Shop>) -> RpcResult<v1::Shop> {
@@ -51,8 +49,7 @@ grpc_service!(
             }
             self.users.commit_plain(&first, Change::Shop(shop.clone())).await?;
             self.users.shards.refresh_shop(&first).await?;
-            shop.private_attributes =
-                self.items.list_private_attributes(caller.attribute_access()).await?;
+            shop.private_attributes = self.items.list_private_attributes(&caller).await?.value;
             Ok(Response::new(shop))
         }
     }
@@ -74,17 +71,12 @@ impl UserService {
 impl CatalogService {
     async fn list_private_attributes(
         &self,
-        access: AttributeAccess,
-    ) -> Result<Vec<String>, Failure> {
-        if access == AttributeAccess::Public {
-            return Ok(Vec::new());
+        caller: &VerifiedCaller,
+    ) -> Result<LatestRead<Vec<String>>, Failure> {
+        if caller.attribute_access() == AttributeAccess::Public {
+            return Ok(LatestRead { value: Vec::new(), is_unconfirmed: None });
         }
-        let group = self.catalog_group()?;
-        if let Err(error) = group.read_barrier(BARRIER_TIMEOUT).await {
-            tracing::debug!(%error, "no leader confirms the private attributes");
-        }
-        read::read_private_attributes(group.reader())
-            .map_err(|error| Failure::new(error.kind(), error.to_string()))
+        self.read_latest(caller, read::read_private_attributes).await
     }
 
     async fn put_private_attributes(

@@ -416,6 +416,7 @@ impl StartContext<'_> {
         let decisions_dir = self.config.data_dir.join(DECISIONS_DIR);
         Ok(ServiceContext {
             stage_meter: Default::default(),
+            degraded_answers: Default::default(),
             identity: self.identity.clone(),
             local_domain: LocalDomain::from_certificate(domain.clone()),
             policy: Arc::new(policy),

@@ -12,6 +12,7 @@
 mod alone;
 mod audit;
 mod cluster;
+mod distance;
 mod last_choice;
 mod learning;
 mod new_keys;

@@ -55,10 +55,14 @@ use bailiwick_node_users::{
 };
 
 use super::caller::VerifiedCaller;
+use super::degraded::Degradation;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::shards::ForwardOutcome;
+
+/// The pause before an app sends events again that a late home has held up.
+const HOME_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The party that states events.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -251,6 +255,14 @@ impl EventService {
             return self.buffer_events(caller, &law, pending, facts).await;
         }
         facts = self.add_stored_facts(&pending, facts)?;
+        if user.home_status == HomeStatus::Unreachable && self.could_link(&law, facts, &pending) {
+            self.context.degraded_answers.count_answer(Degradation::EventsWithoutHome);
+            // No app repeats a success, so an answer without the consent would lose the link for good.
+            if user.is_home_late {
+                let message = "the person's home did not tell their consent in time; nothing was stored, so send the events again";
+                return Err(Failure::unavailable(message).with_retry_after(HOME_RETRY_DELAY));
+            }
+        }
         let mut decision = decide_with(&law, &facts);
         let is_linked = pending
             .events
@@ -276,6 +288,23 @@ impl EventService {
             Err(RecordError::Failed(failure)) => Err(failure),
             Err(RecordError::NoQuorum) => self.buffer_events(caller, &law, pending, facts).await,
         }
+    }
+
+    /// Returns whether some choices of the user would link one of the events.
+    fn could_link(
+        &self,
+        law: &ApplicableLaw,
+        facts: RequestFacts,
+        pending: &PendingEvents,
+    ) -> bool {
+        let facts = RequestFacts { home_status: HomeStatus::Reachable, ..facts };
+        let decision = decide_with(law, &facts.most_permissive());
+        // A block that misses home waits in the outbox.
+        let mut signals = pending
+            .events
+            .iter()
+            .filter(|event| !matches!(event.meant_kind(), EventKind::Block | EventKind::Unblock));
+        signals.any(|event| matches!(self.place_event(&decision, event), EventPlacement::Linked(_)))
     }
 
     fn prepare_events(
@@ -413,12 +442,13 @@ impl EventService {
         law: &ApplicableLaw,
     ) -> Result<SliceNoticeAnswer, Failure> {
         let unavailable = || {
-            Failure::new(ErrorKind::Unavailable, "the person's home can't be told of this event")
+            Failure::unavailable("the person's home can't be told of this event")
+                .with_retry_after(HOME_RETRY_DELAY)
         };
         let home = law.home.domain.as_ref().ok_or_else(unavailable)?;
         let token = caller.token.as_deref().ok_or_else(unavailable)?;
-        let noted = self.users.remote_domains.report_visitor_slice(home, token).await;
-        noted.ok_or_else(unavailable)
+        let client = self.users.remote_domains.for_caller(caller);
+        client.report_visitor_slice(home, token).await.ok_or_else(unavailable)
     }
 }
 

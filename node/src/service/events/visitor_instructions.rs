@@ -18,7 +18,7 @@ use crate::service::caller::VerifiedCaller;
 use crate::service::outbox::NoticeSource;
 use crate::service::remote_domain::FORMAT;
 
-/// The time for the way home and a write there. A router gives the whole request one second.
+/// The time for a write at home.
 const HOME_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl EventService {
@@ -55,7 +55,7 @@ impl EventService {
             instructions: events.iter().copied().map(event_to_instruction).collect(),
             asked_ms: caller.asked_at.0,
         };
-        let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT);
+        let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT).for_caller(caller);
         let answer = match client.call_domain::<rpc::VisitorInstructions>(home, &notice).await {
             Err(failure) if !is_final(&failure) => {
                 Box::pin(self.delay_instructions(caller, pending, home, &notice.instructions)).await

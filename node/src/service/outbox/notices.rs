@@ -18,6 +18,7 @@ use bailiwick_proto::peer::{
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRow, Sealed};
 use prost::Message as _;
+use tokio::time::timeout;
 
 use super::names::hide_unreadable;
 use super::{build_answer, parse_domain};
@@ -27,7 +28,7 @@ use crate::service::user::access::LocalUser;
 use crate::service::{ErasureService, UserAccess, UserService};
 
 const NOTICE_PURPOSE: &str = "notice";
-/// A request waits this long for the other domain. A router gives a change of consent one second.
+/// The time for the work of the other domain, while a request waits.
 const FIRST_CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// A refusal follows at most this many moves. Two homes may each believe that the user has gone to the other.
 pub(super) const HOPS_MAX: u32 = 8;
@@ -249,9 +250,12 @@ impl UserAccess {
         content: Content,
     ) -> Result<(), Failure> {
         let rows = self.store_notice(source, domains, content).await?;
+        // A router gives a change of consent no time for a way abroad. The outbox sends what is late.
+        let within = self.context.time_limits.events_timeout;
         let attempts =
-            join_all(rows.iter().map(|row| self.deliver_notice(row, FIRST_CALL_TIMEOUT))).await;
-        let delivered = rows.iter().zip(attempts).filter(|(_, attempt)| attempt.is_ok());
+            rows.iter().map(|row| timeout(within, self.deliver_notice(row, FIRST_CALL_TIMEOUT)));
+        let attempts = rows.iter().zip(join_all(attempts).await);
+        let delivered = attempts.filter(|(_, attempt)| matches!(attempt, Ok(Ok(()))));
         let answers = delivered.map(|(row, _)| build_answer(row, OutboxOutcome::Done)).collect();
         self.record_answers(&source.user.shard, answers).await
     }

@@ -11,8 +11,8 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::policy::{
-    ApplicableLaw, CountFloors, Decision, ListPurpose, ProfileRead, Ratio, RequestFacts, Signal,
-    SignalSet, decide_with,
+    ApplicableLaw, CountFloors, Decision, HomeStatus, ListPurpose, ProfileRead, Ratio, ReasonCode,
+    RequestFacts, Signal, SignalSet, are_events_linked_at_home, decide_with,
 };
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
@@ -39,6 +39,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
+use super::degraded::Degradation;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
 use super::report::{ListMeter, MeasuredList};
 use super::stage_meter::RequestStage;
@@ -160,7 +161,7 @@ impl RecommendService {
         let check = || check_against_catalog(&query, &self.catalog.view());
         if check().is_err() {
             // The row may have been put a moment ago.
-            self.items.read_latest(|_| Ok(())).await?;
+            self.items.read_latest(caller, |_| Ok(())).await?;
             check()?;
         }
         let shown = self.context.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
@@ -191,6 +192,11 @@ impl RecommendService {
             );
             return Err(Failure::invalid_field("include", message));
         }
+        if self.has_missed_home(caller, &user, &decision, &law, source) {
+            self.context.degraded_answers.count_answer(Degradation::ListWithoutHome);
+            let text = "the user's home did not answer, so this list could not use their profile";
+            answer.notices.push(v1::Notice { key: "home_unreachable".into(), text: text.into() });
+        }
         let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
         let log = || self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label);
         let (log_id, text_id) = meter.run_stage(RequestStage::Log, log)?;
@@ -209,6 +215,26 @@ impl RecommendService {
         answer.served_by = Some(self.context.served_by());
         answer.took_ms = began.elapsed().as_secs_f64() * 1000.0;
         Ok(answer)
+    }
+
+    /// Returns whether a list may be poorer than the user's home would have made it.
+    fn has_missed_home(
+        &self,
+        caller: &VerifiedCaller,
+        user: &UserContext,
+        decision: &Decision,
+        law: &ApplicableLaw,
+        source: ProfileSource,
+    ) -> bool {
+        if user.home_status == HomeStatus::Reachable {
+            // A router before release 0.6 asks the location, also where the events go home.
+            return source == ProfileSource::VisitorSlice && are_events_linked_at_home(law);
+        }
+        // After a minute without its home, a place counts as STRICT.
+        let is_poorer =
+            decision.reasons.contains(ReasonCode::HomeUnreachable) || law.jurisdiction_unknown;
+        let home = self.context.resolve_law(caller.home(), caller.home()).home.domain.clone();
+        is_poorer && home.is_some_and(|home| self.context.policy.has_domain(&home))
     }
 
     /// Reads the stored profile, if the decision allows this node to.

@@ -199,7 +199,13 @@ impl UserAccess {
         within: Duration,
     ) -> ForwardOutcome<A> {
         let Some(holders) = self.find_holders(caller) else { return ForwardOutcome::Declined };
-        Box::pin(holders.forward_call(stated, request, within)).await
+        // The holder of a visitor's slice calls the home.
+        let home = self.find_other_domain(caller.home());
+        let within =
+            within + home.map_or(Duration::ZERO, |it| self.remote_domains.travel_time(&it));
+        let within_ms = u32::try_from(within.as_millis()).unwrap_or(u32::MAX);
+        let timeout_ms = Some(stated.timeout_ms.map_or(within_ms, |left| left.min(within_ms)));
+        Box::pin(holders.forward_call(edge::Caller { timeout_ms, ..stated }, request, within)).await
     }
 
     /// Adds the holders of the caller's group to an answer, unless the call came from a router of another domain.

@@ -42,6 +42,8 @@ pub(in crate::service) struct UserContext {
     pub(in crate::service) home_status: HomeStatus,
     /// Tells whether the choices above are the user's own.
     pub(in crate::service) consent_source: ConsentSource,
+    /// True if home lives, but did not tell the choices in time. It may do so at the next request.
+    pub(in crate::service) is_home_late: bool,
     /// The items that the user has blocked. They are never shown.
     pub(in crate::service) blocked: Vec<ItemId>,
     /// The user at home, if some holder of the rows answers.
@@ -62,6 +64,7 @@ impl UserContext {
             toggle: PersonalizationToggle::Unset,
             child_age: None,
             home_status: HomeStatus::Reachable,
+            is_home_late: false,
             blocked: Vec::new(),
             at_home: None,
             person: None,
@@ -87,6 +90,7 @@ impl UserContext {
             child_age: facts.child_age.map(|band| (band, AgeAssurance::Declared)),
             home_status,
             consent_source: ConsentSource::Read,
+            is_home_late: false,
             blocked: facts.blocked_items,
             at_home: None,
             person: None,
@@ -107,6 +111,7 @@ impl UserContext {
             child_age: known.child_age(),
             home_status: HomeStatus::Reachable,
             consent_source: ConsentSource::Read,
+            is_home_late: false,
             blocked,
             at_home: None,
             person: Some(record),
@@ -184,18 +189,37 @@ impl UserAccess {
                     .unwrap_or_else(|| self.consent_from_receipt(caller, receipt, Some(home)));
                 Ok(UserContext { at_home, ..context })
             }
-            Some(home) => {
-                let asked = match (&caller.token, caller.home_unreachable) {
-                    (Some(token), false) => self.remote_domains.fetch_receipt(home, token).await,
-                    _ => None,
-                };
-                let facts = asked.and_then(|text| self.read_receipt(caller, &text, home));
-                Ok(match facts {
-                    Some(facts) => UserContext::from_receipt(facts, HomeStatus::Reachable),
-                    None => self.consent_from_receipt(caller, receipt, Some(home)),
-                })
-            }
+            Some(home) => Ok(self.load_visitor_context(caller, receipt, home).await),
         }
+    }
+
+    /// Asks another domain for the choices of its user. Without its answer, the app's receipt counts.
+    async fn load_visitor_context(
+        &self,
+        caller: &VerifiedCaller,
+        receipt: Option<&str>,
+        home: &DomainId,
+    ) -> UserContext {
+        let is_home_late = match &caller.token {
+            None => false,
+            // Home is gone only if neither the router nor this node hears it.
+            Some(_) if caller.home_unreachable => self.remote_domains.has_link(home),
+            Some(token) => {
+                match self.remote_domains.for_caller(caller).fetch_receipt(home, token).await {
+                    Ok(text) => match self.read_receipt(caller, &text, home) {
+                        Some(facts) => {
+                            return UserContext::from_receipt(facts, HomeStatus::Reachable);
+                        }
+                        None => false,
+                    },
+                    Err(failure) => matches!(
+                        failure.kind,
+                        ErrorKind::Unavailable | ErrorKind::Uncertain | ErrorKind::Overloaded
+                    ),
+                }
+            }
+        };
+        UserContext { is_home_late, ..self.consent_from_receipt(caller, receipt, Some(home)) }
     }
 
     /// Loads the context from this replica; `None` if the replica may be out of date. A fresh receipt names a
