@@ -11,9 +11,9 @@ use crate::policy::{HomeStatus, ProfileRead};
 /// The purpose of a request, as far as it decides where the request may be answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestPurpose {
-    /// A recommendation. `read` is the most that the law could permit, whatever the user consented to.
+    /// A recommendation.
     Recommend {
-        /// The place where the law could permit reading the stored profile.
+        /// The place where the stored profile is read, if the user has consented to all that the law permits.
         read: ProfileRead,
     },
     /// Events of a user.

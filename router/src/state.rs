@@ -11,8 +11,8 @@ use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, EventPlacement, HomeStatus, ProfileRead, RequestFacts, decide_with,
-    find_possible_profile_read,
+    ApplicableLaw, EventPlacement, HomeStatus, ProfileRead, RequestFacts,
+    are_events_linked_at_home, decide_with, find_possible_profile_read,
 };
 use bailiwick_core::routing::{
     EventHome, RequestPurpose, RequestRoute, RoutingContext, route_request,
@@ -20,6 +20,7 @@ use bailiwick_core::routing::{
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::{BodyKind, Operation, RouteClass};
 use http::request::Parts;
+use parking_lot::RwLock;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -32,6 +33,7 @@ use crate::admission::limiter::{AdaptiveLimiter, AdmissionPermit};
 use crate::admission::peer_limit::PeerLimit;
 use crate::config::RoutingConfig;
 use crate::metrics::RouterMetrics;
+use crate::topology::edges::EdgeDirectory;
 use crate::topology::{ClusterView, ClusterViewCell, NodeConnector};
 use crate::upstream::hints::HintCache;
 use crate::upstream::lease::renew_lease;
@@ -74,6 +76,7 @@ pub(crate) struct RouterState {
     pub(crate) local_domain: DomainId,
     pub(crate) tokens: Arc<TokenVerifier>,
     pub(crate) cluster_view: ClusterViewCell,
+    pub(crate) edges: RwLock<EdgeDirectory>,
     pub(crate) hints: HintCache,
     pub(crate) metrics: RouterMetrics,
     /// The places at the nodes. A request takes one only while it calls nodes.
@@ -142,6 +145,7 @@ impl RouterState {
             unread_bytes: PeerLimit::new(UNREAD_BYTES_MAX, UNREAD_BYTES_MAX / 4, clients.clone()),
             clients,
             key_quotas: KeyQuotas::default(),
+            edges: RwLock::default(),
             hints: HintCache::default(),
             metrics: RouterMetrics::new(&local_domain),
             draining: AtomicBool::new(false),
@@ -209,7 +213,7 @@ impl RouterState {
             .verify_bearer(operation, token, headers, &location, received_at)
             .map_err(Rejection::Failed)?;
         let default = operation.default_timeout(self.config.limits.request_timeout);
-        let request_timeout = admitted_request::timeout(headers)?.unwrap_or(default);
+        let stated_timeout = admitted_request::timeout(headers)?;
         let mut admitted = AdmittedRequest {
             operation,
             standing,
@@ -221,7 +225,9 @@ impl RouterState {
             request_id: admitted_request::generate_request_id(),
             started_at,
             received_at,
-            request_timeout,
+            request_timeout: stated_timeout.unwrap_or(default),
+            is_timeout_stated: stated_timeout.is_some(),
+            round_trip: Duration::ZERO,
             route: RequestRoute::Unavailable,
             home_edge: None,
         };
@@ -282,8 +288,10 @@ impl RouterState {
             }
             BodyKind::Message | BodyKind::Nothing => self.request_permits.try_acquire().ok(),
         };
+        // The limit may be a handful. A few travelers on their long way would take all of it.
+        let limiter = self.find_limiter(operation).filter(|_| !admitted.is_far());
         let permit = total_permit.and_then(|total_permit| {
-            let (class_permit, dominant_permit) = match (self.find_limiter(operation), standing) {
+            let (class_permit, dominant_permit) = match (limiter, standing) {
                 (Some(limiter), _) => (Some(limiter.try_acquire(standing)?), None),
                 (None, ClientStanding::Dominant) => {
                     (None, Some(self.dominant_permits.try_acquire().ok()?))
@@ -325,7 +333,7 @@ impl RouterState {
         // A node here says why nothing is kept for a place whose domain the cluster lacks.
         let exists = |domain: &&DomainId| class == RouteClass::List || view.has_domain(domain);
         let home = home.filter(exists);
-        admitted.home_edge = home.and_then(|home| view.edge_urls.get(home)).cloned();
+        admitted.home_edge = home.and_then(|home| self.find_edge(&view, home));
         let mut up = view.reachable_domains();
         // INVARIANT: a server key never reaches a node or an edge of another domain.
         if let Some((key, _)) = &admitted.server_key {
@@ -352,8 +360,8 @@ impl RouterState {
             reachable: &up,
         };
         match route_request(choose_purpose(admitted, class, &law), &places) {
-            RequestRoute::Redirect(to) => match view.edge_urls.get(&to) {
-                Some(edge) => Err(Rejection::Redirect { edge: edge.clone() }),
+            RequestRoute::Redirect(to) => match self.find_edge(&view, &to) {
+                Some(edge) => Err(Rejection::Redirect { edge }),
                 None => {
                     let message = format!(
                         "this belongs to domain {to}, whose nodes name no `edge`: send it to a router there; nothing was stored"
@@ -364,6 +372,7 @@ impl RouterState {
             RequestRoute::Unavailable => Err(unreachable_failure().into()),
             route @ RequestRoute::Forward(_) => {
                 admitted.route = route;
+                admitted.round_trip = self.find_round_trip(&view, admitted, home);
                 Ok(())
             }
         }
@@ -417,6 +426,7 @@ impl RouterState {
 "no node of {domain} grants a lease, so lists are STRICT and events wait: run `bailiwick status`"
 ));
         }
+        warnings.extend(self.edges.read().problem.clone());
         warnings
     }
 }
@@ -477,9 +487,13 @@ fn choose_purpose(
     match class {
         RouteClass::Shared => RequestPurpose::Shared,
         RouteClass::UserData => RequestPurpose::UserData,
-        RouteClass::List => RequestPurpose::Recommend {
-            read: find_possible_profile_read(law, &best_case_facts(admitted, verified)),
-        },
+        RouteClass::List => {
+            let read = match find_possible_profile_read(law, &best_case_facts(admitted, verified)) {
+                ProfileRead::Location if are_events_linked_at_home(law) => ProfileRead::Home,
+                read => read,
+            };
+            RequestPurpose::Recommend { read }
+        }
         RouteClass::Events => {
             let place =
                 match decide_with(law, &best_case_facts(admitted, verified)).linked_placement {

@@ -81,6 +81,13 @@ pub fn find_possible_profile_read(law: &ApplicableLaw, facts: &RequestFacts) -> 
     reads.find(|read| *read != ProfileRead::Nowhere).unwrap_or(ProfileRead::Nowhere)
 }
 
+/// Returns whether step 8 sends linked events to a home that can be reached. Lists are then ranked there too, also
+/// where step 6 would allow the location: the profile has those events, and it does not travel.
+pub fn are_events_linked_at_home(law: &ApplicableLaw) -> bool {
+    let (placement, _) = place_linked_event(law, HomeStatus::Reachable);
+    matches!(placement, EventPlacement::Linked(domain) if law.home.domain.as_ref() == Some(&domain))
+}
+
 fn assume_age(law: &ApplicableLaw, terms: &CombinedTerms, facts: &RequestFacts) -> u8 {
     let is_doubted = terms.has_unsure_age
         || law.jurisdiction_unknown

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_auth::{KeyUse, VerifiedToken};
+use bailiwick_core::distance::allow_travel_time;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, GlobalPrivacyControl, HomeStatus};
@@ -27,6 +28,9 @@ const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const TIMEOUT_MS: HeaderName = HeaderName::from_static("x-request-timeout-ms");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
+/// From this round trip on, the way takes many times as long as a list does.
+const FAR_ROUND_TRIP_MIN: Duration = Duration::from_millis(40);
+
 /// An admitted request: its user, location, timeout and route.
 #[derive(Clone)]
 pub(crate) struct AdmittedRequest {
@@ -43,6 +47,10 @@ pub(crate) struct AdmittedRequest {
     /// The wall-clock time of arrival.
     pub(crate) received_at: UnixMillis,
     pub(crate) request_timeout: Duration,
+    /// True if the client has set that timeout. It then includes the way to other domains.
+    pub(crate) is_timeout_stated: bool,
+    /// The round trip to the farthest other domain that the answer needs.
+    pub(crate) round_trip: Duration,
     pub(crate) route: RequestRoute,
     pub(crate) home_edge: Option<String>,
 }
@@ -61,8 +69,22 @@ impl AdmittedRequest {
         }
     }
 
-    /// Builds the message that describes the caller to a node.
-    pub(crate) fn to_caller(&self, home: HomeStatus) -> edge::Caller {
+    /// Returns the time for the calls to nodes.
+    pub(crate) fn time_for_nodes(&self) -> Duration {
+        if self.is_timeout_stated {
+            self.request_timeout
+        } else {
+            self.request_timeout + allow_travel_time(self.round_trip)
+        }
+    }
+
+    /// Returns whether the request spends most of its time on the way, and not in a node.
+    pub(crate) fn is_far(&self) -> bool {
+        self.round_trip >= FAR_ROUND_TRIP_MIN
+    }
+
+    /// Builds the message that describes the caller to a node, which has `timeout` to answer.
+    pub(crate) fn to_caller(&self, home: HomeStatus, timeout: Duration) -> edge::Caller {
         edge::Caller {
             token: self.token.as_deref().map(str::to_owned),
             location: self.location.to_string(),
@@ -71,6 +93,7 @@ impl AdmittedRequest {
             request_id: self.request_id.to_string(),
             asked_ms: self.received_at.0,
             user: self.server_key.as_ref().map(|(_, user)| user.clone()),
+            timeout_ms: timeout.as_millis().try_into().ok(),
         }
     }
 }
@@ -252,6 +275,7 @@ mod tests {
             location: "EU-DE".parse().unwrap(),
             seeds: Vec::new(),
             edge_urls: BTreeMap::new(),
+            own_edge_url: None,
             nodes_file: None,
             address_places: None,
             trusted_proxies: ["0.0.0.0/0", "::/0"].map(|all| all.parse().unwrap()).into(),

@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::NodesFile;
-use crate::tests::fake_node::{Script, rig, rig_with};
+use crate::tests::fake_node::{Script, WAIT_TIMEOUT, rig, rig_with};
 
 const EVENT: &str = r#"{"events": [{"id": "e1", "item": "318", "kind": "view"}]}"#;
 const RECOMMEND: (&str, &str) = ("POST", "/v1/recommendations");
@@ -52,6 +52,41 @@ async fn an_event_that_must_stay_is_stored_at_its_location() {
     let rig = rig("eu", "EU-DE").await;
     let (status, _, found) = rig.send_as("US-NY", "events", EVENTS, EVENT).await;
     assert_eq!((status, &found["stored"]), (200, &json!("linked@eu")));
+    rig.end().await;
+}
+
+/// Japan may read a German's profile. But her events go home, so only `eu` has it.
+#[tokio::test]
+async fn a_list_is_ranked_where_the_linked_events_go() {
+    for (router, location, home, expected) in
+        [("us", "JP", "EU-DE", "eu"), ("eu", "EU-DE", "US-NY", "eu")]
+    {
+        let rig = rig(router, location).await;
+        let (_, _, found) = rig.send_as(home, "recommend", RECOMMEND, "{}").await;
+        assert_eq!(found["served_by"]["domain"], expected, "{home} in {location}: {found}");
+        rig.end().await;
+    }
+}
+
+#[tokio::test]
+async fn a_far_home_gets_more_time_than_the_whole_timeout() {
+    let way = Duration::from_millis(300);
+    let rig = rig_with("us", "US-NY", |routing| routing.limits.request_timeout = way / 2).await;
+    for node in rig.domain("eu") {
+        node.set(Script::Slow(way));
+    }
+    // The probes measure the way.
+    let began = Instant::now();
+    loop {
+        let (_, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
+        if found["served_by"]["domain"] == "eu" {
+            break;
+        }
+        assert!(began.elapsed() < WAIT_TIMEOUT, "{found}");
+    }
+    let (_, call) =
+        rig.seen("recommend").into_iter().rfind(|(node, _)| node.starts_with("eu")).unwrap();
+    assert!(call.caller.timeout_ms >= Some(300), "{call:?}");
     rig.end().await;
 }
 

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_core::distance::allow_travel_time;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::HomeStatus;
 use bailiwick_core::routing::{RequestRoute, RouteTarget};
 use bailiwick_proto::call_version::CallVersion;
@@ -29,8 +31,8 @@ const NODES_PER_TARGET: usize = 2;
 
 /// The time that a healthy node needs at most to answer a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
-/// The same for a node of another domain, which may stand on the other side of the earth.
-const FOREIGN_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A probe of another domain gets at least this time. The first one has no measured round trip, and must also connect.
+const FOREIGN_PROBE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// One node to call, and its rank in the route.
 struct UpstreamAttempt {
@@ -44,7 +46,7 @@ struct UpstreamAttempt {
 /// The rank of a node in the route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AttemptRank {
-    /// In the first of several domains. It has until half the timeout.
+    /// In the first of several domains. It leaves a part of the timeout to the others.
     FirstOfSeveral,
     /// In any other position.
     Other,
@@ -67,7 +69,7 @@ impl RouterState {
         messages: Vec<Bytes>,
         version: CallVersion,
     ) -> Result<Box<dyn AnyAnswer>, CodedFailure> {
-        let deadline = Instant::now() + admitted.request_timeout;
+        let deadline = Instant::now() + admitted.time_for_nodes();
         let version = version.max(admitted.version_needed());
         let _permit = self.acquire_permit(admitted, deadline).await?;
         let effect = admitted.operation.effect();
@@ -88,12 +90,12 @@ impl RouterState {
             }
             let call = PublicCall {
                 path: version.prefix_path(&admitted.operation.grpc_path()),
-                caller: admitted.to_caller(attempt.home_status),
+                caller: admitted.to_caller(attempt.home_status, timeout),
                 messages: messages.clone(),
             };
             match self.attempt_call(attempt, admitted.operation, call, timeout).await {
                 AttemptResult::Settled(result) => {
-                    if result.is_ok() {
+                    if result.is_ok() && !admitted.is_far() {
                         self.record_latency(admitted.operation, started_at.elapsed());
                     }
                     return Ok(result?);
@@ -190,18 +192,42 @@ impl RouterState {
 
     /// Returns the time after which a call without an answer counts against a node. A far one gets its way too.
     fn silence_allowed(&self, node: &UpstreamNode) -> Duration {
-        let way = Duration::try_from_secs_f64(node.health.latency_s()).unwrap_or_default();
         if *node.domain() == self.local_domain {
             PROBE_TIMEOUT
         } else {
-            PROBE_TIMEOUT.saturating_add(way).min(FOREIGN_PROBE_TIMEOUT)
+            PROBE_TIMEOUT + allow_travel_time(read_round_trip(node))
         }
+    }
+
+    /// Returns the round trip to the farthest domain that a request needs: its first target, and its user's home.
+    /// Shared data may have their leader anywhere.
+    pub(crate) fn find_round_trip(
+        &self,
+        view: &ClusterView,
+        admitted: &AdmittedRequest,
+        home: Option<&DomainId>,
+    ) -> Duration {
+        let RequestRoute::Forward(targets) = &admitted.route else { return Duration::ZERO };
+        let first = targets.first().map(|target| &target.domain);
+        let is_shared = admitted.operation.route_class() == RouteClass::Shared;
+        let mut round_trip = Duration::ZERO;
+        for node in view.nodes.iter().filter(|node| *node.domain() != self.local_domain) {
+            let is_needed = is_shared || [first, home].contains(&Some(node.domain()));
+            if is_needed && node.health.is_up() {
+                round_trip = round_trip.max(read_round_trip(node));
+            }
+        }
+        round_trip
     }
 
     /// Checks that a node answers, and brings back one that was down.
     pub(crate) async fn probe_node(&self, node: &UpstreamNode) {
         let is_domestic = *node.domain() == self.local_domain;
-        let timeout = if is_domestic { PROBE_TIMEOUT } else { FOREIGN_PROBE_TIMEOUT };
+        let timeout = if is_domestic {
+            PROBE_TIMEOUT
+        } else {
+            self.silence_allowed(node).max(FOREIGN_PROBE_TIMEOUT_MIN)
+        };
         let started_at = Instant::now();
         let outcome = match tokio::time::timeout(timeout, node.client.probe(timeout)).await {
             Ok(Ok(())) => CallOutcome::Answered,
@@ -212,8 +238,13 @@ impl RouterState {
     }
 }
 
-/// Returns the timeout of one attempt. A read in the first of several domains has until half the request's timeout.
-/// Each later read gets half of the remaining time, and the last one gets all of it.
+/// Returns the usual time of a node's answers. For a far node that is the round trip.
+fn read_round_trip(node: &UpstreamNode) -> Duration {
+    Duration::try_from_secs_f64(node.health.latency_s()).unwrap_or_default()
+}
+
+/// Returns the timeout of one attempt. A read in the first of several domains leaves half of the request's timeout to
+/// the others, and a far one a quarter. Each later read gets half of the remaining time, and the last one all of it.
 fn attempt_timeout(
     admitted: &AdmittedRequest,
     effect: CallEffect,
@@ -226,7 +257,7 @@ fn attempt_timeout(
         // INVARIANT: no second write begins while the first may still be in progress.
         (CallEffect::Write, _) => left,
         (CallEffect::Read, Some(AttemptRank::FirstOfSeveral)) => {
-            left.saturating_sub(admitted.request_timeout / 2)
+            left.saturating_sub(admitted.request_timeout / if admitted.is_far() { 4 } else { 2 })
         }
         (CallEffect::Read, _) if others.is_none_or(<[_]>::is_empty) => left,
         (CallEffect::Read, _) => left / 2,
