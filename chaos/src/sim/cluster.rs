@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use bailiwick_auth::{NewToken, TokenMinter, TokenVerifier};
 use bailiwick_base::TaskSupervisor;
-use bailiwick_core::ids::{Jurisdiction, NodeName, Subject, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeBand, Service};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
 use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_raft::types::LogVersion;
 use bailiwick_router::{NodeAddress, RouterLimits, RouterParts, RoutingConfig};
-use bailiwick_testkit::network::{LinkFaults, SimNetwork};
+use bailiwick_testkit::network::{Distance, LinkFaults, SimNetwork};
 use bailiwick_testnode::{APP, ClusterFiles, DomainRoots, NodePlace, NodePlan};
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
@@ -102,6 +102,11 @@ const REWRITE_PERIOD: Duration = Duration::from_secs(3);
 /// With this share of the time, the lists are built a second after an event.
 const TWINS_LISTS_SHARE: f64 = 0.25;
 
+/// The round trips between domains, from neighbors to opposite sides of the earth.
+const ROUND_TRIPS_MS: std::ops::RangeInclusive<u64> = 10..=350;
+/// The largest share of packets that a link between domains loses.
+const LOSS_RATE_MAX: f64 = 0.05;
+
 /// A simulated cluster.
 pub struct SimCluster {
     /// The seed of all random choices.
@@ -155,6 +160,25 @@ fn create_files(root: &Path, seed: u64, scenario: Scenario) -> Result<ClusterFil
     let files = files.map_err(SimError::from_error)?;
     write_law(root, scenario)?;
     Ok(files)
+}
+
+/// Draws the distance between each two domains that have a router.
+fn draw_distances(net: &SimNetwork, seed: u64, trace: &SimTrace) -> Result<(), SimError> {
+    let mut dice = ChaCha8Rng::seed_from_u64(seed ^ 0x6661_7221);
+    let mut earlier: Vec<DomainId> = Vec::new();
+    for (_, domain, _) in ROUTERS {
+        let domain = domain.parse().map_err(SimError::from_error)?;
+        for other in &earlier {
+            let distance = Distance {
+                round_trip: Duration::from_millis(dice.random_range(ROUND_TRIPS_MS)),
+                loss_rate: dice.random_range(0.0..LOSS_RATE_MAX),
+            };
+            trace.add_line(format_args!("{other} to {domain}: {distance:.3?}"));
+            net.set_distance(other, &domain, distance);
+        }
+        earlier.push(domain);
+    }
+    Ok(())
 }
 
 fn number_places(
@@ -276,6 +300,10 @@ impl SimCluster {
         }));
         let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
         let trace = SimTrace::new(root);
+        // That scenario measures at a distance of its own.
+        if scenario != Scenario::HundredNodes {
+            draw_distances(links.node_network(), seed, &trace)?;
+        }
         let began = Instant::now();
         let mut nodes = BTreeMap::new();
         let mut spare_nodes = Vec::new();
@@ -342,6 +370,7 @@ fn open_routers(
                 location: location.parse().map_err(SimError::from_error)?,
                 seeds: nodes.values().map(node_to_address).collect(),
                 edge_urls: BTreeMap::new(),
+                own_edge_url: None,
                 nodes_file: None,
                 address_places: None,
                 trusted_proxies: Vec::new(),
@@ -351,6 +380,7 @@ fn open_routers(
             connector: Box::new(SimNodeConnector {
                 wires: links.clone(),
                 router: parse_node_name(router)?,
+                domain: domain.parse().map_err(SimError::from_error)?,
             }),
             clock: Arc::new(move || read_clock(began)),
         };

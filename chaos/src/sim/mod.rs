@@ -21,6 +21,7 @@ pub mod shop_host;
 pub mod staff;
 pub mod tap;
 pub mod trace;
+mod travelers;
 pub mod twins;
 pub mod wire;
 

@@ -19,6 +19,7 @@ use super::scenario::Scenario;
 use super::shop::{Shop, ShopTask};
 use super::shop_host::SimShopHost;
 use super::staff::SimStaff;
+use super::travelers::check_traveler;
 use super::{SimError, entropy, twins};
 use crate::sim::checks::recovers;
 use crate::sim::clients::{
@@ -238,6 +239,7 @@ async fn play_scenario(
     faults.restart_crashed(cluster).await?;
     cluster.trace.add_line("HEALING");
     let mut checked = check_promises(cluster, &workload, faults.scenario()).await;
+    checked.found.extend(check_traveler(cluster).await?);
     checked.found.extend(end_with_rebirth(cluster, shop, faults).await?);
     checked.found.extend(pinned::check(cluster, &workload.ledger.lock_entries()));
     Ok(checked)

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bailiwick_core::placement::DOMAIN_VOTERS_MAX;
-use bailiwick_testkit::network::LinkFaults;
+use bailiwick_testkit::network::Distance;
 use futures::future::try_join;
 use tokio::time::{Instant, sleep};
 
@@ -26,8 +26,8 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(300);
 const QUIET_TIME: Duration = Duration::from_secs(15);
 /// A multiple of the periods of heartbeats, hellos and leases.
 const IDLE_TIME: Duration = Duration::from_secs(30);
-/// The delay of one way between continents. While the law spreads, it lies between any two domains.
-const BORDER_DELAY: Duration = Duration::from_millis(70);
+/// The way between continents. While the law spreads, it lies between any two domains.
+const DISTANCE: Distance = Distance { round_trip: Duration::from_millis(140), loss_rate: 0.0 };
 const LAW_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct NodeSite {
@@ -95,9 +95,13 @@ async fn measure_idle_traffic(cluster: &SimCluster) -> String {
 
 async fn measure_law(cluster: &SimCluster) -> Result<String, SimError> {
     let staff = SimStaff::new(cluster).await?;
-    cluster
-        .links
-        .set_link_faults(LinkFaults { border_delay: BORDER_DELAY, ..normal_link_faults() });
+    let domains: Result<Vec<_>, _> = TWELVE_DOMAINS.into_iter().map(str::parse).collect();
+    let domains = domains.map_err(SimError::from_error)?;
+    for (at, one) in domains.iter().enumerate() {
+        for other in domains.iter().take(at) {
+            cluster.links.node_network().set_distance(one, other, DISTANCE);
+        }
+    }
     let began = Instant::now();
     let arriving = async {
         for core in cluster.nodes.values().filter_map(|node| node.core()) {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::{DomainId, NodeName};
 use bailiwick_node::operations::OperatorService;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_router::{NodeAddress, NodeConnector};
@@ -19,12 +19,14 @@ use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use tonic::transport::{Channel, Endpoint};
 
 use super::tap::LeakDetector;
 
 const PIPE_BYTES: usize = 64 << 10;
+/// The number of writes that may be on their way in one direction.
+const WINDOW_WRITES: usize = 64;
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
 
 /// A node's entry for the connections of routers.
@@ -38,6 +40,15 @@ pub struct Listener {
     pub operator: Weak<OperatorService>,
     /// The node's tasks. Connections and orders end with them.
     pub tasks: TaskSupervisor,
+}
+
+/// One direction of a connection.
+#[derive(Clone)]
+struct Way {
+    from: NodeName,
+    to: NodeName,
+    /// The domains at both ends, in any order.
+    domains: [DomainId; 2],
 }
 
 type CutLinks = BTreeSet<(NodeName, NodeName)>;
@@ -133,7 +144,12 @@ impl SimLinks {
         let _ = cuts.wait_for(|cuts| !cuts.contains(&way)).await;
     }
 
-    async fn connect(self, router: NodeName, address: SocketAddr) -> io::Result<DuplexStream> {
+    async fn connect(
+        self,
+        router: NodeName,
+        address: SocketAddr,
+        domains: [DomainId; 2],
+    ) -> io::Result<DuplexStream> {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let listener = self.0.listeners.lock().get(&address).cloned().ok_or_else(refused)?;
         let open = async {
@@ -145,9 +161,10 @@ impl SimLinks {
         let (node_end, far) = duplex(PIPE_BYTES);
         let (from_router, to_router) = tokio::io::split(router_end);
         let (from_node, to_node) = tokio::io::split(node_end);
-        let there =
-            self.clone().forward_bytes(router.clone(), listener.name.clone(), from_router, to_node);
-        let back = self.clone().forward_bytes(listener.name.clone(), router, from_node, to_router);
+        let way_there = Way { from: router.clone(), to: listener.name.clone(), domains };
+        let way_back = Way { from: listener.name.clone(), to: router, ..way_there.clone() };
+        let there = self.clone().forward_bytes(way_there, from_router, to_node);
+        let back = self.clone().forward_bytes(way_back, from_node, to_router);
         // A connection that breaks is broken in both directions.
         listener.tasks.spawn_cancellable("wire", async move {
             futures::future::select(std::pin::pin!(there), std::pin::pin!(back)).await;
@@ -159,33 +176,55 @@ impl SimLinks {
     /// Forwards bytes in one direction, in order and with a delay. While the link is cut, they wait.
     async fn forward_bytes(
         self,
-        from: NodeName,
-        to: NodeName,
-        mut source: ReadHalf<DuplexStream>,
+        way: Way,
+        source: ReadHalf<DuplexStream>,
         mut sink: WriteHalf<DuplexStream>,
+    ) {
+        let (sent, mut in_flight) = mpsc::channel::<(Instant, Vec<u8>)>(WINDOW_WRITES);
+        let deliver = async {
+            while let Some((due_at, bytes)) = in_flight.recv().await {
+                sleep_until(due_at).await;
+                self.wait_until_connected(&way.from, &way.to).await;
+                if sink.write_all(&bytes).await.is_err() {
+                    break;
+                }
+            }
+            in_flight.close();
+        };
+        futures::future::join(self.send_bytes(&way, source, sent), deliver).await;
+    }
+
+    /// Sends what the source writes, each part with its time of arrival. Ends when the connection does.
+    async fn send_bytes(
+        &self,
+        way: &Way,
+        mut source: ReadHalf<DuplexStream>,
+        sent: mpsc::Sender<(Instant, Vec<u8>)>,
     ) {
         let mut dice = self.next_rng();
         let mut buffer = vec![0; 16 << 10];
         while let Ok(read @ 1..) = source.read(&mut buffer).await {
             let bytes = buffer.get(..read).unwrap_or_default();
-            self.0.tap.inspect_traffic(&from, &to, bytes);
-            let faults = *self.0.weather.lock();
-            if faults.disconnect_rate > dice.random() {
-                return;
-            }
-            let late = if faults.loss_rate > dice.random() {
-                faults.retransmit_delay
-            } else {
-                Duration::ZERO
-            };
-            let spread = faults.delay_max.saturating_sub(faults.delay_min);
-            let delay_min = faults.delay_min + self.0.net.delay_of(&from, &to);
-            sleep(delay_min + spread.mul_f64(dice.random()) + late).await;
-            self.wait_until_connected(&from, &to).await;
-            if sink.write_all(bytes).await.is_err() {
+            self.0.tap.inspect_traffic(&way.from, &way.to, bytes);
+            let Some(delay) = self.draw_delay(way, &mut dice) else { return };
+            if sent.send((Instant::now() + delay, bytes.to_vec())).await.is_err() {
                 return;
             }
         }
+    }
+
+    /// Returns the time that one write takes, or `None` if it breaks the connection.
+    fn draw_delay(&self, way: &Way, dice: &mut ChaCha8Rng) -> Option<Duration> {
+        let faults = *self.0.weather.lock();
+        if faults.disconnect_rate > dice.random() {
+            return None;
+        }
+        let late =
+            if faults.loss_rate > dice.random() { faults.retransmit_delay } else { Duration::ZERO };
+        let spread = faults.delay_max.saturating_sub(faults.delay_min).mul_f64(dice.random());
+        let [one, other] = &way.domains;
+        let border = self.0.net.find_distance(one, other).draw_delay(|| dice.random());
+        Some(faults.delay_min + self.0.net.delay_of(&way.from, &way.to) + spread + late + border)
     }
 }
 
@@ -195,6 +234,8 @@ pub struct SimNodeConnector {
     pub wires: SimLinks,
     /// The name of the router.
     pub router: NodeName,
+    /// The domain of the router.
+    pub domain: DomainId,
 }
 
 impl NodeConnector for SimNodeConnector {
@@ -202,8 +243,9 @@ impl NodeConnector for SimNodeConnector {
         let address = node.address.as_ip().ok_or("the simulation has no host names")?;
         let links = self.wires.clone();
         let router = self.router.clone();
+        let domains = [self.domain.clone(), node.site.domain.clone()];
         let connector = tower::service_fn(move |_| {
-            let connecting = links.clone().connect(router.clone(), address);
+            let connecting = links.clone().connect(router.clone(), address, domains.clone());
             async move { connecting.await.map(TokioIo::new) }
         });
         let endpoint = Endpoint::from_static("http://simulated").connect_timeout(CONNECT_WITHIN);

@@ -104,7 +104,6 @@ impl FaultInjector {
             loss_rate: self.dice.random_range(0.0..0.3),
             retransmit_delay: Duration::from_millis(self.dice.random_range(50..500)),
             disconnect_rate: self.dice.random_range(0.0..0.02),
-            ..normal_link_faults()
         });
         self.wait_duration().await;
         cluster.links.set_link_faults(normal_link_faults());
