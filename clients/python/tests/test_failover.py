@@ -126,6 +126,18 @@ def test_only_a_token_s_list_leaves_a_lost_domain(cluster):
     assert cluster.served == ["eu-1", "eu-1", "us-1"]
 
 
+def test_a_write_that_fails_during_an_election_sends_no_list_abroad(cluster):
+    user = cluster.connect("eu-1", home="eu-1")
+    user.recommend()
+    cluster.fail("eu-1")
+    cluster.fail("eu-2", "isolated")
+    with pytest.raises(UnavailableError):
+        user.put_consent("granted")
+    cluster.start("eu-2")
+    user.recommend()
+    assert cluster.served == ["eu-1", "eu-2"]
+
+
 def test_a_redirect_to_a_dead_router_ends_at_its_neighbor(cluster):
     cluster.fail("eu-1")
     user = cluster.connect("us-1")

@@ -33,6 +33,8 @@ export class EdgeDirectory {
   readonly #fetch: typeof fetch;
   readonly #key?: string;
   readonly #penaltyEnds = new Map<string, number>();
+  /** A write also fails during an election. That must not send lists abroad, so these count only for home. */
+  readonly #homePenaltyEnds = new Map<string, number>();
   /** The domain of each listed edge, the nearest first. */
   #domains?: Map<string, string>;
   #discovery?: Promise<void>;
@@ -58,7 +60,8 @@ export class EdgeDirectory {
   rank(isForHome: boolean): string[] {
     const edges = new Set(this.#listCandidates(isForHome));
     const now = Date.now();
-    const penaltyEnd = (edge: string) => Math.max(this.#penaltyEnds.get(edge) ?? 0, now);
+    const penaltyEnd = (edge: string) =>
+      Math.max(this.#penaltyEnds.get(edge) ?? 0, (isForHome && this.#homePenaltyEnds.get(edge)) || 0, now);
     return [...edges].sort((a, b) => penaltyEnd(a) - penaltyEnd(b));
   }
 
@@ -79,8 +82,8 @@ export class EdgeDirectory {
     return true;
   }
 
-  penalize(edge: string): void {
-    this.#penaltyEnds.set(edge, Date.now() + PENALTY_MS);
+  penalize(edge: string, isOnlyForHome = false): void {
+    (isOnlyForHome ? this.#homePenaltyEnds : this.#penaltyEnds).set(edge, Date.now() + PENALTY_MS);
     this.#refreshMs = Math.min(this.#refreshMs, Date.now() + RECHECK_MS);
   }
 

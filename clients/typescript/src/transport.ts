@@ -114,7 +114,7 @@ export class Transport {
     try {
       const response = await this.#fetch(edge + path, { ...init, signal, redirect });
       const text = await response.clone().text();
-      if (response.status >= 500 || response.status === 429) this.edges.penalize(edge);
+      if (response.status >= 500 || response.status === 429) this.edges.penalize(edge, HOME_ROUTES.test(path));
       const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
       return { response, body: isJson ? (JSON.parse(text) as Answer["body"]) : undefined };
     } catch (cause) {

@@ -99,6 +99,18 @@ test("a backend's clients share their domain's routers, and the key goes to no o
   assert.deepEqual(cluster.served, ["eu-1", "eu-2"]);
 });
 
+test("a write that fails during an election sends no list abroad", async (t) => {
+  const cluster = await MockCluster.create(t);
+  const client = cluster.connect(["eu-1"], { home: "eu-1" });
+  await client.recommend();
+  cluster.fail("eu-1");
+  cluster.fail("eu-2", "isolated");
+  await assert.rejects(client.setConsent(GRANT));
+  await cluster.start("eu-2");
+  await client.recommend();
+  assert.deepEqual(cluster.served, ["eu-1", "eu-2"]);
+});
+
 test("a redirect to a dead router ends at its neighbor", async (t) => {
   const cluster = await MockCluster.create(t);
   cluster.fail("eu-1");

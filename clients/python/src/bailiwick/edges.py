@@ -15,6 +15,11 @@ RECHECK_S = 10
 PENALTY_S = 30
 
 
+def sort_by_penalty(urls: Iterable[str], penalty_ends: Mapping[str, float]) -> list[str]:
+    now = time.monotonic()
+    return sorted(dict.fromkeys(urls), key=lambda url: max(penalty_ends.get(url, 0), now))
+
+
 class EdgePool:
     """The configured URLs, and the edges that they name. A secret goes to no other address.
 
@@ -30,6 +35,8 @@ class EdgePool:
         self._refresh_at = 0.0
         self._public_urls: dict[str, str] = {}
         self._avoid_until: dict[str, float] = {}
+        # A write also fails during an election. That must not send lists abroad.
+        self._leave_until: dict[str, float] = {}
 
     def send(self, url: str, request: httpx.Request) -> httpx.Response:
         """Sends a request, which has only a path, to one edge. Raises if no answer comes."""
@@ -50,10 +57,12 @@ class EdgePool:
         self.penalize(url)
         raise error
 
-    def penalize(self, url: str) -> None:
+    def penalize(self, url: str, *, is_only_for_home: bool = False) -> None:
         """Asks this edge last for a while, so that not every call waits for it."""
         now = time.monotonic()
         self._avoid_until[url] = now + PENALTY_S
+        if not is_only_for_home:
+            self._leave_until[url] = now + PENALTY_S
         self._refresh_at = min(self._refresh_at, now + RECHECK_S)
 
     def list_nearest(self) -> list[str]:
@@ -66,7 +75,7 @@ class EdgePool:
         own = domains.get(self._urls[0])
         ranking = [None, *domains.values()]
         urls = sorted([*domains, *self._urls], key=lambda url: ranking.index(domains.get(url, own)))
-        return self._sort_by_health(urls)
+        return sort_by_penalty(urls, self._leave_until)
 
     def list_for_home(self, home: str) -> list[str]:
         """Returns the addresses of the domain of `home`, then the URLs of an unknown domain."""
@@ -74,13 +83,13 @@ class EdgePool:
         if not self.is_known(home):
             return self.list_nearest()
         unlisted = [url for url in self._urls if url not in domains]
-        return self._sort_by_health([*self._list_domain_of(home), *unlisted])
+        return sort_by_penalty([*self._list_domain_of(home), *unlisted], self._avoid_until)
 
     def list_for_key(self, key: str) -> Iterator[str]:
         """Yields the routers of the key's domain, the configured ones first."""
         domains = self._fetch_domains()
         own = [url for url, domain in domains.items() if key.startswith(f"bwk_{domain}_")]
-        for url in self._sort_by_health([*self._urls, *own]):
+        for url in sort_by_penalty([*self._urls, *own], self._avoid_until):
             with suppress(UnavailableError, UncertainError):
                 edge = url if url in domains else self._fetch_public_url(url)
                 # A domain need not name its edge. Then any URL may be its own that is no other's.
@@ -115,15 +124,11 @@ class EdgePool:
     def _list_sources(self) -> list[str]:
         """Returns the routers of the configured domains. No other may say where a key goes."""
         urls = (url for own in self._urls for url in [own, *self._list_domain_of(own)])
-        return self._sort_by_health(urls)
+        return sort_by_penalty(urls, self._avoid_until)
 
     def _list_domain_of(self, url: str) -> list[str]:
         domains = self._domains
         return [other for other in domains if domains[other] == domains.get(url)] or [url]
-
-    def _sort_by_health(self, urls: Iterable[str]) -> list[str]:
-        now = time.monotonic()
-        return sorted(dict.fromkeys(urls), key=lambda url: max(self._avoid_until.get(url, 0), now))
 
     def _fetch_domains(self) -> Mapping[str, str]:
         """Returns the domain of each edge, the nearest first."""

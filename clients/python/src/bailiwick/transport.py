@@ -27,7 +27,8 @@ T = TypeVar("T")
 
 KEY_PREFIX = "bwk_"
 HOME_PATHS = ("/v1/events", "/v1/me", "/v1/erasures")
-QUICK_PATHS = ("/v1/recommendations", "/v1/events", "/v1/tokens", "/v1/me/consent")
+LIST_PATH = "/v1/recommendations"
+QUICK_PATHS = (LIST_PATH, "/v1/events", "/v1/tokens", "/v1/me/consent")
 REPEATABLE_POSTS = re.compile(r"/v1/(recommendations|events|tokens|me/(merge|move))\b")
 SLOW_TIMEOUT_S = 60
 BACKOFF_S = 0.2
@@ -126,7 +127,7 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
                 try:
                     response = self._ask_edge(url, request)
                 except (OverloadedError, UnavailableError, UncertainError) as error:
-                    self.pool.penalize(url)
+                    self.pool.penalize(url, is_only_for_home=request.url.path != LIST_PATH)
                     if isinstance(error, UncertainError) and not is_repeatable(request):
                         raise
                     failures.append(error)
