@@ -20,6 +20,9 @@ const INTERNAL: [&str; 5] = [
 ];
 /// The messages whose JSON form is in `proto/src/attribute_json.rs`.
 const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
+/// Routers of earlier releases refuse these fields, even if they are null.
+const LATER_REQUEST_FIELDS: [&str; 4] =
+    ["ImportedEvent.former", "Item.is_unconfirmed", "Row.is_unconfirmed", "Shop.is_unconfirmed"];
 const WITH_SERVICES: [&str; 2] = ["bailiwick.v1.rs", "bailiwick.edge.v1.rs"];
 const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";
 
@@ -72,11 +75,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             builder = builder.field_attribute(format!("{path}.{}", field.name()), attribute);
         }
     }
-    // A router of 0.4 refuses this field, even if it is null.
-    builder = builder.field_attribute(
-        ".bailiwick.v1.ImportedEvent.former",
-        r#"#[serde(skip_serializing_if = "Option::is_none")]"#,
-    );
+    for field in LATER_REQUEST_FIELDS {
+        let attribute = r#"#[serde(skip_serializing_if = "Option::is_none")]"#;
+        builder = builder.field_attribute(format!(".bailiwick.v1.{field}"), attribute);
+    }
     builder.compile_fds(public)?;
     for file in WITH_SERVICES {
         share_unary_servers(&out.join(file))?;

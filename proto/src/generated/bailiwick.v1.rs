@@ -182,6 +182,7 @@ pub struct Row {
     pub fill: ::core::option::Option<bool>,
     /// Only in an answer: true if no leader confirmed the read in time. It may then lack the latest changes.
     #[prost(bool, optional, tag = "9")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The control arm of an experiment. Its fields are those of a row, and it inherits none.
@@ -354,6 +355,7 @@ pub struct Shop {
     pub private_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Only in an answer: true if no leader confirmed `private_attributes` in time.
     #[prost(bool, optional, tag = "9")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The shop's texts in one language, by their keys. JSON writes the map itself.
@@ -1998,6 +2000,7 @@ pub struct Item {
     >,
     /// Only in an answer: true if no leader confirmed the read in time. It may then lack the latest changes.
     #[prost(bool, optional, tag = "20")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The state of one SKU.
