@@ -32,7 +32,7 @@ impl SimCluster {
     pub(super) async fn hand_over(&self, successor: &RaftGroup) -> Result<(), SimError> {
         let id = *successor.raft().node_id();
         for _ in 0..POLLS_MAX {
-            if successor.read_index_locally(POLL_INTERVAL).await.is_ok() {
+            if successor.read_index_locally(POLL_INTERVAL + successor.travel_time()).await.is_ok() {
                 return Ok(());
             }
             let members = successor.raft().metrics().borrow_watched().membership_config.clone();

@@ -54,7 +54,8 @@ impl RaftGroup {
         let leader_id = leader_vote.leader_id.voted_for;
         let order = TransferLeaderRequest::new(leader_vote, own_id, None);
         let _ = self.raft().handle_transfer_leader(order).await;
-        let waiting = self.raft().wait(Some(heartbeat_interval(self.id()) / 2));
+        let waiting =
+            self.raft().wait(Some(heartbeat_interval(self.id()) / 2 + self.travel_time()));
         let _ =
             waiting.metrics(|now| now.vote > leader_vote && now.vote.committed, "a leader").await;
         let now = self.raft().metrics().borrow_watched().clone();
@@ -77,7 +78,7 @@ impl RaftGroup {
 
     /// Waits briefly while this node stands for election. A leader may just have handed it the group.
     pub async fn finish_candidacy(&self) {
-        let waiting = self.raft().wait(Some(LEADER_TRANSFER_WAIT_MAX));
+        let waiting = self.raft().wait(Some(LEADER_TRANSFER_WAIT_MAX + self.travel_time()));
         let _ = waiting.metrics(|now| !now.state.is_candidate(), "an election's end").await;
     }
 
@@ -107,7 +108,7 @@ impl RaftGroup {
             return;
         }
         // The writes that this node has begun get their answers once it has applied them.
-        let waiting = self.raft().wait(Some(LEADER_TRANSFER_TIMEOUT));
+        let waiting = self.raft().wait(Some(LEADER_TRANSFER_TIMEOUT + self.travel_time()));
         let handed = waiting.metrics(
             |now| {
                 now.current_leader.is_some_and(|leader| leader != now.id)
