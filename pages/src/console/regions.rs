@@ -43,6 +43,7 @@ pub fn review_layout(status: &v1::ClusterStatus) -> LayoutReview {
             review.check_addresses(domain, status.domains.len() > 1);
         }
     }
+    review.check_shared_addresses(status);
     review.check_links();
     review.check_majorities(status);
     review
@@ -66,6 +67,20 @@ impl LayoutReview {
             self.faults.push(format!(
                 "domain {domain} names no edge, so its apps go abroad and its travelers can't consent or erase: set `edge` in its nodes' settings, or join a router with --edge URL"
             ));
+        }
+    }
+
+    /// It is no fault, since a balancer there may know each user's home.
+    fn check_shared_addresses(&mut self, status: &v1::ClusterStatus) {
+        let mut owners = BTreeMap::new();
+        for v1::DomainStatus { domain, edge, .. } in &status.domains {
+            if let Some(url) = edge
+                && let Some(other) = owners.insert(url.trim_end_matches('/'), domain)
+            {
+                self.notes.push(format!(
+                    "domains {other} and {domain} both name the edge {url}, so no redirect leads a traveler home: give each its own"
+                ));
+            }
         }
     }
 
@@ -219,7 +234,8 @@ mod tests {
             let nodes =
                 names.iter().map(|it| json!({"node": it, "region": "west", "reachable": true}));
             let nodes: Vec<_> = nodes.collect();
-            statuses.push(json!({"domain": domain, "edge": "https://shop.test", "nodes": nodes}));
+            let edge = format!("https://{domain}.test");
+            statuses.push(json!({"domain": domain, "edge": edge, "nodes": nodes}));
             groups.push(new_group(&format!("users-{domain}-0"), names));
         }
         serde_json::from_value(json!({"domains": statuses, "groups": groups})).unwrap()
@@ -264,6 +280,14 @@ mod tests {
         assert_eq!(review.regions[0].round_trips_ms, [("jp/west".into(), 350)].into());
         assert_eq!(review.faults.len(), 1, "{review:?}");
         assert!(review.faults[0].contains("between jp/west and us/west takes 2000 ms"));
+    }
+
+    #[test]
+    fn an_address_of_two_domains_is_named() {
+        let mut status = new_cluster(&GROWN, &["eu1", "jp1", "us1"]);
+        status.domains[2].edge = Some("https://eu.test/".into());
+        let notes = review_layout(&status).notes;
+        assert!(notes[0].starts_with("domains eu and us both name the edge"), "{notes:?}");
     }
 
     #[test]
