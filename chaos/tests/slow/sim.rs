@@ -27,35 +27,6 @@ fn a_seed_of_each_scenario_holds_every_promise_first_half() {
 }
 
 #[test]
-fn a_seed_of_each_scenario_holds_every_promise_second_half() {
-    check(&["sim", "all", "--seeds", &(Scenario::ALL.len() - 8).to_string(), "--from", "9"]);
-}
-
-#[test]
-fn a_domain_serves_while_its_former_leader_stays_slow() {
-    check(&["sim", "lasting", "--seed", "2"]);
-}
-
-#[test]
-fn a_seed_gives_the_same_bytes_twice() {
-    check(&["meta", "everything", "--seed", "1"]);
-    check(&["meta", "partitions", "--seed", "7"]);
-}
-
-#[test]
-fn a_seed_gives_the_same_bytes_beside_other_simulations() {
-    let start = |_| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos"));
-        command.args(["sim", "calm", "--here"]).stdout(Stdio::piped()).spawn().unwrap()
-    };
-    let digests = std::array::from_fn::<_, 3, _>(start).map(|run| {
-        let printed = run.wait_with_output().unwrap().stdout;
-        serde_json::from_slice::<SimOutcome>(&printed).unwrap().trace
-    });
-    assert!(digests.iter().all(|digest| Some(digest) == digests.first()), "{digests:?}");
-}
-
-#[test]
 fn the_workload_uses_every_route_that_writes() {
     let statuses = run_calm_seed(&[]).statuses;
     // These change nothing that their caller could repeat, but store decisions, counts or cases.
@@ -75,4 +46,38 @@ fn the_workload_uses_every_route_that_writes() {
     };
     let unused: Vec<_> = writes.chain(storing_reads).filter(|route| !is_used(route)).collect();
     assert_eq!(unused, [], "add them to a task in chaos/src/sim/shop/: {statuses:?}");
+}
+
+/// `.ci/run` leaves these to `.ci/full`.
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_seed_of_each_scenario_holds_every_promise_second_half() {
+        check(&["sim", "all", "--seeds", &(Scenario::ALL.len() - 8).to_string(), "--from", "9"]);
+    }
+
+    #[test]
+    fn a_domain_serves_while_its_former_leader_stays_slow() {
+        check(&["sim", "lasting", "--seed", "2"]);
+    }
+
+    #[test]
+    fn a_seed_gives_the_same_bytes_twice() {
+        check(&["meta", "everything", "--seed", "1"]);
+        check(&["meta", "partitions", "--seed", "7"]);
+    }
+
+    #[test]
+    fn a_seed_gives_the_same_bytes_beside_other_simulations() {
+        let start = |_| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos"));
+            command.args(["sim", "calm", "--here"]).stdout(Stdio::piped()).spawn().unwrap()
+        };
+        let digests = std::array::from_fn::<_, 3, _>(start).map(|run| {
+            let printed = run.wait_with_output().unwrap().stdout;
+            serde_json::from_slice::<SimOutcome>(&printed).unwrap().trace
+        });
+        assert!(digests.iter().all(|digest| Some(digest) == digests.first()), "{digests:?}");
+    }
 }
