@@ -1,7 +1,6 @@
 """Measures the latency of lists in a running `bailiwick dev`. Run it in the folder of `dev`.
 
 BAILIWICK=PROGRAM python3 tests/operations/measure_latency.py stalls EDGE
-BAILIWICK=PROGRAM python3 tests/operations/measure_latency.py distance EDGE_IN_EU EDGE_ABROAD
 
 Each request is that of another German with 50 events and a session. It uses plain sockets, since
 its own work takes from the cluster's cores.
@@ -28,11 +27,11 @@ def mint_token(*words):
     return subprocess.check_output([PROGRAM, "dev", "token", "--sub", *words], text=True).strip()
 
 
-def build_requests(edge, is_anonymous=False):
+def build_requests(edge):
     chance, url = random.Random(1), f"{edge}/v1/recommendations"
     items = [item["item"] for item in require(url, "POST", {"limit": 1000})["items"]]
-    heads = [""] if is_anonymous else []
-    for user in range(0 if is_anonymous else USERS):
+    heads = []
+    for user in range(USERS):
         token, liked = mint_token(f"latency-{user}"), enumerate(chance.sample(items, 50))
         require(f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token)
         events = [{"id": f"like-{at}", "item": item, "kind": "like"} for at, item in liked]
@@ -107,18 +106,5 @@ def measure_stalls(edge):
     print(f"times a single client's: {half / single:.1f}, while training {training / single:.1f}")
 
 
-def measure_distance(home, abroad):
-    users, anonymous = build_requests(home), build_requests(home, is_anonymous=True)
-    for name, edge, requests in [
-        ("at home", home, users),
-        ("abroad", abroad, users),
-        ("abroad, anonymous", abroad, anonymous),
-    ]:
-        send_requests(edge, requests, 4, seconds=2)
-        times = send_requests(edge, requests, 4, seconds=12)
-        p50, p99 = (find_percentile(times, percent) for percent in (50, 99))
-        print(f"{name}: p50 {p50:.1f} ms, p99 {p99:.1f} ms, of {len(times)}")
-
-
 if __name__ == "__main__":
-    {"stalls": measure_stalls, "distance": measure_distance}[sys.argv[1]](*sys.argv[2:])
+    {"stalls": measure_stalls}[sys.argv[1]](*sys.argv[2:])
