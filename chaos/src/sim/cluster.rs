@@ -162,25 +162,6 @@ fn create_files(root: &Path, seed: u64, scenario: Scenario) -> Result<ClusterFil
     Ok(files)
 }
 
-/// Draws the distance between each two domains that have a router.
-fn draw_distances(net: &SimNetwork, seed: u64, trace: &SimTrace) -> Result<(), SimError> {
-    let mut dice = ChaCha8Rng::seed_from_u64(seed ^ 0x6661_7221);
-    let mut earlier: Vec<DomainId> = Vec::new();
-    for (_, domain, _) in ROUTERS {
-        let domain = domain.parse().map_err(SimError::from_error)?;
-        for other in &earlier {
-            let distance = Distance {
-                round_trip: Duration::from_millis(dice.random_range(ROUND_TRIPS_MS)),
-                loss_rate: dice.random_range(0.0..LOSS_RATE_MAX),
-            };
-            trace.add_line(format_args!("{other} to {domain}: {distance:.3?}"));
-            net.set_distance(other, &domain, distance);
-        }
-        earlier.push(domain);
-    }
-    Ok(())
-}
-
 fn number_places(
     nodes: impl Iterator<Item = (&'static str, &'static str, &'static str)>,
 ) -> impl Iterator<Item = NodePlace<'static>> {
@@ -300,10 +281,6 @@ impl SimCluster {
         }));
         let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
         let trace = SimTrace::new(root);
-        // That scenario measures at a distance of its own.
-        if scenario != Scenario::HundredNodes {
-            draw_distances(links.node_network(), seed, &trace)?;
-        }
         let began = Instant::now();
         let mut nodes = BTreeMap::new();
         let mut spare_nodes = Vec::new();
@@ -338,6 +315,25 @@ impl SimCluster {
             tokens,
             roots: files.roots,
         })
+    }
+
+    /// Draws the distance between each two domains that have a router.
+    pub(super) fn draw_distances(&self) -> Result<(), SimError> {
+        let mut dice = ChaCha8Rng::seed_from_u64(self.seed ^ 0x6661_7221);
+        let mut earlier: Vec<DomainId> = Vec::new();
+        for (_, domain, _) in ROUTERS {
+            let domain = domain.parse().map_err(SimError::from_error)?;
+            for other in &earlier {
+                let distance = Distance {
+                    round_trip: Duration::from_millis(dice.random_range(ROUND_TRIPS_MS)),
+                    loss_rate: dice.random_range(0.0..LOSS_RATE_MAX),
+                };
+                self.trace.add_line(format_args!("{other} to {domain}: {distance:.3?}"));
+                self.links.node_network().set_distance(other, &domain, distance);
+            }
+            earlier.push(domain);
+        }
+        Ok(())
     }
 
     /// Returns the nodes of a domain.

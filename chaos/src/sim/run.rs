@@ -168,6 +168,7 @@ async fn start_cluster(
     observer: &GroupObserver,
 ) -> Result<SimWorkload, SimError> {
     cluster.links.set_link_faults(normal_link_faults());
+    cluster.draw_distances()?;
     let names: Vec<_> = cluster.nodes.keys().cloned().collect();
     for name in &names {
         cluster.start_node(name, observer).await?;

@@ -6,7 +6,7 @@ use bailiwick_proto::routes::Operation as Route;
 use serde_json::Value;
 
 use super::catalog::COMMON_ITEM;
-use super::exceptions::{EXCEPTIONS, LEASE_WARNING, STAFF_FIELDS};
+use super::exceptions::{EXCEPTIONS, LEASE_WARNING, RUN_ID_FIELD, STAFF_FIELDS};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
@@ -96,7 +96,8 @@ fn blank_exceptions(source: &str, value: &Value) -> Value {
         Value::Object(fields) => fields
             .iter()
             .map(|(field, value)| {
-                let is_blank = is_excepted(source, field);
+                let is_blank =
+                    is_excepted(source, field) || field == RUN_ID_FIELD && value.is_string();
                 (
                     field.as_str(),
                     if is_blank { "*".into() } else { blank_exceptions(source, value) },

@@ -32,6 +32,7 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
             "probe",
             "digest",
             "file",
+            "lists_run",
         ],
     },
     // Revisions and serving nodes. A group's log grows with the writes of all its users.
@@ -39,6 +40,10 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
         routes: &[],
         fields: &["revision", "applied", "last_index", "served_by", "node"],
     },
+    // The moment at which a router hears a far domain again, which lost packets decide.
+    FieldException { routes: &["list_edges", "cluster_status"], fields: &["is_down"] },
+    // A new run races with the answer. The next question sees its end.
+    FieldException { routes: &["start_learning"], fields: &["run"] },
     // Learned weights, which rest on released counts.
     FieldException { routes: &[], fields: &["score", "main_parameters", "weights"] },
     // The regulator's sums: over many people, a random sample of lists, and the desk's work. Its cells must be the same.
@@ -47,6 +52,9 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
         fields: &["count", "values", "histories", "mean", "low", "high", "requests"],
     },
 ];
+
+/// The random id of a training run. The object that holds it has the same name, and must be equal otherwise.
+pub(super) const RUN_ID_FIELD: &str = "run";
 
 /// The fields in which server keys and staff see private attributes. For all other observers they must be equal.
 pub(super) const STAFF_FIELDS: [&str; 2] = ["attributes", "private_attributes"];

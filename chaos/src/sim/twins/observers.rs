@@ -274,6 +274,9 @@ impl ObserverTeam {
             if matches!(route, Route::Erase | Route::EraseUser | Route::SignReport) {
                 world.wait_for_lists().await;
             }
+            if route == Route::StartLearning {
+                world.wait_for_runs().await;
+            }
             self.observations.push(observation);
         }
     }

@@ -29,6 +29,8 @@ pub(super) const HOMES: [UserHome; 2] = [GERMANY, TEXAS];
 const MORNING: Duration = Duration::from_secs(6 * 3600);
 /// After this time the lists have each event, and no replica or cache is stale.
 const LISTS_DELAY: Duration = Duration::from_millis(1500);
+/// After this time a training run has ended for lack of users, and both domains know that.
+const RUN_TIME_MAX: Duration = Duration::from_secs(15);
 /// After this time a domain knows that it is alone.
 const ALONE_DELAY: Duration = Duration::from_secs(22);
 /// After this time no link leads to the former life of a node. Until then, chance decides which call fails on it.
@@ -68,6 +70,8 @@ impl TwinWorld {
         for home in HOMES {
             world.create_key(home).await?;
         }
+        // From afar, chance would order the domains' first statements, and the ledgers of the worlds would differ.
+        world.cluster.draw_distances()?;
         Ok(world)
     }
 
@@ -137,6 +141,10 @@ impl TwinWorld {
 
     pub(super) async fn wait_for_lists(&self) {
         sleep(LISTS_DELAY).await;
+    }
+
+    pub(super) async fn wait_for_runs(&self) {
+        sleep(RUN_TIME_MAX).await;
     }
 
     /// Lets each node count its outbox. The status has the count of the last round, and chance sets its time.
