@@ -291,11 +291,39 @@ class ThreeRegions(unittest.TestCase):
         self.follow_section("Survive the loss of a machine")
         self.cut_each_domain_off(5)
 
-    def test_7_with_3_3_1_nodes_no_domain_is_needed_for_the_catalog(self):
+    def test_7a_with_3_3_1_nodes_no_domain_is_needed_for_the_catalog(self):
         self.follow_section("Add a region to a domain")
         line = self.run_line("bailiwick cluster invite --region us-west --host us3")
         self.start_machine("us3", f"bailiwick join {line}")
         self.cut_each_domain_off(7)
+
+    def read_status(self):
+        return run_to_end(self.net.command("eu1", "status"), cwd=self.shop).stdout
+
+    def test_7b_status_has_the_round_trips_and_names_a_link_of_two_seconds(self):
+        trips = re.search(r"round trips: jp/jp-east (\d+) ms", self.read_status())
+        self.assertIn(int(trips[1]), range(250, 350))
+        token = self.add_user("us")
+        with self.net.change_links("jp", round_trip=2):
+            eventually(lambda: re.search(r"jp/jp-east.* takes \d{4} ms", self.read_status()))
+            batch = {"events": [make_view()]}
+            status, text = call(f"{EDGES['jp']}/v1/events", "POST", batch, token)
+            self.assertTrue(status in LATE_STATUSES or "linked@jp" in text, text)
+        self.wait_until_well(7)
+
+    def test_7c_join_refuses_an_edge_that_is_no_url_or_is_taken(self):
+        line = self.run_line(
+            "bailiwick cluster invite --role router --region eu-de --host eu3 --location EU-DE"
+        )
+        words = ["join", line.split()[-1], "--no-serve", "--dir", self.folder / "refused"]
+        for url, reason in (
+            ("paris", "http"),
+            (EDGES["us"], "the address of domain us"),
+            ("http://eu2:8080", "the address of router"),
+        ):
+            done = run_to_end(self.net.command("eu3", *words, "--edge", url))
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn(reason, done.stderr)
 
     def test_8_an_app_goes_to_the_other_router_of_its_domain(self):
         transport = RecordingTransport()
