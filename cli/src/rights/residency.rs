@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bailiwick_cli_client::{ApiClient, ClientError, RetryBackoff, parse_response};
 use bailiwick_proto::routes::{BodyKind, Operation};
@@ -23,9 +23,9 @@ const PLANTED_LEAKS: [(&str, &str); 7] = [
     ("rows", "users"),
 ];
 
-/// The time for which a call is repeated while the cluster is busy. A visitor's event, for example, gets 503 if home
-/// takes over 250 ms to note the visit.
+/// The time for which a call is repeated while the cluster is busy.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(5);
+const BUFFERED_PAUSE: Duration = Duration::from_millis(250);
 
 struct TestPerson {
     probe: v1::ResidencyProbe,
@@ -86,8 +86,17 @@ impl TestPerson {
         };
         let path = operation.path().replace("{item}", "none").replace("{id}", &"0".repeat(32));
         let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
+        let began = Instant::now();
         loop {
             let answer = edge.send(operation.method(), &path, body.clone().into()).await?;
+            // A busy node buffers events, and the search needs them in the user's group. They count once.
+            if operation == Operation::RecordEvents
+                && answer.status.as_u16() == 202
+                && began.elapsed() < RETRY_TIME_MAX
+            {
+                tokio::time::sleep(BUFFERED_PAUSE).await;
+                continue;
+            }
             if let Err(error) = parse_response::<Value>(&answer)
                 && backoff.wait_for_retry(error).await.is_ok()
             {
