@@ -183,7 +183,7 @@ fn plan_node(
     // The observers of the twin worlds read the file that a regulator gets.
     plan.render_report = bailiwick_pages::console::render_audit_file;
     let config = &mut plan.config;
-    config.edge_url = Some(format!("http://{}.edge.sim", place.domain));
+    config.edge_url = Some(domain_edge_url(place.domain));
     // The shop starts short runs. An automatic one would have all rounds.
     config.learning.schedule = RetrainingSchedule::NEVER;
     config.cluster.finalize_upgrades = true;
@@ -300,7 +300,7 @@ impl SimCluster {
             }
         }
         let tasks = TaskSupervisor::new();
-        let routers = open_routers(&files, &nodes, &links, began, &tasks)?;
+        let routers = open_routers(&files, scenario, &nodes, &links, began, &tasks)?;
         let tokens = SimTokens { minter: files.minter, began };
         Ok(Self {
             seed,
@@ -347,18 +347,31 @@ fn node_to_address(node: &SimNode) -> NodeAddress {
     NodeAddress { site: plan.identity.to_node_location(), address: plan.config.listen_edge.into() }
 }
 
+/// Returns the public address of a domain.
+pub(super) fn domain_edge_url(domain: &str) -> String {
+    format!("http://{domain}.edge.sim")
+}
+
+/// Returns the address that a router has for itself. That of `us` stands behind its domain's, as all of a former
+/// release do.
+pub(super) fn own_edge_url(router: &str, scenario: Scenario) -> Option<String> {
+    let is_new = scenario.first_log_version() == LogVersion::NEWEST;
+    (is_new && router != "us-edge-1").then(|| format!("http://{router}.sim"))
+}
+
 fn open_routers(
     files: &ClusterFiles,
+    scenario: Scenario,
     nodes: &BTreeMap<NodeName, SimNode>,
     links: &SimLinks,
     began: Instant,
     tasks: &TaskSupervisor,
 ) -> Result<BTreeMap<String, Arc<EmbeddedRouter>>, SimError> {
     let mut routers = BTreeMap::new();
-    for (router, domain, location) in ROUTERS {
-        if !nodes.values().any(|node| node.domain() == domain) {
-            continue;
-        }
+    for (number, (router, domain, location)) in (0..).zip(ROUTERS) {
+        let Some(node) = nodes.values().find(|node| node.domain() == domain) else { continue };
+        let region = node.setup().identity.region.as_str();
+        let peer = files.certify_router(NodePlace { number, name: router, domain, region });
         let tokens = TokenVerifier::open(files.tokens.clone()).map_err(SimError::from_error)?;
         let parts = RouterParts {
             local_domain: domain.parse().map_err(SimError::from_error)?,
@@ -366,7 +379,7 @@ fn open_routers(
                 location: location.parse().map_err(SimError::from_error)?,
                 seeds: nodes.values().map(node_to_address).collect(),
                 edge_urls: BTreeMap::new(),
-                own_edge_url: None,
+                own_edge_url: own_edge_url(router, scenario),
                 nodes_file: None,
                 address_places: None,
                 trusted_proxies: Vec::new(),
@@ -375,8 +388,7 @@ fn open_routers(
             tokens: Arc::new(tokens),
             connector: Box::new(SimNodeConnector {
                 wires: links.clone(),
-                router: parse_node_name(router)?,
-                domain: domain.parse().map_err(SimError::from_error)?,
+                router: peer.map_err(SimError::from_error)?,
             }),
             clock: Arc::new(move || read_clock(began)),
         };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
+use axum::Extension;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{NodeName, UnixMillis};
 use bailiwick_node::environment::{Environment, LogDriver};
@@ -23,7 +24,7 @@ use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
-use tokio_stream::wrappers::ReceiverStream;
+use tonic::service::Routes;
 use tonic::transport::Server;
 
 use super::SimError;
@@ -260,12 +261,18 @@ impl SimNode {
         Ok(core)
     }
 
-    /// Serves routers with the product's own service, but without certificates.
+    /// Serves routers with the product's own service, but without TLS.
     fn serve_routers(&self, core: &NodeCore, tasks: &TaskSupervisor) {
-        let (accepts, accepted) = mpsc::channel(CONNECTION_BACKLOG);
-        let serving = Server::builder().add_routes(core.services().build_routes());
-        let serving = serving.serve_with_incoming(ReceiverStream::new(accepted));
-        tasks.spawn_cancellable("edge", async move { drop(serving.await) });
+        let (accepts, mut accepted) = mpsc::channel(CONNECTION_BACKLOG);
+        let routes = core.services().build_routes().into_axum_router();
+        tasks.spawn_cancellable("edge", async move {
+            while let Some((router, connection)) = accepted.recv().await {
+                let routes = Routes::from(routes.clone().layer(Extension(router)));
+                // The server returns at the end of this stream, and the connection lives on in a task of its own.
+                let incoming = tokio_stream::once(std::io::Result::Ok(connection));
+                drop(Server::builder().add_routes(routes).serve_with_incoming(incoming).await);
+            }
+        });
         let operator = Arc::downgrade(&core.services().operator);
         let listener =
             Listener { name: self.name().clone(), accepts, operator, tasks: tasks.child("wires") };

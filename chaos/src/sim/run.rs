@@ -11,7 +11,9 @@ use futures::future::{OptionFuture, join, join4};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::checks::{ACKNOWLEDGED_LAW, erased, events, linearizable, pinned};
+use super::checks::{
+    ACKNOWLEDGED_LAW, ANY_ROUTER_IS_ENTRY, edges, erased, events, linearizable, pinned,
+};
 use super::faults::{DAYS_MAX, FaultInjector, normal_link_faults};
 use super::observe::{GroupObserver, PromiseViolation};
 use super::scale::measure_cluster;
@@ -242,6 +244,9 @@ async fn play_scenario(
     let mut checked = check_promises(cluster, &workload, faults.scenario()).await;
     checked.found.extend(check_traveler(cluster).await?);
     checked.found.extend(end_with_rebirth(cluster, shop, faults).await?);
+    if let Err(message) = edges::check(cluster, scenario).await {
+        checked.found.push((ANY_ROUTER_IS_ENTRY, message));
+    }
     checked.found.extend(pinned::check(cluster, &workload.ledger.lock_entries()));
     Ok(checked)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_net::grpc::PeerInfo;
 use bailiwick_node::operations::OperatorService;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_router::{NodeAddress, NodeConnector};
@@ -34,8 +35,8 @@ const CONNECT_WITHIN: Duration = Duration::from_millis(500);
 pub struct Listener {
     /// The node's name.
     pub name: NodeName,
-    /// Accepts the node's end of a connection.
-    pub accepts: mpsc::Sender<io::Result<DuplexStream>>,
+    /// Accepts the node's end of a connection, with the router that has opened it.
+    pub accepts: mpsc::Sender<(PeerInfo, DuplexStream)>,
     /// Takes the orders of operators.
     pub operator: Weak<OperatorService>,
     /// The node's tasks. Connections and orders end with them.
@@ -44,7 +45,7 @@ pub struct Listener {
 
 /// One direction of a connection.
 #[derive(Clone)]
-struct Way {
+struct Direction {
     from: NodeName,
     to: NodeName,
     /// The domains at both ends, in any order.
@@ -139,17 +140,19 @@ impl SimLinks {
 
     async fn wait_until_connected(&self, from: &NodeName, to: &NodeName) {
         let mut cuts = self.0.cuts.subscribe();
-        let way = (from.clone(), to.clone());
+        let link = (from.clone(), to.clone());
         // The sender lives as long as the links.
-        let _ = cuts.wait_for(|cuts| !cuts.contains(&way)).await;
+        let _ = cuts.wait_for(|cuts| !cuts.contains(&link)).await;
     }
 
     async fn connect(
         self,
-        router: NodeName,
+        peer: PeerInfo,
         address: SocketAddr,
-        domains: [DomainId; 2],
+        node_domain: DomainId,
     ) -> io::Result<DuplexStream> {
+        let router = peer.identity.name.clone();
+        let domains = [peer.identity.domain.clone(), node_domain];
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let listener = self.0.listeners.lock().get(&address).cloned().ok_or_else(refused)?;
         let open = async {
@@ -161,22 +164,24 @@ impl SimLinks {
         let (node_end, far) = duplex(PIPE_BYTES);
         let (from_router, to_router) = tokio::io::split(router_end);
         let (from_node, to_node) = tokio::io::split(node_end);
-        let way_there = Way { from: router.clone(), to: listener.name.clone(), domains };
-        let way_back = Way { from: listener.name.clone(), to: router, ..way_there.clone() };
-        let there = self.clone().forward_bytes(way_there, from_router, to_node);
-        let back = self.clone().forward_bytes(way_back, from_node, to_router);
+        let request_direction =
+            Direction { from: router.clone(), to: listener.name.clone(), domains };
+        let answer_direction =
+            Direction { from: listener.name.clone(), to: router, ..request_direction.clone() };
+        let there = self.clone().forward_bytes(request_direction, from_router, to_node);
+        let back = self.clone().forward_bytes(answer_direction, from_node, to_router);
         // A connection that breaks is broken in both directions.
         listener.tasks.spawn_cancellable("wire", async move {
             futures::future::select(std::pin::pin!(there), std::pin::pin!(back)).await;
         });
-        listener.accepts.try_send(Ok(far)).map_err(|_| refused())?;
+        listener.accepts.try_send((peer, far)).map_err(|_| refused())?;
         Ok(near)
     }
 
     /// Forwards bytes in one direction, in order and with a delay. While the link is cut, they wait.
     async fn forward_bytes(
         self,
-        way: Way,
+        direction: Direction,
         source: ReadHalf<DuplexStream>,
         mut sink: WriteHalf<DuplexStream>,
     ) {
@@ -184,20 +189,20 @@ impl SimLinks {
         let deliver = async {
             while let Some((due_at, bytes)) = in_flight.recv().await {
                 sleep_until(due_at).await;
-                self.wait_until_connected(&way.from, &way.to).await;
+                self.wait_until_connected(&direction.from, &direction.to).await;
                 if sink.write_all(&bytes).await.is_err() {
                     break;
                 }
             }
             in_flight.close();
         };
-        futures::future::join(self.send_bytes(&way, source, sent), deliver).await;
+        futures::future::join(self.send_bytes(&direction, source, sent), deliver).await;
     }
 
     /// Sends what the source writes, each part with its time of arrival. Ends when the connection does.
     async fn send_bytes(
         &self,
-        way: &Way,
+        direction: &Direction,
         mut source: ReadHalf<DuplexStream>,
         sent: mpsc::Sender<(Instant, Vec<u8>)>,
     ) {
@@ -205,8 +210,8 @@ impl SimLinks {
         let mut buffer = vec![0; 16 << 10];
         while let Ok(read @ 1..) = source.read(&mut buffer).await {
             let bytes = buffer.get(..read).unwrap_or_default();
-            self.0.tap.inspect_traffic(&way.from, &way.to, bytes);
-            let Some(delay) = self.draw_delay(way, &mut dice) else { return };
+            self.0.tap.inspect_traffic(&direction.from, &direction.to, bytes);
+            let Some(delay) = self.draw_delay(direction, &mut dice) else { return };
             if sent.send((Instant::now() + delay, bytes.to_vec())).await.is_err() {
                 return;
             }
@@ -214,7 +219,7 @@ impl SimLinks {
     }
 
     /// Returns the time that one write takes, or `None` if it breaks the connection.
-    fn draw_delay(&self, way: &Way, dice: &mut ChaCha8Rng) -> Option<Duration> {
+    fn draw_delay(&self, direction: &Direction, dice: &mut ChaCha8Rng) -> Option<Duration> {
         let faults = *self.0.weather.lock();
         if faults.disconnect_rate > dice.random() {
             return None;
@@ -222,9 +227,15 @@ impl SimLinks {
         let late =
             if faults.loss_rate > dice.random() { faults.retransmit_delay } else { Duration::ZERO };
         let spread = faults.delay_max.saturating_sub(faults.delay_min).mul_f64(dice.random());
-        let [one, other] = &way.domains;
+        let [one, other] = &direction.domains;
         let border = self.0.net.find_distance(one, other).draw_delay(|| dice.random());
-        Some(faults.delay_min + self.0.net.delay_of(&way.from, &way.to) + spread + late + border)
+        Some(
+            faults.delay_min
+                + self.0.net.delay_of(&direction.from, &direction.to)
+                + spread
+                + late
+                + border,
+        )
     }
 }
 
@@ -232,10 +243,8 @@ impl SimLinks {
 pub struct SimNodeConnector {
     /// The links.
     pub wires: SimLinks,
-    /// The name of the router.
-    pub router: NodeName,
-    /// The domain of the router.
-    pub domain: DomainId,
+    /// The router, as its certificate names it.
+    pub router: PeerInfo,
 }
 
 impl NodeConnector for SimNodeConnector {
@@ -243,9 +252,9 @@ impl NodeConnector for SimNodeConnector {
         let address = node.address.as_ip().ok_or("the simulation has no host names")?;
         let links = self.wires.clone();
         let router = self.router.clone();
-        let domains = [self.domain.clone(), node.site.domain.clone()];
+        let node_domain = node.site.domain.clone();
         let connector = tower::service_fn(move |_| {
-            let connecting = links.clone().connect(router.clone(), address, domains.clone());
+            let connecting = links.clone().connect(router.clone(), address, node_domain.clone());
             async move { connecting.await.map(TokioIo::new) }
         });
         let endpoint = Endpoint::from_static("http://simulated").connect_timeout(CONNECT_WITHIN);

@@ -12,6 +12,7 @@ use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::Issuer;
 use bailiwick_core::policy::Service;
 use bailiwick_net::certificates::CertificateAuthority;
+use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::config::NodeConfig;
@@ -31,7 +32,7 @@ pub const APP: &str = "demo";
 /// Any error of a setup. A test only prints it.
 pub type SetupError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The place of a node in a cluster.
+/// The place of a node or router in a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct NodePlace<'a> {
     /// The number that gives the node its addresses.
@@ -136,6 +137,34 @@ impl ClusterFiles {
         })
     }
 
+    fn build_identity(
+        &self,
+        place: NodePlace<'_>,
+        role: ProcessRole,
+    ) -> Result<ProcessIdentity, SetupError> {
+        Ok(ProcessIdentity {
+            cluster: self.bundle.cluster.clone(),
+            domain: place.domain.parse()?,
+            region: place.region.parse()?,
+            role,
+            name: place.name.parse()?,
+        })
+    }
+
+    /// Returns a router as a node knows it after the handshake. Its key follows from its number, so that traces repeat.
+    ///
+    /// # Errors
+    /// If a name is not valid.
+    pub fn certify_router(&self, place: NodePlace<'_>) -> Result<PeerInfo, SetupError> {
+        let key = rcgen::KeyPair::try_from(encode_ed25519_key([place.number; 32]))?;
+        let certificate = rcgen::CertificateParams::default().self_signed(&key)?;
+        Ok(PeerInfo {
+            identity: self.build_identity(place, ProcessRole::Router)?,
+            certificate: certificate.der().as_ref().into(),
+            remote_addr: SocketAddr::from(([10, 0, 1, place.number], 0)),
+        })
+    }
+
     /// Plans a node whose seeds are the other `members`. A test may change the settings before the start.
     ///
     /// # Errors
@@ -145,13 +174,7 @@ impl ClusterFiles {
         place: NodePlace<'_>,
         members: &[NodePlace<'_>],
     ) -> Result<NodePlan, SetupError> {
-        let identity = ProcessIdentity {
-            cluster: self.bundle.cluster.clone(),
-            domain: place.domain.parse()?,
-            region: place.region.parse()?,
-            role: ProcessRole::Node,
-            name: place.name.parse()?,
-        };
+        let identity = self.build_identity(place, ProcessRole::Node)?;
         let mut seeds = Vec::new();
         for other in members.iter().filter(|other| other.number != place.number) {
             let peer_address = peer_address(other.number).into();
@@ -188,10 +211,15 @@ impl ClusterFiles {
     }
 }
 
+/// Returns the private key of this seed, as PKCS #8.
+fn encode_ed25519_key(seed: [u8; 32]) -> Vec<u8> {
+    let prefix = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
+    [&prefix[..], &seed].concat()
+}
+
 /// Writes the signing key of all tokens. It protects nothing. It is always the same, so that traces are too.
 fn write_signing_key(file: &Path) -> std::io::Result<()> {
-    let prefix = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
-    let text = STANDARD.encode([&prefix[..], &[7; 32]].concat());
+    let text = STANDARD.encode(encode_ed25519_key([7; 32]));
     fs::write(file, format!("-----BEGIN PRIVATE KEY-----\n{text}\n-----END PRIVATE KEY-----\n"))?;
     fs::set_permissions(file, fs::Permissions::from_mode(0o600))
 }

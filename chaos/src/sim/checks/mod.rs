@@ -1,5 +1,6 @@
 //! The checks of a simulation, one file each. Checks for real processes too are in [`crate::invariants`].
 
+pub mod edges;
 pub mod erased;
 pub mod events;
 pub mod filters;
@@ -24,6 +25,8 @@ pub const SURVIVOR_SERVES: &str = "a survivor serves";
 pub const REBORN_EQUAL: &str = "a reborn node equals its peers";
 /// The promise that a domain serves in full again within 15 seconds, while one of its three nodes stays slow.
 pub const MAJORITY_SERVES: &str = "a healthy majority serves";
+/// The promise that each router lists the address of every living router.
+pub const ANY_ROUTER_IS_ENTRY: &str = "any router is an entry";
 /// The promise that no fault of the network, a disk or a clock makes a router answer 500.
 pub const NO_INTERNAL_ERROR: &str = "no answer is a 500";
 /// The promise that leaders stay where all nodes are equally slow.

@@ -13,8 +13,7 @@ use crate::sim::cluster::SimCluster;
 /// The cluster must be healthy within this time.
 pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// A replica of a users group is stale if it was last confirmed longer ago than this. Other groups have a slower
-/// heartbeat, which also crosses borders.
+/// A replica is stale if it was last confirmed longer ago than this.
 const STALENESS_MAX: Duration = Duration::from_secs(2);
 
 /// Returns how long the recovery took.
@@ -65,11 +64,7 @@ pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
             progress.copies += usize::from(group.id().pinned_to().is_some());
             let state = group.reader().applied_state();
             progress.places.insert((state.applied_index(), state.hash.to_bytes()));
-            let is_fresh = match group.id().pinned_to() {
-                Some(_) => group.staleness().is_some_and(|age| age <= STALENESS_MAX),
-                None => group.is_healthy(),
-            };
-            if !is_fresh {
+            if group.staleness().is_none_or(|age| age > STALENESS_MAX) {
                 progress.stale.push(node.name().to_string());
             }
         }
