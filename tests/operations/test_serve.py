@@ -66,10 +66,15 @@ class ServeStory(unittest.TestCase):
     def assert_refused(self, pattern, *flags, **options):
         self.assertRegex(self.run_command("serve", *flags, code=1, **options), pattern)
 
-    def start_serve(self, *flags, launch=(PROGRAM,)):
+    def launch_serve(self, *flags, launch=(PROGRAM,)):
         (log := self.root / "serve.log").write_text("")
         serve = Process([*launch, "serve", *map(str, flags)], log, cwd=self.shop)
         self.addCleanup(serve.kill)
+        return serve
+
+    def start_serve(self, *flags, launch=(PROGRAM,)):
+        serve = self.launch_serve(*flags, launch=launch)
+        log = serve.log
         eventually(lambda: "Bailiwick is " in log.read_text() or serve.child.poll() is not None)
         ready = re.search(r"Bailiwick is ready at (\S+),", log.read_text())
         self.assertTrue(ready, log.read_text()[-3000:])
@@ -267,6 +272,13 @@ class LaterDays(ServeStory):
         self.assert_refused("lacks the trust in us", *restore, launch=self.net.command("b"))
         shutil.rmtree(self.shop / "pki")
         (self.root / "newer").rename(self.shop / "pki")
+        serve = self.launch_serve(*restore, launch=self.net.command("b"))
+        # Of two domains, `us` alone has no majority of the shared groups.
+        advice = r"`bailiwick (cluster recover .*?)`"
+        command = eventually(lambda: re.search(advice, serve.log.read_text()))[1]
+        serve.stop()
+        recover = [PROGRAM, *command.split(), "--accept-loss"]
+        eventually(lambda: run_to_end(recover, cwd=self.shop).returncode == 0)
         self.start_serve(*restore, launch=self.net.command("b"))
         eventually(lambda: ask_list("http://b:8080")["items"])
         self.assertIn("joined eu go on", self.run_command("cluster", "revoke", "--former-issuers"))

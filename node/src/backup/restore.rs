@@ -180,6 +180,28 @@ async fn restore_into(
     Ok(restore.report)
 }
 
+/// Returns the step that the other domains must take first, if they have no majority without the restored one.
+fn advise_recovery(members: &Membership, restored: &DomainId) -> Option<String> {
+    let mut lost = Vec::new();
+    let mut other_voters = Vec::new();
+    for member in members.voter_ids().filter_map(|id| members.get_node(&id)) {
+        if member.domain == *restored {
+            lost.push(member.node_id().to_string());
+        } else {
+            other_voters.push(member);
+        }
+    }
+    if other_voters.len() > lost.len() {
+        return None;
+    }
+    let mut nodes = other_voters.into_iter().chain(members.nodes().map(|(_, member)| member));
+    let other = &nodes.find(|member| member.domain != *restored)?.domain;
+    Some(format!(
+        "They have no majority without {restored}. Unless they have recovered it, stop this node, run `bailiwick cluster recover --domain {other} --lost {}`, and start it again.",
+        lost.join(",")
+    ))
+}
+
 impl NodeRestore {
     /// Restores `control` and the catalog, unless they will come from other domains.
     async fn restore_global_groups(
@@ -205,6 +227,7 @@ impl NodeRestore {
                     ));
                 }
                 self.report = vec!["The law and the catalog will come from the other domains. If none is left, restore with --whole-cluster.".into()];
+                self.report.extend(advise_recovery(members.membership(), &self.identity.domain));
                 if config.seeds.is_empty() {
                     self.report.push("This node knows no node of another domain, so it waits to be called at a former address. At a new one, restore with a newer copy of pki/.".into());
                 }
