@@ -254,7 +254,7 @@ class ThreeRegions(unittest.TestCase):
             stores = list(apps.map(partial(send_until_taken, EDGES["jp"], tokens["us"]), events))
         unlinked = [store for store in stores if store not in ("linked@jp", "buffer@jp")]
         print(f"\n  of 100 lists missed home: {missed}; of 50 events unlinked: {len(unlinked)}")
-        self.assertLessEqual(sum(missed.values()), len(missed), missed)
+        self.assertLessEqual(max(missed.values()), 1, missed)
         self.assertEqual(unlinked, [])
 
         def has_all_events():

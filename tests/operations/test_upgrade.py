@@ -12,6 +12,7 @@ import threading
 import time
 import tomllib
 import unittest
+from collections import Counter
 from pathlib import Path
 
 from harness import (
@@ -28,11 +29,12 @@ from harness import (
 )
 
 RELEASED = os.environ.get("RELEASED")
-# The last log version of that release.
+# The last log versions of those releases.
 RELEASE_0_3 = 11
+RELEASE_0_5 = 14
 # The first log version with `new-keys`.
 NEW_KEYS = 13
-# The log version of this build. Release 0.5 has it too, and so leaves nothing to finalize.
+# The log version of this build.
 NEWEST = 15
 # The seconds from the start of a step to its kill, for each node of `eu`.
 KILL_DELAYS = (0.05, 0.3, 0.8)
@@ -123,10 +125,22 @@ class Upgrade(unittest.TestCase):
         ]
         return run_to_end(command)
 
-    def log_versions(self):
+    def read_groups(self):
         done = self.operate("eu", "status", "--json")
         self.assertTrue(done.stdout, done.stderr)
-        return {group["log_version"] for group in json.loads(done.stdout)["groups"]}
+        return json.loads(done.stdout)["groups"]
+
+    def log_versions(self):
+        return {group["log_version"] for group in self.read_groups()}
+
+    def check_no_domain_is_needed(self):
+        """No domain has a majority of a shared group's voters."""
+        shared = [group for group in self.read_groups() if "users" not in group["group"]]
+        self.assertTrue(shared)
+        for group in shared:
+            voters = Counter(it["domain"] for it in group["members"] if it["role"] == "voter")
+            self.assertLess(2 * max(voters.values()), voters.total(), group)
+        return True
 
     def check_replicas(self):
         """Replicas at one position have the same rows."""
@@ -152,17 +166,17 @@ class Upgrade(unittest.TestCase):
         load.finish()
         self.swap(routers, PROGRAM)
         self.assertEqual(max(self.log_versions()), self.released_version)
-        needs_finalizing = self.released_version < NEWEST
         advice = "until `bailiwick cluster finalize-upgrade`"
         status = self.operate("eu", "status").stdout
         self.assertIn("Domain eu", status)
-        self.assertEqual(advice in status, needs_finalizing, status)
+        self.assertIn(advice, status)
 
         # The issuer of release 0.3 may not grant the desk's scope.
         has_desk = self.released_version > RELEASE_0_3
+        stores_desk = self.released_version >= RELEASE_0_5
         if has_desk:
             records = StaffRecords(edge, self.token("staff", StaffRecords.SCOPES))
-            self.assertEqual(records.store_all(), [503, 503] if needs_finalizing else [200, 200])
+            self.assertEqual(records.store_all(), [200, 200] if stores_desk else [503, 503])
 
         back = Load(edge, self.token("bob"), "rollback")
         self.swap(european, RELEASED)
@@ -177,9 +191,10 @@ class Upgrade(unittest.TestCase):
             done = self.operate(domain, "finalize-upgrade")
             self.assertEqual(done.returncode, 0, done.stderr)
         eventually(lambda: self.log_versions() == {NEWEST})
+        eventually(self.check_no_domain_is_needed)
         again.finish()
         if has_desk:
-            if needs_finalizing:
+            if not stores_desk:
                 eventually(lambda: records.store_all() == [200, 200])
             eventually(records.check_stored)
         if not self.is_before_0_3:
