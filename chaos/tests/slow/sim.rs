@@ -22,8 +22,8 @@ pub fn run_calm_seed(variables: &[(&str, &str)]) -> SimOutcome {
 }
 
 #[test]
-fn a_seed_of_each_scenario_holds_every_promise_first_half() {
-    check(&["sim", "all", "--seeds", "8", "--from", "1"]);
+fn a_seed_of_four_scenarios_holds_every_promise() {
+    check(&["sim", "all", "--seeds", "4", "--from", "1"]);
 }
 
 #[test]
@@ -53,8 +53,8 @@ mod long {
     use super::*;
 
     #[test]
-    fn a_seed_of_each_scenario_holds_every_promise_second_half() {
-        check(&["sim", "all", "--seeds", &(Scenario::ALL.len() - 8).to_string(), "--from", "9"]);
+    fn a_seed_of_each_other_scenario_holds_every_promise() {
+        check(&["sim", "all", "--seeds", &(Scenario::ALL.len() - 4).to_string(), "--from", "5"]);
     }
 
     #[test]
