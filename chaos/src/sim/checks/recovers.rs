@@ -13,7 +13,8 @@ use crate::sim::cluster::SimCluster;
 /// The cluster must be healthy within this time.
 pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// A replica is stale if it was last confirmed longer ago than this.
+/// A replica of a users group is stale if it was last confirmed longer ago than this. An idle follower of a shared group
+/// may ask only shortly before that age, and then waits for a far leader. So the node's own limit holds there.
 const STALENESS_MAX: Duration = Duration::from_secs(2);
 
 /// Returns how long the recovery took.
@@ -64,7 +65,11 @@ pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
             progress.copies += usize::from(group.id().pinned_to().is_some());
             let state = group.reader().applied_state();
             progress.places.insert((state.applied_index(), state.hash.to_bytes()));
-            if group.staleness().is_none_or(|age| age > STALENESS_MAX) {
+            let is_fresh = match group.id().pinned_to() {
+                Some(_) => group.staleness().is_some_and(|age| age <= STALENESS_MAX),
+                None => group.is_healthy(),
+            };
+            if !is_fresh {
                 progress.stale.push(node.name().to_string());
             }
         }
