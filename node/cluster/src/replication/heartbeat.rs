@@ -121,7 +121,7 @@ async fn confirm_state(group: &RaftGroup, speed: &OwnSpeed, mut beats: Interval)
         }
         if let Err(error) = confirmed {
             tracing::debug!(group = %group.id(), %error, "not confirmed");
-            if is_planted(Mutant::GiveUp) {
+            if is_planted(Mutant::GiveUp) && group.staleness().is_some() {
                 return;
             }
         }
