@@ -47,8 +47,13 @@ pub struct ExpiryFilter {
 }
 
 impl ExpiryFilter {
+    /// Returns the last time of publication that counts as past. The uploader's clock may be ahead.
+    pub fn published_until(self) -> UnixMillis {
+        self.now.plus_ms(CLOCK_SKEW_MS_MAX)
+    }
+
     fn is_past(self, time: UnixMillis) -> bool {
-        time <= self.now.plus_ms(CLOCK_SKEW_MS_MAX)
+        time <= self.published_until()
     }
 }
 

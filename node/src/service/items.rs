@@ -59,7 +59,8 @@ grpc_service!(
             caller.require_token()?;
             let id = item_id(&request.item)?;
             let access = caller.attribute_access();
-            let read = self.read_latest(&caller, |reader| read::read_item(reader, &id, access));
+            let now = self.context.now();
+            let read = self.read_latest(&caller, |rows| read::read_item(rows, &id, access, now));
             let LatestRead { value, is_unconfirmed } = read.await?.require_value(no_such_item)?;
             Ok(Response::new(v1::Item { is_unconfirmed, ..value }))
         }

@@ -47,7 +47,9 @@ grpc_service!(
             let list_unknown = |reader: &_| {
                 let mut notices = Vec::new();
                 for item in &named {
-                    if read::read_item(reader, item, caller.attribute_access())?.is_none() {
+                    if read::read_item(reader, item, caller.attribute_access(), self.context.now())?
+                        .is_none()
+                    {
                         let text = format!("a pin names `{item}`, which the catalog lacks so far");
                         notices.push(v1::Notice { key: "unknown_items".into(), text });
                     }

@@ -96,9 +96,14 @@ mod tests {
         }
 
         fn find_item(&self, sku: &str) -> Option<String> {
-            read_item(&self.rows.reader(), &sku.parse().unwrap(), AttributeAccess::Full)
-                .unwrap()
-                .map(|found| found.item)
+            read_item(
+                &self.rows.reader(),
+                &sku.parse().unwrap(),
+                AttributeAccess::Full,
+                Default::default(),
+            )
+            .unwrap()
+            .map(|found| found.item)
         }
 
         fn is_obeyed(&mut self, domain: &str, key_byte: u8) -> bool {

@@ -34,6 +34,7 @@ use super::forgeries::{
 };
 use super::{FaultInjector, SimCluster, SimError};
 use crate::sim::checks::{OWN_DOMAIN_ONLY, recovers};
+use crate::sim::node::read_clock;
 
 const ROGUE: &str = "us-east-1";
 /// A node of `us` that does not vote in the global groups.
@@ -133,6 +134,7 @@ impl RogueAttack<'_> {
             catalog.reader(),
             &FORGED_ITEM.parse().map_err(SimError::from_error)?,
             AttributeAccess::Full,
+            read_clock(self.cluster.began),
         );
         let law = (view.ledger.pack_sources(u32::MAX), view.ledger.report_suspensions());
         Ok(format!(

@@ -1,7 +1,8 @@
 //! Reads of the catalog's stored rows in their public form.
 
-use bailiwick_core::ids::ItemId;
+use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::BODY_BYTES_MAX;
+use bailiwick_core::ranking::ExpiryFilter;
 use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::AttributeAccess;
@@ -23,7 +24,7 @@ fn read_row<M: Message + Default>(
     Ok(reader.get(key)?.and_then(|value| M::decode(value).ok()))
 }
 
-/// Reads an item by its id, or by one of its SKUs.
+/// Reads an item by its id, or by one of its SKUs. A visitor finds none that is not published yet.
 ///
 /// # Errors
 /// A [`StoreError`] if the rows can't be read.
@@ -31,12 +32,15 @@ pub fn read_item(
     reader: &StateReader,
     id: &ItemId,
     access: AttributeAccess,
+    now: UnixMillis,
 ) -> Result<Option<v1::Item>, StoreError> {
     let owner = reader
         .get(&CatalogKey::SkuOwner(id.as_str()).to_bytes())?
         .and_then(|row| decode_sku_owner(&row));
     let id = owner.as_deref().unwrap_or(id.as_str());
-    let row = read_row(reader, &CatalogKey::Item(id).to_bytes())?;
+    let row = read_row::<ItemRow>(reader, &CatalogKey::Item(id).to_bytes())?;
+    let published_ms = ExpiryFilter { now }.published_until().0;
+    let row = row.filter(|row| access == AttributeAccess::Full || row.published_ms <= published_ms);
     // The list is read second, so it covers a value that was uploaded right after its name became private.
     let private = read_private_attributes(reader)?;
     Ok(row.map(|row| row_to_item(AttributeMask::new(&private, access).mask_row(row))))

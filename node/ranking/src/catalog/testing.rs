@@ -17,7 +17,7 @@ use super::{CatalogMachine, FORMAT, ItemCatalog, patch_to_command, record_to_row
 pub(crate) struct CatalogReplica {
     pub(crate) catalog: Arc<ItemCatalog>,
     machine: CatalogMachine,
-    pub(super) group: BareReplica,
+    pub(crate) group: BareReplica,
 }
 
 /// Returns an item with a vector.
@@ -63,7 +63,8 @@ impl CatalogReplica {
             super::read::read_item(
                 &self.group.reader(),
                 &id.parse().unwrap(),
-                AttributeAccess::Public
+                AttributeAccess::Public,
+                Default::default()
             )
             .unwrap()
         )

@@ -2,12 +2,13 @@
 //!
 //! It is derived from the group's rows alone, so it can always be rebuilt.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::ranking::{AttributeFilter, ItemLookup, ItemMetadata, RowId};
+use bailiwick_core::ranking::{AttributeFilter, ExpiryFilter, ItemLookup, ItemMetadata, RowId};
 use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::GenerationManifest;
 use bailiwick_proto::v1;
@@ -47,22 +48,33 @@ impl ItemCatalog {
     /// an await.
     pub fn view(&self) -> CatalogView<'_> {
         assert_foreground();
-        CatalogView(self.state.read())
+        CatalogView { state: self.state.read(), hidden_from: None }
+    }
+
+    /// Returns the view of a caller. For a visitor, no id names an item that is not published yet.
+    pub fn view_for(&self, access: AttributeAccess, now: UnixMillis) -> CatalogView<'_> {
+        let mut view = self.view();
+        if access == AttributeAccess::Public {
+            let published = (Reverse(ExpiryFilter { now }.published_until()), 0, 0);
+            let next = view.state.newest_rows.range(..published).next_back();
+            view.hidden_from = next.map(|(Reverse(at), ..)| *at);
+        }
+        view
     }
 
     /// Returns the log index up to which the catalog is current.
     pub fn applied_index(&self) -> u64 {
-        self.view().0.applied_index
+        self.view().state.applied_index
     }
 
     /// Returns the vector index, once the catalog has a first vector.
     pub fn item_index(&self) -> Option<Arc<LiveIndex>> {
-        self.view().0.item_index.clone()
+        self.view().state.item_index.clone()
     }
 
     /// Returns the latest generation of the index that the group has published.
     pub fn published_generation(&self) -> Option<Arc<GenerationManifest>> {
-        self.view().0.published_generation.clone()
+        self.view().state.published_generation.clone()
     }
 
     /// Returns the dimensions of the vector space, once it is fixed.
@@ -153,32 +165,49 @@ fn begin_change(
 }
 
 /// The catalog at one moment.
-pub struct CatalogView<'a>(RwLockReadGuard<'a, CatalogState>);
+pub struct CatalogView<'a> {
+    state: RwLockReadGuard<'a, CatalogState>,
+    /// The first time of publication that the caller must not know of.
+    hidden_from: Option<UnixMillis>,
+}
 
 impl CatalogView<'_> {
-    /// Returns the row of an item or of a SKU, if it exists.
+    /// Returns the row of an item or of a SKU, if it exists for the caller.
     pub fn find_row(&self, item: &ItemId) -> Option<RowId> {
-        self.0.row_by_item.get(item).or_else(|| self.0.row_by_sku.get(item)).copied()
+        let row = self.find_stored_row(item)?;
+        let is_hidden =
+            self.hidden_from.is_some() && self.metadata(row)?.published >= self.hidden_from;
+        (!is_hidden).then_some(row)
+    }
+
+    /// Does the same for results that all callers share.
+    pub(crate) fn find_stored_row(&self, item: &ItemId) -> Option<RowId> {
+        self.state.row_by_item.get(item).or_else(|| self.state.row_by_sku.get(item)).copied()
+    }
+
+    /// Returns the time from which items are hidden. Rows that were found under one time hold for no other.
+    pub(crate) fn hidden_from(&self) -> Option<UnixMillis> {
+        self.hidden_from
     }
 
     /// Returns the id of the item that a SKU belongs to.
     pub fn find_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
-        self.metadata(*self.0.row_by_sku.get(sku)?).map(|item| &item.id)
+        self.metadata(*self.state.row_by_sku.get(sku)?).map(|item| &item.id)
     }
 
     /// Returns the rows of the editorial list, in its order.
     pub fn editorial_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.0.editorial_rows.values().copied()
+        self.state.editorial_rows.values().copied()
     }
 
     /// Returns all rows, the latest publication first.
     pub fn newest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.0.newest_rows.iter().map(|(.., row)| *row)
+        self.state.newest_rows.iter().map(|(.., row)| *row)
     }
 
     /// Returns the rows of a creator, the latest publication first.
     pub fn rows_of_creator(&self, creator: &str) -> impl Iterator<Item = RowId> + '_ {
-        self.0.rows_by_creator.get(creator).into_iter().flatten().map(|(.., row)| *row)
+        self.state.rows_by_creator.get(creator).into_iter().flatten().map(|(.., row)| *row)
     }
 
     /// Returns whether an interest in the row's item reveals a sensitive attribute.
@@ -193,12 +222,12 @@ impl CatalogView<'_> {
 
     /// Returns the rows of a category, the latest publication first.
     pub fn rows_in_category(&self, category: &str) -> impl Iterator<Item = RowId> + '_ {
-        self.0.rows_by_category.get(category).into_iter().flatten().map(|(.., row)| *row)
+        self.state.rows_by_category.get(category).into_iter().flatten().map(|(.., row)| *row)
     }
 
     /// Returns all rows, the latest first. An item without a date counts from its first upload.
     pub fn latest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.0.upload_times.merge_with(&self.0.newest_rows)
+        self.state.upload_times.merge_with(&self.state.newest_rows)
     }
 
     /// Sorts rows as [`CatalogView::latest_rows`] lists them.
@@ -211,12 +240,12 @@ impl CatalogView<'_> {
 
     /// Returns the end of the uploads that first filled the catalog. Their items are of any age.
     pub fn filled_at(&self) -> UnixMillis {
-        self.0.upload_times.filled_at()
+        self.state.upload_times.filled_at()
     }
 
     /// Returns the available rows that pass a filter.
     pub fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
-        self.0.columns.find_passing(filter, self)
+        self.state.columns.find_passing(filter, self)
     }
 
     /// Returns the hash of the kind under which orders count an item. A sensitive item has none.
@@ -227,13 +256,13 @@ impl CatalogView<'_> {
 
     /// Returns the mask through which a caller reads attributes.
     pub fn attribute_mask(&self, access: AttributeAccess) -> AttributeMask<'_> {
-        AttributeMask::new(&self.0.private_attributes, access)
+        AttributeMask::new(&self.state.private_attributes, access)
     }
 
     /// Returns how many items have an attribute, as a caller sees them.
     pub fn count_values(&self, attribute: &str, access: AttributeAccess) -> AttributeCounts {
         if self.attribute_mask(access).is_visible(attribute) {
-            self.0.columns.count_values(attribute)
+            self.state.columns.count_values(attribute)
         } else {
             AttributeCounts::default()
         }
@@ -242,37 +271,39 @@ impl CatalogView<'_> {
     /// Returns the names that a caller's filter can use.
     pub fn attribute_names(&self, access: AttributeAccess) -> impl Iterator<Item = &str> {
         let mask = self.attribute_mask(access);
-        self.0.columns.list_names().filter(move |name| mask.is_visible(name))
+        self.state.columns.list_names().filter(move |name| mask.is_visible(name))
     }
 
     /// Returns the rows of recommendations that the operator has defined.
     pub fn named_rows(&self) -> &BTreeMap<String, NamedRow> {
-        &self.0.named_rows
+        &self.state.named_rows
     }
 
     /// Returns all items with their rows.
     pub fn iter_items(&self) -> impl Iterator<Item = (RowId, &ItemMetadata)> + '_ {
-        (0..).zip(&self.0.entries).filter_map(|(row, entry)| Some((row, &entry.as_ref()?.metadata)))
+        (0..)
+            .zip(&self.state.entries)
+            .filter_map(|(row, entry)| Some((row, &entry.as_ref()?.metadata)))
     }
 
     /// Returns the number of items.
     pub fn len(&self) -> usize {
-        self.0.item_count
+        self.state.item_count
     }
 
     /// Returns whether there is no item.
     pub fn is_empty(&self) -> bool {
-        self.0.item_count == 0
+        self.state.item_count == 0
     }
 
     /// Returns the vector index, once the catalog has a first vector.
     pub fn item_index(&self) -> Option<&LiveIndex> {
-        self.0.item_index.as_deref()
+        self.state.item_index.as_deref()
     }
 
     /// Returns the served model. Its rows include items below the floor; [`CatalogView::model_number`] masks those.
     pub fn served_model(&self) -> Option<&RowBinding<ServedModel>> {
-        self.0.model.as_ref()
+        self.state.model.as_ref()
     }
 
     /// Returns the model's number of a row, if at least `users_min` users took its item. A model that kept a lower
@@ -290,55 +321,55 @@ impl CatalogView<'_> {
 
     /// Returns the lists of this domain.
     pub fn served_lists(&self) -> Option<&RowBinding<ServedLists>> {
-        self.0.lists.as_ref()
+        self.state.lists.as_ref()
     }
 
     /// Maps lists to the current rows without serving them.
     pub fn bind_lists(&self, lists: Arc<ServedLists>) -> RowBinding<ServedLists> {
-        RowBinding::new(lists, &self.0.row_by_item)
+        RowBinding::new(lists, &self.state.row_by_item)
     }
 
     /// Returns the index of the items' texts, by row.
     pub fn texts(&self) -> &TextIndex {
-        &self.0.texts
+        &self.state.texts
     }
 
     /// Returns the mean of the items' own vectors.
     pub fn mean_vector(&self) -> Vec<f32> {
-        self.0.vector_sum.mean()
+        self.state.vector_sum.mean()
     }
 
     /// Returns a number that rises with each change of items, model or lists. Rows that were found under one revision
     /// hold for no other.
     pub fn revision(&self) -> u64 {
-        self.0.revision
+        self.state.revision
     }
 
     /// Returns the log index up to which the view is current.
     pub fn applied_index(&self) -> u64 {
-        self.0.applied_index
+        self.state.applied_index
     }
 }
 
 impl ItemLookup for CatalogView<'_> {
     fn metadata(&self, row: RowId) -> Option<&ItemMetadata> {
-        self.0.entries.get(row as usize)?.as_ref().map(|entry| &entry.metadata)
+        self.state.entries.get(row as usize)?.as_ref().map(|entry| &entry.metadata)
     }
 
     fn open_since(&self, row: RowId) -> Option<UnixMillis> {
-        self.0.open_times.get(row as usize).copied().filter(|time| *time != NEVER_OPEN)
+        self.state.open_times.get(row as usize).copied().filter(|time| *time != NEVER_OPEN)
     }
 
     fn count_creator_rows(&self, creator: &str) -> usize {
-        self.0.rows_by_creator.get(creator).map_or(0, |rows| rows.len())
+        self.state.rows_by_creator.get(creator).map_or(0, |rows| rows.len())
     }
 
     fn origin_rows_max(&self, place: &str) -> usize {
-        self.0.count_from_origin(place)
+        self.state.count_from_origin(place)
     }
 
     fn vector(&self, row: RowId) -> Option<&[f32]> {
-        self.0.entries.get(row as usize)?.as_ref()?.vector.as_deref()
+        self.state.entries.get(row as usize)?.as_ref()?.vector.as_deref()
     }
 
     /// Returns the served model's vector of an item, or the item's own vector if no model is served. Vectors of
@@ -369,8 +400,13 @@ mod tests {
         assert!(catalog.reload(&reader, 2).is_err());
         assert_eq!(catalog.view().len(), 1);
         assert!(
-            crate::catalog::read::read_item(&reader, &"a".parse().unwrap(), AttributeAccess::Full)
-                .is_err()
+            crate::catalog::read::read_item(
+                &reader,
+                &"a".parse().unwrap(),
+                AttributeAccess::Full,
+                UnixMillis(0)
+            )
+            .is_err()
         );
     }
 }

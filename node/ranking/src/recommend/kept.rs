@@ -47,6 +47,7 @@ impl<B: PartialEq, T> KeptValue<B, T> {
 #[derive(PartialEq)]
 struct HistoryBasis {
     catalog_revision: u64,
+    hidden_from: Option<UnixMillis>,
     /// The generation of the item index, and the width of its searches.
     index_state: Option<(u64, usize)>,
     faded_to: UnixMillis,
@@ -103,6 +104,7 @@ impl RecommendationInput<'_> {
     pub(super) fn find_history_rows(&self, catalog: &CatalogView<'_>) -> Arc<HistoryRows> {
         let basis = HistoryBasis {
             catalog_revision: catalog.revision(),
+            hidden_from: catalog.hidden_from(),
             index_state: catalog.item_index().map(|index| (index.generation(), index.ef())),
             faded_to: self.faded_to(),
             variant: self.decision.variant,

@@ -44,7 +44,7 @@ impl PopularItems {
     pub(super) fn find_rows(&self, catalog: &CatalogView<'_>) -> Arc<PopularRows> {
         let top = self.ranked.first().map_or(1.0, |(_, weight)| weight.max(f64::MIN_POSITIVE));
         let to_row = |(item, weight): &(ItemId, f64)| {
-            Some((catalog.find_row(item)?, (weight / top).clamp(0.0, 1.0) as f32))
+            Some((catalog.find_stored_row(item)?, (weight / top).clamp(0.0, 1.0) as f32))
         };
         self.rows.get_or_derive(catalog.revision(), || PopularRows {
             ranked: self.ranked.iter().filter_map(to_row).collect(),

@@ -47,6 +47,7 @@ mod rows;
 mod shared;
 mod sources;
 mod texts;
+mod unpublished;
 
 const ITEMS: u32 = 400;
 

@@ -10,6 +10,7 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::ContestedCard;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::AttributeAccess;
 
 use crate::service::UserService;
 use crate::service::user::access::LocalUser;
@@ -94,8 +95,9 @@ impl UserService {
 
     fn find_item_title(&self, item: &str) -> Option<String> {
         let item = item.parse().ok()?;
-        let catalog = self.events.item_catalog.view();
-        let row = catalog.find_row(catalog.find_sku_owner(&item).unwrap_or(&item))?;
+        let catalog =
+            self.events.item_catalog.view_for(AttributeAccess::Public, self.context.now());
+        let row = catalog.find_row(&item)?;
         Some(catalog.metadata(row)?.title.clone()).filter(|title| !title.trim().is_empty())
     }
 }

@@ -287,8 +287,8 @@ impl RecommendService {
         let RankedUser { caller, context: user, record } = ranked_for;
         let history = self.find_history(record, &user.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
-        let catalog = self.catalog.view();
         let now = self.context.now();
+        let catalog = self.catalog.view_for(query.attribute_access, now);
         let disclosure = if decision.location_domain.as_ref() == Some(self.context.domain()) {
             HistoryDisclosure::Named
         } else {
