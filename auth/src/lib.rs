@@ -128,6 +128,7 @@ impl VerifiedToken {
                 self.scopes.contains(&TokenScope::Guardian)
             }
             (TokenScope::Guardian, None) => false,
+            (TokenScope::CatalogWrite, _) if self.scopes.contains(&TokenScope::ItemsWrite) => true,
             _ => self.scopes.contains(&scope),
         }
     }

@@ -74,7 +74,7 @@ checked_requests! {
     GetRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     DeleteRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     ListRowsRequest: |_| Ok(());
-    GetShopRequest: |_| Ok(());
+    GetShopRequest: |request| request.includes_history().map(drop);
     Shop: |r| validate::validate_shop(r.clone()).map(drop);
     ListEdgesRequest: |_| Ok(());
     ListPoliciesRequest: |_| Ok(());

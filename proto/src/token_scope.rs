@@ -14,7 +14,7 @@ pub enum TokenScope {
     Person,
     /// Using a child's controls, as its guardian.
     Guardian,
-    /// Changing the catalog.
+    /// Changing the catalog, the rows and the shop.
     ItemsWrite,
     /// Importing past events of the users of one domain.
     Import,
@@ -32,15 +32,18 @@ pub enum TokenScope {
     PrivacyRequests,
     /// Checking the decision log and residency, and reading the regulator's report.
     AuditRead,
+    /// Changing only items and vectors. [`Self::ItemsWrite`] includes it.
+    CatalogWrite,
 }
 
 impl TokenScope {
     /// All scopes.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Recommend,
         Self::Events,
         Self::Person,
         Self::Guardian,
+        Self::CatalogWrite,
         Self::ItemsWrite,
         Self::Import,
         Self::PolicyRead,
@@ -78,6 +81,7 @@ impl TokenScope {
             Self::Events => "events",
             Self::Person => "person",
             Self::Guardian => "guardian",
+            Self::CatalogWrite => "catalog:write",
             Self::ItemsWrite => "items:write",
             Self::Import => "import",
             Self::PolicyRead => "policy:read",

@@ -53,7 +53,35 @@ async fn only_its_own_domain_changes_a_shop() {
     assert_eq!(dutch["texts"], json!({"nl": texts["nl"]}));
     assert_eq!(read_shop("in", "?language=%3C-").await["texts"], json!({}));
     assert_ne!(read_shop("us", "").await["name"], shop["name"]);
+    check_feed(&seller, &foreigner).await;
     check_private_attributes(&seller, shop).await;
+}
+
+/// A product feed changes products and nothing else, and only the shop's own staff learn who has changed its texts.
+async fn check_feed(seller: &ApiClient, foreigner: &ApiClient) {
+    let key = run_key(&["create", "feed", "--scope", "catalog:write"]).await.unwrap();
+    let feed = connect("eu", &key).await;
+    let secret =
+        json!({"item": "launch", "title": "Secret", "published_at": "2999-01-01T00:00:00Z"});
+    expect(&feed, "PUT /v1/items", secret).await;
+    assert_eq!(expect(&feed, "GET /v1/items/launch", Value::Null).await["title"], "Secret");
+    let visitor = TestUser::new(cluster().await, "curious", "EU-DE").client_at("eu");
+    expect_refusal(&visitor, "GET /v1/items/launch", Value::Null, 404, "item").await;
+    let similar = json!({"row": "similar", "context": {"item": "launch"}});
+    let list = expect(&visitor, "POST /v1/recommendations", similar).await;
+    assert!(list["notices"].to_string().contains("unknown_items"), "{list}");
+    expect(&feed, "DELETE /v1/items/launch", Value::Null).await;
+    expect_refusal(&feed, PUT, json!({"name": "Other"}), 403, "items:write").await;
+    expect_refusal(&feed, "PUT /v1/rows/own", json!({"kind": "new"}), 403, "items:write").await;
+
+    let route = "GET /v1/shop?include=history";
+    let newest = expect(seller, route, Value::Null).await["history"]["changes"][0].take();
+    assert_eq!(newest["by"], "seller");
+    assert_eq!(newest["fields"], json!(["name", "logo", "texts.nl", "texts.pl"]));
+    for other in [foreigner, &feed, &cluster().await.anonymous_client("in")] {
+        assert_eq!(expect(other, route, Value::Null).await["history"], Value::Null);
+    }
+    expect_refusal(seller, "GET /v1/shop?include=all", Value::Null, 400, "`history`").await;
 }
 
 /// All shops share the list, so this runs after the other checks.

@@ -45,7 +45,7 @@ enum KeyCommand {
 struct CreateArgs {
     /// A name of small letters, digits and hyphens, such as shop.
     name: NodeName,
-    /// The scopes, separated by spaces. A catalog needs items:write, past events import, and the report reports:read.
+    /// The scopes, separated by spaces. A product feed needs catalog:write, past events import, and the report reports:read.
     #[arg(long, default_value = "recommend events person")]
     scope: String,
     /// The app, as `clients` in [tokens] names it. The default is one of the service `general`.

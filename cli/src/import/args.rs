@@ -16,7 +16,7 @@ use super::error::ImportError;
 use super::feed::{fetch_feed, file_to_address};
 use super::upload::UploadBrowser;
 
-const TOKEN_HELP: &str = "Token with the scope `import` for events, or `items:write` for items. Give one for each domain. \
+const TOKEN_HELP: &str = "Token with the scope `import` for events, or `catalog:write` for items. Give one for each domain. \
     A development cluster needs none";
 
 /// The subcommands of `bailiwick import`.
@@ -115,7 +115,7 @@ pub(crate) struct EventArgs {
     /// Product export that tells which item each SKU belongs to. It is read, not imported.
     #[arg(long, value_name = "FILE")]
     pub(super) items: Option<PathBuf>,
-    /// Add the items that the catalog lacks, with the file's titles. The first token also needs `items:write`.
+    /// Add the items that the catalog lacks, with the file's titles. The first token also needs `catalog:write`.
     #[arg(long)]
     pub(super) add_items: bool,
     /// Send nothing before this part of a large file. An import that was stopped names it.

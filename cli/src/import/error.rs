@@ -87,7 +87,7 @@ fn advise_on(error: &ClientError) -> &'static str {
         (ClientError::Redirect { .. }, _) => "; give that address as --router",
         (_, ErrorKind::Unauthenticated) => "; get a new token",
         (_, ErrorKind::Refused) => {
-            "; events need a token with the scope `import`, items one with `items:write`"
+            "; events need a token with the scope `import`, items one with `catalog:write`"
         }
         (ClientError::Failed { .. }, ErrorKind::NotFound | ErrorKind::Invalid) => {
             "; check the token, and that --router names a router of this version"

@@ -104,7 +104,8 @@ impl VerifiedCaller {
     pub(super) fn attribute_access(&self) -> AttributeAccess {
         let mut scopes = self.verified.iter().flat_map(|token| &token.scopes);
         let is_staff = scopes.any(|scope| {
-            scope.is_for_staff() || matches!(scope, TokenScope::ItemsWrite | TokenScope::Import)
+            use TokenScope::{CatalogWrite, Import, ItemsWrite};
+            scope.is_for_staff() || matches!(scope, CatalogWrite | ItemsWrite | Import)
         });
         if is_staff || self.server_key.is_some() {
             AttributeAccess::Full

@@ -48,7 +48,7 @@ grpc_service!(
             request: Request<Streaming<v1::Item>>,
         ) -> RpcResult<v1::PutItemsResponse> {
             let (caller, stream) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
             let items = collect_stream(stream, "items", BATCH_ITEMS_MAX).await?;
             Ok(Response::new(self.put_items(items, &allowed_by).await?))
         }
@@ -70,7 +70,7 @@ grpc_service!(
             request: Request<v1::ListItemsRequest>,
         ) -> RpcResult<v1::ListItemsResponse> {
             let (caller, request) = self.context.accept(request)?;
-            caller.require_scope(TokenScope::ItemsWrite)?;
+            caller.require_scope(TokenScope::CatalogWrite)?;
             let after = request.after_item();
             let LatestRead { value, is_unconfirmed } =
                 self.read_latest(&caller, |reader| read::list_items(reader, after)).await?;
@@ -82,7 +82,7 @@ grpc_service!(
             request: Request<Streaming<v1::PatchItemRequest>>,
         ) -> RpcResult<v1::PutItemsResponse> {
             let (caller, stream) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
             let patches = collect_stream(stream, "items", BATCH_PATCHES_MAX).await?;
             Ok(Response::new(self.patch_items(patches, &allowed_by).await?))
         }
@@ -92,7 +92,7 @@ grpc_service!(
             request: Request<v1::ResizeVectorsRequest>,
         ) -> RpcResult<v1::ResizeVectorsResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
             request.check()?;
             self.catalog_group()?.require_log_version(LogVersion::NEW_VECTOR_LENGTHS)?;
             let (committed, _) =
@@ -106,7 +106,7 @@ grpc_service!(
             request: Request<v1::PatchItemRequest>,
         ) -> RpcResult<v1::PatchItemResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
             let patch = validate::validate_patch(request.clone())?;
             self.check_barred_places(&patch.values)?;
             let group = self.catalog_group()?;
@@ -131,7 +131,7 @@ grpc_service!(
             request: Request<v1::DeleteItemRequest>,
         ) -> RpcResult<v1::DeleteItemResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
             let item = item_id(&request.item)?.to_string();
             let revision = self
                 .change_one(Change::DeleteItem(DeleteItem { item }), &allowed_by, no_such_item)

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bailiwick_auth::TokenScope;
 use bailiwick_languages::{Language, check_replacement};
 use bailiwick_node_ranking::catalog::{FORMAT, read};
+use bailiwick_node_users::read::read_shop_history;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{PrivateAttributesRow, catalog_command};
@@ -16,8 +17,10 @@ use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
+use super::desk::name_staff;
 use super::grpc::RpcResult;
 use super::latest_read::LatestRead;
+use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, UserService};
 use crate::service::grpc_service::grpc_service;
 
@@ -30,7 +33,11 @@ grpc_service!(
                 self.read_shop(request.language()),
                 self.items.list_private_attributes(&caller),
             )?;
-            Ok(Response::new(v1::Shop { private_attributes, is_unconfirmed, ..shop }))
+            let mut history = None;
+            if request.includes_history()? && self.can_change_shop(&caller) {
+                history = Some(self.users.shards.first().group.read(read_shop_history).await?);
+            }
+            Ok(Response::new(v1::Shop { private_attributes, is_unconfirmed, history, ..shop }))
         }
 
         async fn put(&self, request: Request<v1::Shop>) -> RpcResult<v1::Shop> {
@@ -42,12 +49,23 @@ grpc_service!(
             let first = self.users.shards.first();
             first.group.open().await.map_err(Failure::from)?;
             first.group.require_log_version(LogVersion::SHOP)?;
+            let mut change = v1::ShopChange {
+                at: time_to_rfc3339(self.context.now()).unwrap_or_default(),
+                by: name_staff(&caller).unwrap_or_default(),
+                fields: Vec::new(),
+            };
             // The catalog needs other domains. If it refuses, nothing has changed.
             if let Some(names) = shop.take_private_attributes() {
                 let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+                if names != self.items.list_private_attributes(&caller).await?.value {
+                    change.fields.push("private_attributes".into());
+                }
                 self.items.put_private_attributes(names, &allowed_by).await?;
             }
-            self.users.commit_plain(&first, Change::Shop(shop.clone())).await?;
+            let has_history = first.group.require_log_version(LogVersion::SHOP_HISTORY).is_ok();
+            let history = has_history.then(|| v1::ShopHistory { changes: vec![change] });
+            let command = Change::Shop(v1::Shop { history, ..shop.clone() });
+            self.users.commit_plain(&first, command).await?;
             self.users.shards.refresh_shop(&first).await?;
             shop.private_attributes = self.items.list_private_attributes(&caller).await?.value;
             Ok(Response::new(shop))
@@ -56,6 +74,11 @@ grpc_service!(
 );
 
 impl UserService {
+    fn can_change_shop(&self, caller: &VerifiedCaller) -> bool {
+        let token = caller.require_scope(TokenScope::ItemsWrite);
+        token.and_then(|token| self.context.require_own_staff(token)).is_ok()
+    }
+
     async fn read_shop(&self, language: &str) -> Result<v1::Shop, Failure> {
         let shards = &self.users.shards;
         if language.is_empty() {

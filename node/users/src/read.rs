@@ -49,7 +49,7 @@ pub use self::outbox::{
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
-pub use self::shop::{StoredShop, read_shop};
+pub use self::shop::{StoredShop, read_shop, read_shop_history};
 pub use self::tallies::{read_census, read_revenue, read_tallies};
 use self::user_rows::UserRows;
 use super::KnownUser;

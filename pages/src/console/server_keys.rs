@@ -7,9 +7,10 @@ use super::parts::{render_intro, render_panel};
 
 const USER_SCOPES: &str = "recommend events person";
 /// The scopes that a shop's programs need, with their uses.
-const USES: [(&str, &str); 4] = [
+const USES: [(&str, &str); 5] = [
     (USER_SCOPES, "Act for any customer: lists, events, consent and stored data"),
-    ("items:write", "Change products and rows"),
+    ("catalog:write", "Change products, as a feed does"),
+    ("items:write", "Also change rows, and the shop's legal texts"),
     ("import", "Import past orders"),
     ("reports:read", "Read the report"),
 ];

@@ -7,7 +7,8 @@ use bailiwick_languages::{Language, TextCatalog};
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
-use super::parts::{render_intro, render_panel};
+use super::parts::{render_intro, render_panel, render_table};
+use super::text::format_time;
 use super::{PageQuery, StaffView};
 
 fn render_company(shop: &v1::Shop) -> Markup {
@@ -71,6 +72,15 @@ fn render_texts(shop: &v1::Shop, language: Language) -> Markup {
     }
 }
 
+fn render_history(changes: &[v1::ShopChange]) -> Markup {
+    let rows = html! { @for change in changes { tr {
+        td { (format_time(&change.at)) }
+        td { (change.by) }
+        td { (change.fields.join(", ")) }
+    } } };
+    render_table("Changes of the shop", &["When", "Who", "What"], rows)
+}
+
 /// Renders the page. The parameter `language` chooses the texts.
 pub fn render_shop_form(view: &StaffView, shop: &v1::Shop, query: &PageQuery) -> String {
     let language = Language::from_preferences(query.get("language").map(String::as_str), None);
@@ -89,6 +99,9 @@ pub fn render_shop_form(view: &StaffView, shop: &v1::Shop, query: &PageQuery) ->
                 (render_panel("Your own texts", render_texts(shop, language)))
             }
             .save-bar { button.button.primary { "Save" } output {} }
+        }
+        @if let Some(history) = shop.history.as_ref().filter(|it| !it.changes.is_empty()) {
+            (render_panel("Last changes", render_history(&history.changes)))
         }
     };
     view.render_page("Shop", "Shop", &content)

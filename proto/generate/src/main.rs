@@ -21,8 +21,13 @@ const INTERNAL: [&str; 5] = [
 /// The messages whose JSON form is in `proto/src/attribute_json.rs`.
 const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
 /// Routers of earlier releases refuse these fields, even if they are null.
-const LATER_REQUEST_FIELDS: [&str; 4] =
-    ["ImportedEvent.former", "Item.is_unconfirmed", "Row.is_unconfirmed", "Shop.is_unconfirmed"];
+const LATER_REQUEST_FIELDS: [&str; 5] = [
+    "ImportedEvent.former",
+    "Item.is_unconfirmed",
+    "Row.is_unconfirmed",
+    "Shop.is_unconfirmed",
+    "Shop.history",
+];
 const WITH_SERVICES: [&str; 2] = ["bailiwick.v1.rs", "bailiwick.edge.v1.rs"];
 const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";
 

@@ -314,7 +314,7 @@ pub struct ListRowsResponse {
     #[prost(bool, optional, tag = "2")]
     pub is_unconfirmed: ::core::option::Option<bool>,
 }
-/// The company that is responsible for a domain's recommendations. All fields but `private_attributes` are public.
+/// The company that is responsible for a domain's recommendations. All fields but `private_attributes` and `history` are public.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -357,6 +357,37 @@ pub struct Shop {
     #[prost(bool, optional, tag = "9")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
+    /// Only in an answer with `include=history`, for this domain's keys and staff with the scope `items:write`.
+    #[prost(message, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: ::core::option::Option<ShopHistory>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ShopHistory {
+    /// The last 20 changes, the newest first.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub changes: ::prost::alloc::vec::Vec<ShopChange>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShopChange {
+    /// RFC 3339.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub at: ::prost::alloc::string::String,
+    /// The member of staff, or the server key, that acted.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub by: ::prost::alloc::string::String,
+    /// The fields that changed, such as `privacy_notice` or `texts.de`.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The shop's texts in one language, by their keys. JSON writes the map itself.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -377,6 +408,9 @@ pub struct GetShopRequest {
     /// Only the texts of this language. `de-AT` means `de`.
     #[prost(string, optional, tag = "1")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
+    /// `history` adds who changed the shop, and when.
+    #[prost(string, optional, tag = "2")]
+    pub include: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -5931,7 +5965,7 @@ pub mod items_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The catalog. Any token may read it. Changes need the scope `items:write`.
+    /// The catalog. Any token may read the published items. Changes need the scope `catalog:write` or `items:write`.
     #[derive(Debug, Clone)]
     pub struct ItemsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6100,7 +6134,7 @@ pub mod items_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Items", "PatchMany"));
             self.inner.client_streaming(req, path, codec).await
         }
-        /// GET /v1/items. Needs the scope `items:write`
+        /// GET /v1/items. Needs the scope `catalog:write` or `items:write`
         pub async fn list(
             &mut self,
             request: impl tonic::IntoRequest<super::ListItemsRequest>,
@@ -6215,7 +6249,7 @@ pub mod items_server {
             tonic::Response<super::PutItemsResponse>,
             tonic::Status,
         >;
-        /// GET /v1/items. Needs the scope `items:write`
+        /// GET /v1/items. Needs the scope `catalog:write` or `items:write`
         async fn list(
             &self,
             request: tonic::Request<super::ListItemsRequest>,
@@ -6240,7 +6274,7 @@ pub mod items_server {
             tonic::Status,
         >;
     }
-    /// The catalog. Any token may read it. Changes need the scope `items:write`.
+    /// The catalog. Any token may read the published items. Changes need the scope `catalog:write` or `items:write`.
     #[derive(Debug)]
     pub struct ItemsServer<T> {
         inner: Arc<T>,

@@ -83,7 +83,8 @@ pub(super) const USER_CONTROLS: AccessRule =
     AccessRule::Scoped(&[TokenScope::Person, TokenScope::Guardian]);
 pub(super) const READ_REPORTS: AccessRule =
     AccessRule::Scoped(&[TokenScope::ReportsRead, TokenScope::ClusterAdmin]);
-const CHANGE_CATALOG: AccessRule = AccessRule::Scoped(&[TokenScope::ItemsWrite]);
+const CHANGE_CATALOG: AccessRule =
+    AccessRule::Scoped(&[TokenScope::CatalogWrite, TokenScope::ItemsWrite]);
 pub(super) const IMPORT_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Import]);
 pub(super) const READ_PACKS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyRead]);
 pub(super) const WRITE_DRAFTS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyWrite]);
@@ -109,6 +110,10 @@ pub(super) const USER_DATA: RouteRules =
 
 /// A route to the items.
 pub(super) const CATALOG: RouteRules = RouteRules { access: CHANGE_CATALOG, ..DEFAULTS };
+
+/// A route to the rows or the shop, which a product feed must not change.
+pub(super) const STOREFRONT: RouteRules =
+    RouteRules { access: AccessRule::Scoped(&[TokenScope::ItemsWrite]), ..DEFAULTS };
 
 /// A route of staff. Only its own nodes sign for a domain, and the leader of the control group may be far away.
 pub(super) const LAW: RouteRules = RouteRules {

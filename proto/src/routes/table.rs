@@ -17,8 +17,8 @@ use serde_json::Value;
 use super::messages::{AnswerDecoder, RequestReaders, decode_answer, decode_request};
 use super::rules::{
     APPROVE_DRAFTS, AUDIT, AccessRule, CATALOG, DEFAULTS, DESK, IMPORT_EVENTS, LAW, LEARNING,
-    OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, SERVER_KEYS, USER_CONTROLS,
-    USER_DATA, WRITE_DRAFTS,
+    OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, SERVER_KEYS, STOREFRONT,
+    USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
 };
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -372,32 +372,32 @@ routes! {
     /// Defining a row.
     PutRow, "put_row", PUT "/v1/rows/{name}",
         "Rows/Put"(Row, path: name) -> ChangeRowResponse,
-        CATALOG;
+        STOREFRONT;
 
     /// Reading the definition of a row.
     GetRow, "get_row", GET "/v1/rows/{name}",
         "Rows/Get"(GetRowRequest, path: name) -> Row,
-        CATALOG;
+        STOREFRONT;
 
     /// Listing the defined rows.
     ListRows, "list_rows", GET "/v1/rows",
         "Rows/List"(ListRowsRequest) -> ListRowsResponse,
-        CATALOG;
+        STOREFRONT;
 
     /// Deleting the definition of a row.
     DeleteRow, "delete_row", DELETE "/v1/rows/{name}",
         "Rows/Delete"(DeleteRowRequest, path: name) -> ChangeRowResponse,
-        CATALOG;
+        STOREFRONT;
 
     /// Reading the shop of the edge's domain.
     GetShop, "get_shop", GET "/v1/shop",
-        "Shops/Get"(GetShopRequest, query: [language]) -> Shop,
+        "Shops/Get"(GetShopRequest, query: [language, include]) -> Shop,
         RouteRules { access: AccessRule::Public, is_local: true, ..DEFAULTS };
 
     /// Replacing that shop.
     PutShop, "put_shop", PUT "/v1/shop",
         "Shops/Put"(Shop) -> Shop,
-        RouteRules { is_local: true, timeout_seconds_min: 5, ..CATALOG };
+        RouteRules { is_local: true, timeout_seconds_min: 5, ..STOREFRONT };
 
     /// Listing the packs.
     ListPolicies, "list_policies", GET "/v1/policies",

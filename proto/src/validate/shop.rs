@@ -32,6 +32,20 @@ pub enum AttributeAccess {
     Full,
 }
 
+impl v1::GetShopRequest {
+    /// Returns whether the request asks for the shop's history.
+    ///
+    /// # Errors
+    /// A [`Failure`] if `include` names anything else.
+    pub fn includes_history(&self) -> ValidationResult<bool> {
+        match self.include() {
+            "" => Ok(false),
+            "history" => Ok(true),
+            _ => Err(Failure::invalid_field("include", "include must be `history`, or absent")),
+        }
+    }
+}
+
 impl v1::Shop {
     /// Removes the private attributes, which the catalog stores. `None` if the message has no such list.
     pub fn take_private_attributes(&mut self) -> Option<Vec<String>> {
@@ -54,6 +68,7 @@ impl v1::Shop {
             private_attributes: self.private_attributes.clone(),
             texts,
             is_unconfirmed: None,
+            history: None,
         }
     }
 }
@@ -79,6 +94,7 @@ pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
         private_attributes: validate_private_attributes(&shop.private_attributes)?,
         texts: shop.texts,
         is_unconfirmed: None,
+        history: None,
     })
 }
 

@@ -138,6 +138,8 @@ impl LogVersion {
     pub const ROUTER_EDGES: Self = Self(15);
     /// With three or more domains, none has a majority of the voters of a group that spans them.
     pub const SPREAD_VOTERS: Self = Self(15);
+    /// A change of the shop names who made it.
+    pub const SHOP_HISTORY: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::Query;
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::{delete, get, post};
@@ -50,7 +50,7 @@ async fn show_quality(caller: LoggedIn) -> PageResult {
 }
 
 async fn show_shop(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
-    let shop = caller.fetch_shop().await?;
+    let shop = caller.call(Request::get("/v1/shop?include=history"), Body::empty()).await?;
     let view = caller.fetch_view().await?;
     caller.render(move || render_shop_form(&view, &shop, &query)).await
 }

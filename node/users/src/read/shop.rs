@@ -9,7 +9,7 @@ use prost::Message as _;
 
 use super::{RowReader, UserReadError, scan_all};
 use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::UsersRowKind;
+use crate::rows::schema::{UsersRowKind, shop_history_key};
 
 /// A shop as it was read. It is empty while the domain has none.
 #[derive(Clone, Default)]
@@ -35,4 +35,10 @@ pub fn read_shop(
     }
     // A change during the scan gives another hash than the stored one, so the next read repeats the scan.
     Ok(StoredShop { sha256: sha256_of(&shop.encode_to_vec()), shop: Arc::new(shop) })
+}
+
+/// Reads who changed the shop, and when.
+pub fn read_shop_history(reader: &RowReader) -> Result<v1::ShopHistory, UserReadError> {
+    let Some(row) = reader.get(&shop_history_key())? else { return Ok(Default::default()) };
+    Ok(decode_row::<ShopRow>(&row)?.part.and_then(|part| part.history).unwrap_or_default())
 }

@@ -100,8 +100,8 @@ pub enum UsersRowKind {
     Statement = b'g',
     /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
     Learning = b'l',
-    /// language -> `ShopRow`, in plain text. The row without a language has the shop's other fields. Only a domain's
-    /// first group has them.
+    /// language -> `ShopRow`, in plain text. The row without a language has the shop's other fields, and the row
+    /// `history` its last changes. Only a domain's first group has them.
     Shop = b'P',
     /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
     KindCounter = b'K',
@@ -413,6 +413,11 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
 /// Returns the key of an erasure's row, by the hash of the receipt's id.
 pub(crate) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
     UsersRowKind::Erasure.named_key(receipt)
+}
+
+/// Returns the key of the shop's history. No language has that name.
+pub(crate) fn shop_history_key() -> Vec<u8> {
+    UsersRowKind::Shop.named_key("history")
 }
 
 /// Returns the key of a row of the outbox. The same message to the same receiver has one row.
