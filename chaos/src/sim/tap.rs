@@ -41,7 +41,7 @@ struct TrafficRecord {
 pub struct LeakDetector {
     /// The domain of each process.
     domains: BTreeMap<NodeName, String>,
-    /// The run's folder. Its name is random, and the errors of a disk carry it to peers.
+    /// The run's folder. The errors of a disk carry its random name to peers, and the real disk's free bytes.
     root: Vec<u8>,
     seen: Mutex<TrafficRecord>,
 }
@@ -68,14 +68,9 @@ impl LeakDetector {
         record.frames += 1;
         record.bytes += bytes.len() as u64;
         let digest = Sha256::new().chain_update(record.digest.to_be_bytes());
-        let mut digest = digest.chain_update(from.as_str()).chain_update(to.as_str());
-        let mut rest = bytes;
-        while let Some(at) = memmem::find(rest, &self.root) {
-            let (before, found) = rest.split_at(at);
-            digest.update(before);
-            rest = found.split_at(self.root.len()).1;
-        }
-        let digest = digest.chain_update(rest).finalize();
+        let digest = digest.chain_update(from.as_str()).chain_update(to.as_str());
+        let is_disk_error = memmem::find(bytes, &self.root).is_some();
+        let digest = digest.chain_update(if is_disk_error { &[] } else { bytes }).finalize();
         record.digest = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
         let link = format!("on the link from {from} to {to}");
         if at(from) == at(to) {
