@@ -230,7 +230,7 @@ test("markup in a title stays text", async (t) => {
 
 test("a missing scope is named, and the console passes on no other route", async (t) => {
   const reader = await visit(t, "", await createLinkWithScope("policy:read"));
-  await see(reader, "#refusal", "lacks the scope `items:write`");
+  await see(reader, "#refusal", "lacks the scope `catalog:write` or `items:write`");
   const editor = await visit(t, "row=new", await createLinkWithScope("policy:read items:write"));
   await see(editor, "#preview", "lacks the scope `recommend`");
   const origin = new URL(editor.url()).origin;
