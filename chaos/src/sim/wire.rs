@@ -45,7 +45,7 @@ pub struct Listener {
 
 /// One direction of a connection.
 #[derive(Clone)]
-struct Direction {
+struct LinkDirection {
     from: NodeName,
     to: NodeName,
     /// The domains at both ends, in any order.
@@ -165,9 +165,9 @@ impl SimLinks {
         let (from_router, to_router) = tokio::io::split(router_end);
         let (from_node, to_node) = tokio::io::split(node_end);
         let request_direction =
-            Direction { from: router.clone(), to: listener.name.clone(), domains };
+            LinkDirection { from: router.clone(), to: listener.name.clone(), domains };
         let answer_direction =
-            Direction { from: listener.name.clone(), to: router, ..request_direction.clone() };
+            LinkDirection { from: listener.name.clone(), to: router, ..request_direction.clone() };
         let there = self.clone().forward_bytes(request_direction, from_router, to_node);
         let back = self.clone().forward_bytes(answer_direction, from_node, to_router);
         // A connection that breaks is broken in both directions.
@@ -181,7 +181,7 @@ impl SimLinks {
     /// Forwards bytes in one direction, in order and with a delay. While the link is cut, they wait.
     async fn forward_bytes(
         self,
-        direction: Direction,
+        direction: LinkDirection,
         source: ReadHalf<DuplexStream>,
         mut sink: WriteHalf<DuplexStream>,
     ) {
@@ -202,7 +202,7 @@ impl SimLinks {
     /// Sends what the source writes, each part with its time of arrival. Ends when the connection does.
     async fn send_bytes(
         &self,
-        direction: &Direction,
+        direction: &LinkDirection,
         mut source: ReadHalf<DuplexStream>,
         sent: mpsc::Sender<(Instant, Vec<u8>)>,
     ) {
@@ -219,7 +219,7 @@ impl SimLinks {
     }
 
     /// Returns the time that one write takes, or `None` if it breaks the connection.
-    fn draw_delay(&self, direction: &Direction, dice: &mut ChaCha8Rng) -> Option<Duration> {
+    fn draw_delay(&self, direction: &LinkDirection, dice: &mut ChaCha8Rng) -> Option<Duration> {
         let faults = *self.0.weather.lock();
         if faults.disconnect_rate > dice.random() {
             return None;

@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Waits until each router knows all addresses.
 ///
 /// # Errors
-/// What a router lists instead, at the time limit.
+/// The addresses that a router lists instead, at the time limit.
 pub async fn check(cluster: &SimCluster, scenario: Scenario) -> Result<(), String> {
     let mut expected = BTreeSet::new();
     for (router, domain, _) in ROUTERS {
