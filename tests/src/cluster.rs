@@ -382,10 +382,14 @@ impl Cluster {
         }
     }
 
-    /// Reads the metrics of a node. `None` if the node does not answer.
+    /// Reads the metrics of a node. `None` if the node does not answer within 500 ms.
     pub async fn fetch_metrics(&self, node: &str) -> Option<MetricsText> {
-        let client = ApiClient::new(&self.admin_url(node)).ok()?;
-        let client = client.with_deadline(Duration::from_millis(500));
+        self.fetch_metrics_within(node, Duration::from_millis(500)).await
+    }
+
+    /// Reads the metrics of a node. `None` if the node does not answer within `limit`.
+    pub async fn fetch_metrics_within(&self, node: &str, limit: Duration) -> Option<MetricsText> {
+        let client = ApiClient::new(&self.admin_url(node)).ok()?.with_deadline(limit);
         let raw = client.send(http::Method::GET, "/metrics", bytes::Bytes::new()).await.ok()?;
         String::from_utf8(raw.body.to_vec()).ok().map(MetricsText)
     }
