@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bailiwick_cli_client::{ApiClient, ClientError, RawResponse};
+use bailiwick_router::RouterLimits;
 use bailiwick_tests::person::recommend_request;
 use bailiwick_tests::wait::percentile;
 use bytes::Bytes;
@@ -16,8 +17,9 @@ use tokio::time::Instant;
 use super::timer::ExactTimer;
 
 pub(super) const PATH: &str = "/v1/recommendations";
-/// The most requests in flight. A load generator that is itself overloaded measures nothing.
-const IN_FLIGHT_MAX: usize = 4096;
+/// The connections that the generator allows for each request in flight. A request that finds no idle connection opens
+/// one, and takes another if that is free sooner. Both stay in the pool.
+const CONNECTIONS_PER_REQUEST: usize = 4;
 
 /// The measurements at one load.
 pub(super) struct LoadResult {
@@ -73,6 +75,9 @@ pub(super) async fn run_closed_loop(
 }
 
 /// Sends requests at fixed times, whether or not the earlier ones were answered.
+///
+/// A router closes the excess connections of one address unanswered, so a request waits here while too many are in
+/// flight. That wait counts as latency.
 pub(super) async fn run_open_loop(
     client: &ApiClient,
     rate: f64,
@@ -86,6 +91,7 @@ pub(super) async fn run_open_loop(
         errors: Vec::new(),
         took: duration,
     };
+    let in_flight_max = RouterLimits::default().connections_per_peer_max / CONNECTIONS_PER_REQUEST;
     let body = request_body();
     let interval = Duration::from_secs_f64(1.0 / rate);
     let start = Instant::now();
@@ -100,8 +106,8 @@ pub(super) async fn run_open_loop(
         if due >= start + duration {
             break;
         }
-        while under_way.len() >= IN_FLIGHT_MAX || Instant::now() < due {
-            let full = under_way.len() >= IN_FLIGHT_MAX;
+        while under_way.len() >= in_flight_max || Instant::now() < due {
+            let full = under_way.len() >= in_flight_max;
             tokio::select! {
                 biased;
                 Some((raw, took)) = under_way.next(), if !under_way.is_empty() => {
