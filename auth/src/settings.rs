@@ -156,6 +156,12 @@ impl TokenSettings {
         })
     }
 
+    /// Returns the advice to mark guests, while a merge takes any user's token.
+    pub fn find_guest_advice(&self) -> Option<String> {
+        let advice = "a caller with a customer's token can merge that customer into their own account; mark guests with `\"guest\": true`, then set `tokens.only_marked_guests = true`";
+        (!self.only_marked_guests).then(|| advice.to_owned())
+    }
+
     /// Returns a text that is equal for equal rules, wherever their key files stand.
     pub fn describe_rules(&self) -> String {
         let rules = self

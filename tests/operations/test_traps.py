@@ -81,6 +81,7 @@ class Traps(OperatedCluster):
         status = self.wait_for_status("eu-west-router-1")
         self.assertIn(f"issuer {PARTNER} may grant every scope", status)
         self.assertNotIn(f"issuer {Login.ISSUER} may", status)
+        self.assertIn("tokens.only_marked_guests = true", status.partition("\nNotes\n")[2])
         token = self.login.mint("mallory", "items:write")
         self.assertEqual(call(f"{EU}/v1/items", "PUT", b"", token)[0], 403)
         doctor = self.run_program(

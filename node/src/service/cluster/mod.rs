@@ -251,6 +251,7 @@ impl ClusterService {
         let domains = domains.collect();
         let mut warnings = view.ledger.list_warnings(self.context.now());
         warnings.extend(self.machine.config.tokens.list_warnings());
+        warnings.extend(self.machine.config.tokens.find_guest_advice());
         warnings.extend(self.machine.upkeep.describe_versions());
         let mut whole =
             v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.values().cloned()) };
