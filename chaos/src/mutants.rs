@@ -11,7 +11,9 @@ use crate::sim::checks::{
 };
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
-use crate::sim::twins::{ENDS_UNAIDED, LAST_CHOICE_HOLDS, Observer};
+use crate::sim::twins::{
+    ENDS_UNAIDED, LAST_CHOICE_HOLDS, NOTHING_IS_LOST, Observer, STAYS_FORGOTTEN,
+};
 use crate::{ChaosError, power_loss, process_faults};
 
 /// After this many power cuts or faults, a bug counts as not found.
@@ -110,8 +112,13 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
         Mutant::ReviveErased => (Scenario::Calm, "erased stays erased"),
-        Mutant::NoChoiceRecord => (Scenario::Twins, LAST_CHOICE_HOLDS),
-        Mutant::NoOutbox => (Scenario::Twins, ENDS_UNAIDED),
+        Mutant::NoChoiceRecord | Mutant::NoRenameLink | Mutant::ErasureBarsRefusal => {
+            (Scenario::Twins, LAST_CHOICE_HOLDS)
+        }
+        Mutant::ShareRows => (Scenario::Twins, Observer::Shop.promise()),
+        Mutant::DropLateEvents => (Scenario::Twins, NOTHING_IS_LOST),
+        Mutant::ShowErasedDecisions | Mutant::BelieveOldToken => (Scenario::Twins, STAYS_FORGOTTEN),
+        Mutant::NoOutbox | Mutant::KeepChildSlices => (Scenario::Twins, ENDS_UNAIDED),
         Mutant::NoCountRelease | Mutant::BrowserIsShop => {
             (Scenario::Twins, Observer::Visitor.promise())
         }

@@ -12,6 +12,11 @@ impl Ledger {
         self.closed_domains.contains(domain)
     }
 
+    /// Returns the domains that have closed.
+    pub fn list_closed_domains(&self) -> impl Iterator<Item = &DomainId> {
+        self.closed_domains.iter()
+    }
+
     /// Checks that a domain may close.
     ///
     /// # Errors

@@ -24,8 +24,10 @@ impl CallVersion {
     pub const SIXTH: Self = Self(6);
     /// An imported event has a former identity.
     pub const SEVENTH: Self = Self(7);
+    /// A change of consent switches a purpose.
+    pub const EIGHTH: Self = Self(8);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::SEVENTH;
+    pub const NEWEST: Self = Self::EIGHTH;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

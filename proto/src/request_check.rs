@@ -40,7 +40,6 @@ macro_rules! checked_requests {
 checked_requests! {
     RecordEventsRequest: |r| validate::validate_events(r.clone()).map(drop);
     GetConsentRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
-    PutConsentRequest: |r| validate::validate_consent(r).map(drop);
     GetInterestsRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     PutInterestsRequest: |r| validate::validate_interests(r).map(drop);
     MoveRequest: |r| validate::parse_former_home(r).and(validate::parse_new_home(r)).map(drop);
@@ -141,6 +140,16 @@ impl CheckedRequest for v1::PatchItemRequest {
             Ok(patch) if patch.is_availability_only() => CallVersion::FIRST,
             _ => CallVersion::FIFTH,
         }
+    }
+}
+
+impl CheckedRequest for v1::PutConsentRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::validate_consent(self).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        if self.purposes.is_some() { CallVersion::EIGHTH } else { CallVersion::FIRST }
     }
 }
 

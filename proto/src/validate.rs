@@ -109,7 +109,7 @@ pub struct RecommendQuery {
 }
 
 /// A checked change of consent. Absent fields stay as they are. At least one field is present.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ConsentChange {
     /// Consent to the use of stored data.
     pub consent: Option<Consent>,
@@ -117,6 +117,10 @@ pub struct ConsentChange {
     pub sensitive: Option<SensitiveConsent>,
     /// The switch for personalization.
     pub toggle: Option<PersonalizationToggle>,
+    /// The switch for advertising.
+    pub advertising: Option<PersonalizationToggle>,
+    /// The switch for notifications.
+    pub notification: Option<PersonalizationToggle>,
 }
 
 /// The checked interests that a user has chosen.
@@ -210,18 +214,23 @@ fn validate_limit(found: Option<u32>) -> ValidationResult<u32> {
 /// # Errors
 /// A [`Failure`] that names the invalid field, or says that there is nothing to change.
 pub fn validate_consent(request: &v1::PutConsentRequest) -> ValidationResult<ConsentChange> {
+    let purposes = request.purposes.clone().unwrap_or_default();
     let change = ConsentChange {
         consent: validate_optional(request.consent.as_deref(), |text| parse_enum("consent", text))?,
         sensitive: validate_optional(request.sensitive.as_deref(), parse_sensitive_consent)?,
         toggle: validate_optional(request.toggle.as_deref(), |text| parse_enum("toggle", text))?,
+        advertising: validate_optional(purposes.advertising.as_deref(), |text| {
+            parse_enum("purposes.advertising", text)
+        })?,
+        notification: validate_optional(purposes.notification.as_deref(), |text| {
+            parse_enum("purposes.notification", text)
+        })?,
     };
-    match change {
-        ConsentChange { consent: None, sensitive: None, toggle: None } => {
-            let message = "one of consent, sensitive and toggle is needed";
-            Err(Failure::invalid_field("consent", message))
-        }
-        change => Ok(change),
+    if change == ConsentChange::default() {
+        let message = "one of consent, sensitive, toggle and purposes is needed";
+        return Err(Failure::invalid_field("consent", message));
     }
+    Ok(change)
 }
 
 /// Parses consent to sensitive attributes. A request may not send `na`. The system uses it if it knows no such

@@ -74,11 +74,25 @@ pub enum Mutant {
     LongLease,
     /// The catalog keeps the keys of domains under the prefix of its SKUs.
     SharePrefix,
+    /// A visitor's slice stands under the key of the resident with its id.
+    ShareRows,
+    /// An import links no renamed id.
+    NoRenameLink,
+    /// An import's refusal does not count after an erasure.
+    ErasureBarsRefusal,
+    /// Events that arrive after a login or a move do not follow it.
+    DropLateEvents,
+    /// A child's guest keeps its slices abroad.
+    KeepChildSlices,
+    /// An account's export has the decisions from before a guest's erasure.
+    ShowErasedDecisions,
+    /// A token from before an erasure stores data again.
+    BelieveOldToken,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 42] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -114,6 +128,13 @@ impl Mutant {
         Self::ReuseRaftId,
         Self::LongLease,
         Self::SharePrefix,
+        Self::ShareRows,
+        Self::NoRenameLink,
+        Self::ErasureBarsRefusal,
+        Self::DropLateEvents,
+        Self::KeepChildSlices,
+        Self::ShowErasedDecisions,
+        Self::BelieveOldToken,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -154,6 +175,13 @@ impl Mutant {
             Self::ReuseRaftId => "reuse-raft-id",
             Self::LongLease => "long-lease",
             Self::SharePrefix => "share-prefix",
+            Self::ShareRows => "share-rows",
+            Self::NoRenameLink => "no-rename-link",
+            Self::ErasureBarsRefusal => "erasure-bars-refusal",
+            Self::DropLateEvents => "drop-late-events",
+            Self::KeepChildSlices => "keep-child-slices",
+            Self::ShowErasedDecisions => "show-erased-decisions",
+            Self::BelieveOldToken => "believe-old-token",
         }
     }
 }

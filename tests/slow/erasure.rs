@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_net::TrustBundle;
-use bailiwick_node_users::crypto::{DomainSecret, SecretKey};
+use bailiwick_node_users::crypto::{DomainSecret, PersonId, SecretKey, UserKey};
 use bailiwick_proto::store::WrappedKey;
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};
@@ -46,10 +46,16 @@ fn read_secret(cluster: &Cluster) -> DomainSecret {
     DomainSecret::new(&SecretKey::new(secret.try_into().unwrap()))
 }
 
+fn derive_key(secret: &DomainSecret, subject: &str) -> UserKey {
+    let home = &"eu".parse().unwrap();
+    let issuer = &"bailiwick-dev".parse().unwrap();
+    secret.user_key(PersonId { issuer, subject: &subject.parse().unwrap(), home }, home)
+}
+
 /// Lists the files of the snapshots that the backup has of a user's group.
 fn list_snapshot_files(cluster: &Cluster, backup: &Path, subject: &str) -> Vec<PathBuf> {
     let secret = read_secret(cluster);
-    let user = secret.user_key(&"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
+    let user = derive_key(&secret, subject);
     let number = secret.slot_of(&user).get() % USERS_GROUPS;
     let group = GroupId::Users { domain: "eu".parse().unwrap(), number };
     let chains = fs::read_dir(backup.join(format!("eu/{group}"))).unwrap().flatten();
@@ -59,8 +65,7 @@ fn list_snapshot_files(cluster: &Cluster, backup: &Path, subject: &str) -> Vec<P
 
 /// Finds a user's wrapped key in the log. In a command, it follows the key of the user's rows.
 fn find_wrapped_key(cluster: &Cluster, subject: &str) -> Vec<u8> {
-    let user =
-        read_secret(cluster).user_key(&"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
+    let user = derive_key(&read_secret(cluster), subject);
     let found =
         search_files(&cluster.state_dir(), &[&[0x0a, 32], &user.as_bytes()[..], &[0x12]].concat());
     WrappedKey::decode_length_delimited(&found[0].1[..]).unwrap().sealed

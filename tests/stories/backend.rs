@@ -79,7 +79,7 @@ const RECOMMEND: &str = "POST /v1/recommendations";
 
 #[tokio::test]
 async fn a_key_names_the_same_user_as_a_token_until_it_is_revoked() {
-    let key = create_known_key("webshop").await;
+    let key = create_known_key("webshop", "eu").await;
     let backend = connect("eu", &key).await;
     let jorg = name_adult(&backend, "j%C3%B6rg%20k", "DE");
     expect(&jorg, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
@@ -122,9 +122,9 @@ async fn a_key_names_the_same_user_as_a_token_until_it_is_revoked() {
 }
 
 /// Creates a key of `eu`, and waits until `us` has heard of it.
-async fn create_known_key(name: &str) -> String {
-    let key = run_key(&["create", name]).await.unwrap();
-    let abroad = connect("us", &key).await;
+pub async fn create_known_key(name: &str, domain: &str) -> String {
+    let key = run_key(&["create", name, "--domain", domain]).await.unwrap();
+    let abroad = connect(if domain == "eu" { "us" } else { "eu" }, &key).await;
     let look = || async {
         let (status, answer) = call(&abroad, RECOMMEND, json!({})).await;
         if status == 401 { Err(answer.to_string()) } else { Ok(()) }
@@ -135,7 +135,7 @@ async fn create_known_key(name: &str) -> String {
 
 #[tokio::test]
 async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
-    let key = create_known_key("careful").await;
+    let key = create_known_key("careful", "eu").await;
     let backend = connect("eu", &key).await;
     let eu = cluster().await.router_url("eu");
     let login = TestUser::new(cluster().await, "karl", "EU-DE").client_at("eu");
@@ -165,7 +165,7 @@ async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
 async fn a_key_does_not_reach_a_foreign_user_by_naming_another_home() {
     let american = TestUser::new(cluster().await, "hank", "US-TX");
     settle(&american, json!({"consent": "granted"})).await;
-    let backend = connect("eu", &create_known_key("nosy").await).await;
+    let backend = connect("eu", &create_known_key("nosy", "eu").await).await;
     let before = american.export().await.unwrap().events;
     let probe = async |id| {
         let user = name_adult(&backend, id, "DE");

@@ -208,7 +208,7 @@ async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
     assert_eq!(expect(&officer, FIND, about.clone()).await["visitor_slices"], json!(["eu"]));
     let european = connect_officer("eu", "EU-DE").await;
     let as_german = json!({"user": "indra", "home": "DE"});
-    expect_refusal(&european, FIND, as_german, 403, "lives in domain in").await;
+    assert_eq!(expect(&european, FIND, as_german).await["found"], false);
     let slice = expect(&european, "POST /v1/users/export", about.clone()).await;
     assert_eq!([&slice["events"][0]["item"], &slice["consent"]["consent"]], ["a", "none"]);
     expect_refusal(&european, "POST /v1/users/erase", about.clone(), 403, "in domain in").await;
@@ -302,8 +302,9 @@ async fn a_guest_and_its_complaint_are_found_under_the_account() {
     expect(&officer, &route, json!({"answer": "It is popular."})).await;
     assert_eq!(account.export().await.unwrap().complaints[0].answer(), "It is popular.");
     let found = expect(&officer, FIND, about("desk-account")).await;
-    assert_eq!([&found["guests"], &found["events"]], [1, 2]);
+    assert_eq!([&found["guests"], &found["events"]], [1, 1], "the guest was not marked");
     let found = expect(&officer, FIND, about("desk-guest")).await;
+    assert_eq!(found["events"], 1, "its later view is its own");
     assert!(
         found["is_guest"] == true && !found["cases"].to_string().contains("complaint"),
         "{found}"

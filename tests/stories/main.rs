@@ -21,6 +21,7 @@ mod last_choice;
 mod lists;
 mod merge;
 mod orders;
+mod owners;
 mod person;
 mod policy_model;
 mod reasons;

@@ -211,10 +211,11 @@ async fn a_key_opens_a_visitor_only_after_the_former_home_has_let_the_user_move(
     visitor.set_consent(json!({"sensitive": "no"})).await;
     let former = name_adult(&us, "keyed", "US-CA");
     let new = name_adult(&eu, "keyed", "DE");
-    expect_refusal(&new, EXPORT, Value::Null, 403, "lives in us").await;
-    expect_refusal(&new, MOVE, json!({"from": "US"}), 403, "with `to`").await;
-    expect(&former, MOVE, json!({"to": "IN"})).await;
-    expect_refusal(&new, MOVE, json!({"from": "US"}), 403, "with `to`").await;
+    for _ in ["before any release", "after the release to another domain"] {
+        assert_eq!(expect(&new, MOVE, json!({"from": "US"})).await["former_homes"], json!([]));
+        assert_eq!(expect(&new, EXPORT, Value::Null).await["events"], json!([]));
+        expect(&former, MOVE, json!({"to": "IN"})).await;
+    }
     expect(&former, MOVE, json!({"to": "DE"})).await;
     let moved = expect(&new, MOVE, json!({"from": "US"})).await;
     assert_eq!(

@@ -63,6 +63,13 @@ mutants! {
     a_raft_id_that_returns_with_its_group: "reuse-raft-id",
     a_lease_that_outlives_a_suspension: "long-lease",
     a_prefix_that_two_kinds_of_rows_share: "share-prefix",
+    a_slice_under_a_resident_s_key: "share-rows",
+    a_rename_without_a_link: "no-rename-link",
+    an_erasure_that_keeps_a_refusal_out: "erasure-bars-refusal",
+    a_login_that_drops_late_events: "drop-late-events",
+    a_child_s_guest_that_keeps_its_slice: "keep-child-slices",
+    an_export_with_erased_decisions: "show-erased-decisions",
+    a_token_that_outlives_an_erasure: "believe-old-token",
 }
 
 #[test]

@@ -6,7 +6,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::{AnySender, FrameReceiver, PeerCall, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ForwardedCall, HomeNoticeAnswer, ReceiptAnswer, SliceErasureAnswer};
+use bailiwick_proto::peer::{ForwardedCall, ReceiptAnswer, SliceErasureAnswer};
 use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::v1::{RecommendRequest, RecordEventsRequest};
 use bytes::{Buf, Bytes};
@@ -123,10 +123,7 @@ impl PeerCallHandler {
             UserHistory(request) => users.send_history(from, request).await?,
             FormerHome(request) => users.tell_former_home(from, request).await?,
             FormerErasure(request) => users.erase_former_user(from, request).await?,
-            HomeNotice(notice) => {
-                Box::pin(users.receive_notice(from, notice)).await?;
-                HomeNoticeAnswer {}
-            },
+            HomeNotice(notice) => Box::pin(users.receive_notice(from, notice)).await?,
             VisitorInstructions(notice) => users.events.receive_instructions(notice).await?,
 
             LedgerHead(wanted) => law.rollout.wait_for_position(wanted.position).await,

@@ -5,14 +5,17 @@ use std::sync::Arc;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_core::policy::{Consent, SensitiveConsent};
+use bailiwick_core::policy::Consent;
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
+use bailiwick_node_users::{
+    CommandTime, ConsentPatch, Datum, DatumFate, DeclaredInterests, KnownUser, PurposeSwitches,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceNoticeAnswer;
-use bailiwick_proto::store::UserRole;
+use bailiwick_proto::store::{ChangeOrigin, UserRole};
 use bailiwick_proto::v1::person_server::Person;
 use bailiwick_proto::{v1, validate};
+use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
@@ -78,7 +81,7 @@ grpc_service!(
         ) -> RpcResult<v1::ExportResponse> {
             let (caller, request) = self.context.accept(request)?;
             let user = self.users.require_stored_user(&caller).await?;
-            Ok(Response::new(self.export_user_data(&caller, &user, &request).await?))
+            Ok(Response::new(self.export_user_data(&caller, &user, None, &request).await?))
         }
 
         async fn export_local(
@@ -87,8 +90,7 @@ grpc_service!(
         ) -> RpcResult<v1::ExportResponse> {
             let (caller, request) =
                 self.context.accept_for_method("Person/ExportLocal", request)?;
-            let user = self.users.locate_confirmed_user(&caller).await?;
-            let mut export = self.export_user_data(&caller, &user, &request).await?;
+            let mut export = self.export_local_data(&caller, &request).await?;
             // Only home vouches for a consent.
             if let Some(consent) = &mut export.consent {
                 consent.receipt = None;
@@ -149,8 +151,8 @@ impl UserService {
         let user = self.users.require_stored_user(caller).await?;
         self.users.ensure_fresh(&user).await?;
         self.erasures.resume_nameless_erasure(caller, &user).await;
-        let consent = self.users.read_known(&user)?.choices;
-        Ok(self.consent_to_proto(caller, &user, &consent, None))
+        let consent = self.users.read_known(&user)?.to_consent();
+        Ok(self.consent_to_proto(caller, &user, consent, None))
     }
 
     async fn change_consent(
@@ -164,6 +166,11 @@ impl UserService {
             consent: change.consent,
             sensitive: change.sensitive,
             toggle: change.toggle,
+            purposes: PurposeSwitches::new(
+                change.advertising,
+                change.notification,
+                caller.stated_at,
+            ),
             asked_at: caller.asked_at,
             merged: None,
         };
@@ -172,14 +179,18 @@ impl UserService {
         } else {
             self.users.require_stored_user(caller).await?
         };
+        if patch.purposes != PurposeSwitches::default() {
+            user.shard.group.require_log_version(LogVersion::ROW_OWNERS)?;
+        }
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
-        let before = self.users.read_known(&user).ok();
+        let before = self.users.read_known(&user).unwrap_or_default();
+        Box::pin(self.choose_for_aliases(&user, patch)).await?;
         Box::pin(self.users.pass_on_refusals(caller, &user, &patch)).await?;
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
         let (committed, applied) = self.users.propose_with_retry(&user.shard, &build).await?;
-        let consent = applied.consent.unwrap_or_default();
-        self.events.count_answers(caller, &before.unwrap_or_default().choices, &consent);
+        let consent = applied.consent.unwrap_or_default().to_proto();
+        self.events.count_answers(caller, &before.to_consent(), &consent);
         // The receipt below is made here, so this replica must have the change.
         user.shard
             .group
@@ -189,17 +200,40 @@ impl UserService {
         self.users.share_choices(&user).await?;
         self.erasures.resume_nameless_erasure(caller, &user).await;
         // The refusal of a guest's account has overruled this choice.
-        let guest = self.users.read_known(&user).ok().filter(|it| it.role == UserRole::Guest);
-        let consent = guest.map_or(consent, |known| known.choices);
-        let index = committed.log_index.max(consent.revision);
-        Ok(self.consent_to_proto(caller, &user, &consent, Some(index)))
+        let guest = self.users.read_known(&user).ok().filter(|it| it.role() == UserRole::Guest);
+        let index = committed.log_index.max(guest.as_ref().map_or(0, KnownUser::revision));
+        let consent = guest.map_or(consent, |known| known.to_consent());
+        Ok(self.consent_to_proto(caller, &user, consent, Some(index)))
+    }
+
+    /// Stores a change under the ids that an import has renamed. A refusal would reach them anyway, but no permission.
+    async fn choose_for_aliases(
+        &self,
+        user: &LocalUser,
+        patch: ConsentPatch,
+    ) -> Result<(), Failure> {
+        let refusals = patch.to_refusals();
+        let lifts_refusal = patch.consent.is_some() != refusals.consent.is_some()
+            || patch.sensitive.is_some() != refusals.sensitive.is_some()
+            || patch.toggle.is_some() != refusals.toggle.is_some()
+            || patch.purposes != PurposeSwitches::default();
+        if !lifts_refusal {
+            return Ok(());
+        }
+        for alias in self.users.list_aliases(user).await? {
+            let LocalUser { key, shard } = &alias.with_origin(ChangeOrigin::Link);
+            let now = self.context.now();
+            let build = || shard.builder.put_consent(shard.group.reader(), key, patch, now);
+            self.users.commit_sealed(shard, &build).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn consent_to_proto(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
-        consent: &ConsentState,
+        consent: v1::Consent,
         index: Option<u64>,
     ) -> v1::Consent {
         let group = &user.shard.group;
@@ -208,7 +242,7 @@ impl UserService {
             revision: self.revisions.mint(group.id(), index),
             receipt: self.users.issue_local_receipt(caller, user),
             refusals_only: matches!(self.users.find_home_domain(caller), Ok(None)).then_some(true),
-            ..choices_to_proto(consent)
+            ..consent
         }
     }
 
@@ -232,6 +266,12 @@ impl UserService {
     ) -> Result<v1::Interests, Failure> {
         let set = validate::validate_interests(request)?;
         let user = self.users.require_local_user(caller).await?;
+        self.users.ensure_fresh(&user).await?;
+        let datum = Datum::from_request(caller.issued_by());
+        if self.users.read_known(&user)?.judge(datum).fate == DatumFate::Ownerless {
+            let message = "this token is from before the user's erasure; get a new one";
+            return Err(Failure::new(ErrorKind::Refused, message));
+        }
         let interests = DeclaredInterests {
             categories: set.categories.into_iter().collect(),
             creators: set.creators.into_iter().collect(),
@@ -275,24 +315,12 @@ impl UserService {
         let caller = self.context.caller_from_token(token)?;
         caller.require_scope(TokenScope::Events)?;
         let user = self.users.require_local_user(&caller).await?;
-        self.record_slice(&user, domain).await?;
+        let name = self.users.seal_name(caller.require_token()?)?;
+        self.users.record_slice(&user, domain, Some(name)).await?;
         self.users.note_token_of_change(&caller, &user).await;
         Ok(SliceNoticeAnswer {
-            is_merged_guest: self.users.read_links(&user).await?.account.is_some(),
+            is_merged_guest: self.users.read_known(&user)?.role() == UserRole::Guest,
         })
-    }
-
-    /// Records that an erasure of the user must reach `domain`.
-    pub(super) async fn record_slice(
-        &self,
-        user: &LocalUser,
-        domain: &DomainId,
-    ) -> Result<(), Failure> {
-        let reader = user.shard.group.reader();
-        let builder = &user.shard.builder;
-        let build = || builder.record_slice(reader, &user.key, domain, self.context.now());
-        self.users.propose_with_retry(&user.shard, &build).await?;
-        Ok(())
     }
 }
 
@@ -304,20 +332,6 @@ fn require_guardian(caller: &VerifiedCaller, consent: Option<Consent>) -> Result
     }
     let message = "parental consent needs a guardian's token (scope guardian, claim child)";
     Err(Failure { field: Some("consent".into()), ..Failure::new(ErrorKind::Refused, message) })
-}
-
-pub(super) fn choices_to_proto(choices: &ConsentState) -> v1::Consent {
-    let sensitive = match choices.sensitive {
-        // `na` says that nothing sensitive is known. It is no choice of the user.
-        SensitiveConsent::NotApplicable => SensitiveConsent::Unset,
-        other => other,
-    };
-    v1::Consent {
-        consent: choices.consent.to_string(),
-        sensitive: sensitive.to_string(),
-        toggle: choices.toggle.to_string(),
-        ..v1::Consent::default()
-    }
 }
 
 pub(super) fn interests_to_proto(

@@ -17,7 +17,7 @@ mod shop;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::{GroupId, Issuer, Subject, UnixMillis};
+use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
@@ -29,7 +29,7 @@ pub(crate) use self::holder_calls::{HolderClient, answer_rows};
 pub(crate) use self::open_users::{OpenUser, OpenUsers};
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_users as users;
-use bailiwick_node_users::crypto::{DomainSecret, UserKey};
+use bailiwick_node_users::crypto::{DomainSecret, PersonId, UserKey};
 use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserRecord};
 
 /// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
@@ -63,9 +63,9 @@ pub struct UserShards {
 }
 
 impl UserShards {
-    /// Returns the pseudonymous key of a user in this domain.
-    pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
-        self.secret.user_key(issuer, subject)
+    /// Returns the pseudonymous key of a person in this domain.
+    pub fn user_key(&self, person: PersonId<'_>) -> UserKey {
+        self.secret.user_key(person, self.parts_at(0).cipher.home())
     }
 
     /// Returns the id of the receipt for an erasure that the user requested at `asked`.
@@ -165,7 +165,6 @@ impl UserShard {
     /// # Errors
     /// A failure if the rows can't be read or opened.
     pub fn read_user(&self, user: &UserKey) -> Result<Pinned<UserRecord>, Failure> {
-        let found = users::read::read_user(self.group.reader(), &self.cipher, user)?;
-        Ok(found.unwrap_or_else(|| Pinned::new(self.cipher.home().clone(), UserRecord::default())))
+        Ok(users::read::read_user(self.group.reader(), &self.cipher, user)?)
     }
 }

@@ -56,8 +56,6 @@ impl NodeComponents {
             groups: self.groups.clone(),
             signer: Arc::clone(&self.control_client.signer),
         });
-        let erasures = Arc::new(self.build_erasure_service());
-        let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup));
         let events = Arc::new(EventService {
             context: Arc::clone(&self.context),
             users: Arc::clone(&self.users),
@@ -70,6 +68,8 @@ impl NodeComponents {
             catalog_group: self.groups.get(&GroupId::Catalog(0)),
             catalog: Arc::clone(&items),
         });
+        let erasures = Arc::new(self.build_erasure_service(&events));
+        let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup));
         let cluster = Arc::new(self.build_cluster_service());
         let law = Arc::new(self.build_law_service(config, &upkeep, offload));
         let user_service = Arc::new(UserService {
@@ -135,8 +135,9 @@ impl NodeComponents {
         }
     }
 
-    fn build_erasure_service(&self) -> ErasureService {
+    fn build_erasure_service(&self, events: &Arc<EventService>) -> ErasureService {
         ErasureService {
+            events: Arc::clone(events),
             context: Arc::clone(&self.context),
             users: Arc::clone(&self.users),
             revisions: Arc::clone(&self.revisions),

@@ -147,9 +147,9 @@ impl Life<'_> {
     }
 
     async fn check_mail(&mut self, address: Home) {
-        let before = self.read_record(&self.name, address.0).await.facts;
+        let before = self.read_record(&self.name, address.0).await.known.facts().cloned();
         let mail = self.fetch_mail(address.0, address.1).await;
-        let after = self.read_record(&self.name, address.0).await.facts;
+        let after = self.read_record(&self.name, address.0).await.known.facts().cloned();
         self.forbid(before != after, "a mailing list changes a person");
         let is_profiled = mail.decision.unwrap().variant.starts_with("profile_");
         let is_home = address == self.home;

@@ -18,6 +18,7 @@ mod learning;
 mod new_keys;
 mod orders;
 mod outbox;
+mod owners;
 mod retention;
 mod shipping;
 mod visitors;

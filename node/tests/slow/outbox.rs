@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
 
-use crate::world::{HOMES, ISSUER, TestCluster, request, until};
+use crate::world::{HOMES, TestCluster, request, until};
 
 const US: &str = "us-east-1";
 const EU: [&str; 2] = ["eu-west-1", "eu-west-2"];
@@ -28,18 +28,25 @@ const TRAVELERS: usize = 70;
 
 fn locate(world: &TestCluster, node: &str, name: &str) -> (UserKey, UserShard) {
     let shards = world.components(node).users.shards();
-    let key = shards.user_key(&ISSUER.parse().unwrap(), &name.parse().unwrap());
+    let key = world.user_key(node, name, "us");
     (key, shards.shard_of(&key))
 }
 
+/// Returns the slice of the Californian with this id, or else the rows of the node's own resident.
 fn read_record(world: &TestCluster, node: &str, name: &str) -> Option<UserRecord> {
-    let (key, shard) = locate(world, node, name);
-    let record = read::read_user(shard.group.reader(), &shard.cipher, &key).unwrap()?;
-    Some(record.into_local(&world.components(node).context.local_domain).unwrap())
+    let components = world.components(node);
+    let read_rows = |home: &str| {
+        let key = world.user_key(node, name, home);
+        let shard = components.users.shards().shard_of(&key);
+        let record = read::read_user(shard.group.reader(), &shard.cipher, &key).unwrap();
+        let record = record.into_local(&components.context.local_domain).unwrap();
+        record.known.has_rows().then_some(record)
+    };
+    read_rows("us").or_else(|| read_rows(if node == US { "us" } else { "eu" }))
 }
 
 fn has_withdrawn(world: &TestCluster, node: &str, name: &str) -> bool {
-    read_record(world, node, name).is_some_and(|it| it.consent.consent == Consent::Withdrawn)
+    read_record(world, node, name).is_some_and(|it| it.known.to_consent().consent == "withdrawn")
 }
 
 fn list_waiting(world: &TestCluster) -> Vec<OutboxRow> {
@@ -231,7 +238,10 @@ async fn check_second_delivery(world: &TestCluster, backup: Vec<OutboxRow>) {
     until("all rows are answered again", || list_waiting(world).is_empty()).await;
     for name in returned {
         let record = read_record(world, EU[0], name).unwrap();
-        assert_eq!((record.consent.consent, record.profile.explicit.len()), (Consent::Granted, 1));
+        assert_eq!(
+            (&*record.known.to_consent().consent, record.profile.explicit.len()),
+            ("granted", 1)
+        );
     }
 }
 
@@ -274,7 +284,7 @@ async fn check_guest_slices(world: &TestCluster) {
     send_event(world, "tom", US, undo_like()).await;
     for guest in ["early", "late"] {
         until("the slice is a guest's", || {
-            read_record(world, EU[0], guest).unwrap().role == UserRole::Guest
+            read_record(world, EU[0], guest).unwrap().known.role() == UserRole::Guest
         })
         .await;
         until("the undo has come", || count_likes(world, EU[0], guest) == 0).await;

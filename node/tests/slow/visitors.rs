@@ -1,4 +1,4 @@
-//! A visitor's slice stands under the same id as a user from here, and is barred to those who speak for that user.
+//! A visitor's slice is nobody's but the visitor's, also for those who speak for a resident of the same id.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::{edge, v1};
 use tonic::Code;
 
-use crate::world::{ISSUER, TestCluster, request};
+use crate::world::{TestCluster, request};
 
 const EU: [&str; 2] = ["eu-west-1", "eu-west-2"];
 const ATTEMPTS_MAX: usize = 20;
@@ -33,12 +33,14 @@ async fn leave_slice(world: &TestCluster, node: &str, user: &str) {
     }
 }
 
-/// Returns the desk's refusal to find a German `user`, or `None` if the node was too busy to answer.
-async fn ask_for_german(world: &TestCluster, node: &str, user: &str) -> Option<tonic::Status> {
+/// Returns whether the desk finds a German `user`, or `None` if the node was too busy to answer.
+async fn ask_for_german(world: &TestCluster, node: &str, user: &str) -> Option<bool> {
     let staff = world.caller("dana", "EU-DE", "privacy:requests");
     let german = v1::DeskRequest { user: user.into(), home: "EU-DE".into(), ..Default::default() };
-    let found = Desk::find(&*world.services(node).users, request(staff, german)).await;
-    Some(found.unwrap_err()).filter(|refusal| refusal.code() != Code::Unavailable)
+    match Desk::find(&*world.services(node).users, request(staff, german)).await {
+        Err(refusal) if refusal.code() == Code::Unavailable => None,
+        summary => Some(summary.unwrap().get_ref().found),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,7 +52,7 @@ async fn a_replica_that_lags_does_not_take_a_visitor_for_its_own_user() {
         world.put_person(&joe, ("us", "US-CA"), &["a".to_owned()]).await;
         let [mut leader, mut follower] = EU;
         let shards = world.components(leader).users.shards();
-        let key = shards.user_key(&ISSUER.parse().unwrap(), &joe.parse().unwrap());
+        let key = world.user_key(leader, &joe, "us");
         if !shards.shard_of(&key).group.replica().unwrap().is_leader() {
             std::mem::swap(&mut leader, &mut follower);
         }
@@ -58,8 +60,8 @@ async fn a_replica_that_lags_does_not_take_a_visitor_for_its_own_user() {
         world.net.delay_one_way(&leader.parse().unwrap(), &follower.parse().unwrap(), lag);
         leave_slice(&world, leader, &joe).await;
 
-        if let Some(refusal) = ask_for_german(&world, follower, &joe).await {
-            assert!(refusal.message().contains("lives in domain us"), "{refusal}");
+        if let Some(is_found) = ask_for_german(&world, follower, &joe).await {
+            assert!(!is_found);
             world.stop().await;
             return;
         }

@@ -13,7 +13,7 @@
 //! | `rows` | the stored rows. `schema` lists their kinds, and makes their keys |
 //! | `commands` | `builder` seals a command, and `apply` runs it: events, orders, links, erasure, expiry |
 //! | `machine`, `read` | the state machine, and all reads of its rows |
-//! | `last_choice` | the one rule that merges a user's consent, age, reset and erasure |
+//! | `last_choice` | the record of a user's consent, age, reset and erasure: one rule merges it, and one function reads it |
 //! | `release` | the one step from counts to what a ranking may read |
 //! | `crypto` | the keys of epochs, users and rows |
 //! | `event_buffer` | events that wait for a quorum |
@@ -52,7 +52,10 @@ pub use commands::links::GUESTS_MAX;
 pub use commands::orders::BuyerCensus;
 pub use commands::outbox::{build_choices_row, build_erasure_row};
 pub use commands::restored_part::AppliedPart;
-pub use last_choice::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
+pub use last_choice::{
+    BEFORE_ANY_CHOICE, ChoicesInForce, Datum, DatumFate, DatumSource, DatumVerdict, KnownUser,
+    PurposeSwitches, RecordChange, UserClaim, is_younger,
+};
 pub use machine::{UserCache, UsersMachine};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,

@@ -18,12 +18,13 @@ mod tallies;
 mod user_rows;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::ParseEnumError;
+use bailiwick_core::policy::{ParseEnumError, RequestFacts};
 use bailiwick_proto::store::{
-    self, InterestsRow, KeyRow, LineageRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow, UserRole,
-    WrappedKey,
+    self, InterestsRow, KeyRow, LineageRow, MergedRow, ProfileRow, SaltRow, SlicesRow,
+    TombstoneRow, UserRole, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -40,7 +41,7 @@ pub use self::erasures::{
 pub use self::event_pages::{ContestedCard, EventPage, EventReader, TimePosition};
 pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
-pub use self::moving_profile::read_moving_profile;
+pub use self::moving_profile::{read_counted_items, read_moving_profile};
 pub use self::orders::{read_event_states, read_former_states, read_line_states};
 pub use self::outbox::{
     OutboxPage, read_forwarding, read_last_home, read_outbox_page, read_sealed_name,
@@ -52,7 +53,7 @@ pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_las
 pub use self::shop::{StoredShop, read_shop, read_shop_history};
 pub use self::tallies::{read_census, read_revenue, read_tallies};
 use self::user_rows::UserRows;
-use super::KnownUser;
+use super::last_choice::TombstoneTimes;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
 use super::rows::facts::StoredRequestFacts;
@@ -60,9 +61,10 @@ use super::rows::outcome::CommandRefusal;
 use super::rows::row_cipher::{RowCipher, decode_row};
 use super::rows::schema::UsersRowKind;
 use super::rows::tombstone::{
-    ErasureRecord, find_forgotten_at, tombstone_key, tombstone_to_choices,
+    ErasureRecord, tombstone_key, tombstone_to_choices, tombstone_to_times,
 };
 use crate::crypto::{SealError, UserKey};
+use crate::{Datum, DatumFate, DatumSource, KnownUser};
 
 /// The number of rows read at once.
 const ROWS_PER_PAGE: usize = 1024;
@@ -137,12 +139,12 @@ pub struct BlockedItem {
 /// The stored data of a user, without the events. It is pinned, so logs can't show it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct UserRecord {
-    /// Consent and switches.
-    pub consent: ConsentState,
-    /// The facts that the app last sent.
-    pub facts: Option<StoredRequestFacts>,
+    /// The choices, the facts and the last erasure.
+    pub known: KnownUser,
     /// Declared interests.
     pub interests: DeclaredInterests,
+    /// The time at which they were declared. Releases up to 0.4 noted none.
+    pub interests_at: Option<UnixMillis>,
     /// The profile used for recommendations.
     pub profile: UserProfile,
     /// Domains that hold a visitor's slice.
@@ -151,8 +153,37 @@ pub struct UserRecord {
     pub new_home: Option<DomainId>,
     /// Items that must never be shown, newest first.
     pub blocked_items: Vec<BlockedItem>,
-    /// The user's part in merges.
-    pub role: UserRole,
+}
+
+impl UserRecord {
+    /// Returns the part that the user's account may see.
+    #[must_use]
+    pub fn trim_for_account(&self) -> Self {
+        let mut shown = self.clone();
+        if self.known.shown_until.is_none() {
+            return shown;
+        }
+        let is_shown = |at| {
+            self.known.judge(Datum { at, source: DatumSource::AccountExport }).fate
+                == DatumFate::Kept
+        };
+        shown.profile.explicit.retain(|entry| is_shown(entry.at));
+        shown.profile.behavior.retain(|entry| is_shown(entry.at));
+        shown.blocked_items.retain(|block| is_shown(block.at));
+        shown.known.facts.take_if(|facts| !is_shown(facts.stated_at));
+        if !self.interests_at.is_some_and(is_shown) {
+            shown.interests = DeclaredInterests::default();
+        }
+        // A later refusal holds for the account too.
+        if !is_shown(self.known.choices.asked_at) {
+            shown.known.choices.end_permissions();
+        }
+        // These parts have no time.
+        shown.profile.older_items.clear();
+        shown.profile.follows.clear();
+        shown.slices.clear();
+        shown
+    }
 }
 
 /// The data that training reads of a user. It is pinned.
@@ -170,6 +201,13 @@ pub struct TrainingProfile {
     pub created_at: UnixMillis,
     /// The time at which the role or the facts last changed, while the user had a history.
     pub restated_at: Option<UnixMillis>,
+}
+
+impl TrainingProfile {
+    /// Returns the input of a decision about this user.
+    pub fn to_request_facts(&self) -> RequestFacts {
+        self.facts.to_request_facts(self.consent.to_in_force())
+    }
 }
 
 /// Reads the data of a user for training. Returns `None` if the user is unknown, or if no app has sent the
@@ -210,34 +248,60 @@ pub fn read_decision_subjects(
     })
 }
 
-/// Reads the time at which the user's rows were last erased, by the leader's clock.
-pub fn read_unlinked_at(
-    reader: &RowReader,
-    user: &UserKey,
-) -> Result<Option<UnixMillis>, UserReadError> {
-    Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.erased_ms)))
-}
-
 /// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
 pub fn read_known_user(
     reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
-    let mut known = KnownUser::default();
-    if let Some(row) = read_any_tombstone(reader, user)? {
-        known.erased_at =
-            Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0);
-        known.forgotten_at = find_forgotten_at(&row);
-        known.choices = tombstone_to_choices(cipher, user, &row)?;
-    }
-    if let Some(rows) = UserRows::open(reader, cipher, user)? {
+    let tombstone = read_any_tombstone(reader, user)?;
+    let known =
+        join_known(cipher, user, tombstone, UserRows::open(reader, cipher, user)?.as_ref())?;
+    Ok(Pinned::new(cipher.home().clone(), known))
+}
+
+fn join_known(
+    cipher: &RowCipher,
+    user: &UserKey,
+    tombstone: Option<TombstoneRow>,
+    rows: Option<&UserRows<'_>>,
+) -> Result<KnownUser, UserReadError> {
+    let mut known = tombstone.as_ref().map(tombstone_to_times).unwrap_or_default();
+    let tombstone = tombstone.unwrap_or_default();
+    let mut link = MergedRow::default();
+    if let Some(rows) = rows {
         known.has_rows = true;
         known.role = rows.record.role;
         known.choices = rows.read_consent()?;
         known.facts = rows.read_facts()?;
+        if known.role == UserRole::Guest {
+            link = rows.read_row(UsersRowKind::Merged)?.unwrap_or_default();
+        }
+    } else {
+        known.choices = tombstone_to_choices(cipher, user, &tombstone)?;
+        let facts = cipher.open_kept(user, tombstone.facts.as_ref())?;
+        known.facts =
+            facts.as_ref().map(StoredRequestFacts::from_proto::<UserReadError>).transpose()?;
     }
-    Ok(Pinned::new(cipher.home().clone(), known))
+    let merged_at = link.merged_ms.map(UnixMillis);
+    known.shown_until = merged_at.filter(|_| link.is_unmarked);
+    let moved_at = known.tombstone.and_then(|it| it.moved_at);
+    // Without the choices of that time, no late event can be decided.
+    if moved_at.is_some() && !known.has_rows && known.choices.earlier.is_empty() {
+        known.tombstone = known.tombstone.map(|it| TombstoneTimes { moved_at: None, ..it });
+        return Ok(known);
+    }
+    let is_elsewhere =
+        known.has_left() || link.account.is_some() || tombstone.merged_into.is_some();
+    let forwarded_at = tombstone.forwarding.and_then(|it| it.moved_ms).map(UnixMillis);
+    let left_at = known.choices.left_at.max(forwarded_at).filter(|_| !link.is_unmarked);
+    known.handed_over_at = moved_at.filter(|_| is_elsewhere).max(merged_at).max(left_at);
+    Ok(known)
+}
+
+/// Returns a hash that changes with each change of the user's record; `None` without one.
+pub fn hash_record(reader: &RowReader, user: &UserKey) -> Result<Option<[u8; 32]>, UserReadError> {
+    Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.map(|row| sha256_of(&row)))
 }
 
 /// Reads the time at which the user last asked for an erasure. A tombstone from before log version 9 does not count,
@@ -276,7 +340,7 @@ pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadEr
     Ok(has_rows(reader, user)? || read_tombstone(reader, user)?.is_some())
 }
 
-/// Reads a user's rows. Returns `None` if the group has no user under that key.
+/// Reads a user's rows. Without any, the record has only what a tombstone tells.
 ///
 /// # Errors
 /// [`UserReadError`]. A failed read is not taken for missing data.
@@ -284,23 +348,22 @@ pub fn read_user(
     reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
-) -> Result<Option<Pinned<UserRecord>>, UserReadError> {
-    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
-    let slices: SlicesRow = rows.read_row(UsersRowKind::Slices)?.unwrap_or_default();
-    let found = UserRecord {
-        facts: rows.read_facts()?,
-        consent: rows.read_consent()?,
-        interests: rows
-            .read_row::<InterestsRow>(UsersRowKind::Interests)?
-            .unwrap_or_default()
-            .into(),
-        slices: slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?,
-        new_home: slices.new_home.map(DomainId::new).transpose()?,
-        role: rows.record.role,
-        blocked_items: rows.read_blocked_items()?,
-        profile: rows.record.profile.try_into()?,
-    };
-    Ok(Some(Pinned::new(cipher.home().clone(), found)))
+) -> Result<Pinned<UserRecord>, UserReadError> {
+    let tombstone = read_any_tombstone(reader, user)?;
+    let rows = UserRows::open(reader, cipher, user)?;
+    let known = join_known(cipher, user, tombstone, rows.as_ref())?;
+    let mut found = UserRecord { known, ..UserRecord::default() };
+    if let Some(rows) = rows {
+        let slices: SlicesRow = rows.read_row(UsersRowKind::Slices)?.unwrap_or_default();
+        let interests: InterestsRow = rows.read_row(UsersRowKind::Interests)?.unwrap_or_default();
+        found.interests = interests.into();
+        found.interests_at = rows.record.interests_ms.map(UnixMillis);
+        found.slices = slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?;
+        found.new_home = slices.new_home.map(DomainId::new).transpose()?;
+        found.blocked_items = rows.read_blocked_items()?;
+        found.profile = rows.record.profile.try_into()?;
+    }
+    Ok(Pinned::new(cipher.home().clone(), found))
 }
 
 /// Reads, without opening them, the rows that a request needs before its first command. So one call fetches them all.

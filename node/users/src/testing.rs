@@ -46,7 +46,12 @@ pub(crate) fn test_secret() -> DomainSecret {
 
 /// Returns the key of a user in the tests' domain.
 pub(crate) fn test_user_key(subject: &str) -> UserKey {
-    test_secret().user_key(&"https://id".parse().unwrap(), &subject.parse().unwrap())
+    let home = &"eu".parse().unwrap();
+    let issuer = &"https://id".parse().unwrap();
+    test_secret().user_key(
+        crate::crypto::PersonId { issuer, subject: &subject.parse().unwrap(), home },
+        home,
+    )
 }
 
 /// Returns an event at [`NOW`].
@@ -145,9 +150,9 @@ impl UsersReplica {
     }
 
     pub(crate) fn read_user(&self, subject: &str) -> Option<UserRecord> {
-        let found =
-            read::read_user(&self.reader(), &self.cipher, &test_user_key(subject)).unwrap()?;
-        Some(found.into_local(&LocalDomain::from_certificate(self.cipher.home().clone())).unwrap())
+        let found = read::read_user(&self.reader(), &self.cipher, &test_user_key(subject)).unwrap();
+        let local = LocalDomain::from_certificate(self.cipher.home().clone());
+        Some(found.into_local(&local).unwrap()).filter(|record| record.known.has_rows)
     }
 
     /// Returns a user's events in the order of time.

@@ -56,7 +56,7 @@ pub fn may_train_on(
     local_domain: &LocalDomain,
     total_epsilon: Option<f64>,
 ) -> bool {
-    let decision = decide_with(law, &person.facts.to_request_facts(&person.consent));
+    let decision = decide_with(law, &person.to_request_facts());
     law.home.domain.as_ref() == Some(local_domain.domain())
         && person.consent.left_at.is_none()
         && person.role != UserRole::Guest

@@ -21,7 +21,9 @@ const INTERNAL: [&str; 5] = [
 /// The messages whose JSON form is in `proto/src/attribute_json.rs`.
 const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
 /// Routers of earlier releases refuse these fields, even if they are null.
-const LATER_REQUEST_FIELDS: [&str; 5] = [
+const LATER_REQUEST_FIELDS: [&str; 7] = [
+    "Consent.purposes",
+    "PutConsentRequest.purposes",
     "ImportedEvent.former",
     "Item.is_unconfirmed",
     "Row.is_unconfirmed",

@@ -441,6 +441,9 @@ pub struct Handover {
     /// Without `has_history`: true if some events were undone. Their ids travel as a history does.
     #[prost(bool, tag = "17")]
     pub has_undos: bool,
+    /// Each is a bailiwick.store.v1.PurposeSwitch.
+    #[prost(bytes = "vec", repeated, tag = "18")]
+    pub purposes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChildAge {
@@ -546,7 +549,7 @@ pub struct HomeNotice {
     /// The time of the user's request.
     #[prost(int64, tag = "2")]
     pub asked_ms: i64,
-    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
     pub content: ::core::option::Option<home_notice::Content>,
 }
 /// Nested message and enum types in `HomeNotice`.
@@ -566,6 +569,10 @@ pub mod home_notice {
         Blocks(super::DelayedBlocks),
         #[prost(message, tag = "8")]
         Merged(super::GuestMerged),
+        #[prost(message, tag = "9")]
+        Child(super::ChildAge),
+        #[prost(message, tag = "10")]
+        LateEvents(super::LateEvents),
     }
 }
 /// Undos and unblocks, each a bailiwick.store.v1.EventRow. They go only where the pack of the user's home reaches.
@@ -601,12 +608,38 @@ pub struct PassedRefusals {
     /// The `sealed_key` of a forwarding address. The notice then has no token.
     #[prost(bytes = "vec", optional, tag = "6")]
     pub address: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The purposes that the user has switched off.
+    #[prost(string, repeated, tag = "7")]
+    pub purposes_off: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FreshStart {}
 /// The same for every user, known or not.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HomeNoticeAnswer {}
+/// Events from before a move, for the new home. The notice has no token.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LateEvents {
+    /// The `sealed_key` and the `home` of the forwarding address.
+    #[prost(bytes = "vec", tag = "1")]
+    pub address: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, optional, tag = "2")]
+    pub home: ::core::option::Option<::prost::alloc::string::String>,
+    /// A bailiwick.store.v1.BufferedBody.
+    #[prost(bytes = "vec", tag = "3")]
+    pub batch: ::prost::alloc::vec::Vec<u8>,
+    /// The time of the latest event that may not travel, and stays with the sender.
+    #[prost(int64, optional, tag = "4")]
+    pub staying_ms: ::core::option::Option<i64>,
+}
+/// The answer to late events has these fields. Others have none.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HomeNoticeAnswer {
+    /// The ids of the events that the receiver's law has not linked.
+    #[prost(string, repeated, tag = "1")]
+    pub unlinked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The user's choices there, which also decide about the events that stay.
+    #[prost(message, optional, tag = "2")]
+    pub choices: ::core::option::Option<Handover>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {
     #[prost(uint32, tag = "1")]

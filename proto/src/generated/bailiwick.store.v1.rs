@@ -1085,7 +1085,7 @@ pub struct UsersCommand {
     pub tenant: u32,
     #[prost(
         oneof = "users_command::Change",
-        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19, 25"
+        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19, 25, 26"
     )]
     pub change: ::core::option::Option<users_command::Change>,
 }
@@ -1131,6 +1131,9 @@ pub mod users_command {
         /// From log version 14 on, in a domain's first group.
         #[prost(message, tag = "25")]
         Shop(crate::v1::Shop),
+        /// From log version 15 on.
+        #[prost(message, tag = "26")]
+        DropSlice(super::DropSlice),
     }
 }
 /// A part of the domain's shop: the texts of one language, or all other fields.
@@ -1347,6 +1350,18 @@ pub struct ResetPerson {
     /// A new key for the marks of the deleted event ids.
     #[prost(message, optional, tag = "3")]
     pub marks: ::core::option::Option<WrappedKey>,
+    /// From log version 15 on: the UserName, for slices whose note lacks it.
+    #[prost(message, optional, tag = "4")]
+    pub name: ::core::option::Option<Sealed>,
+}
+/// Deletes a visitor's slice whose content stands under another key now. It leaves no tombstone.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DropSlice {
+    #[prost(bytes = "vec", tag = "1")]
+    pub row_key: ::prost::alloc::vec::Vec<u8>,
+    /// The hash of the key row that was copied. With another one, the command is refused.
+    #[prost(bytes = "vec", tag = "2")]
+    pub seen_record: ::prost::alloc::vec::Vec<u8>,
 }
 /// The times in which the group had a profile that is gone without an erasure. It names no user.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1466,6 +1481,13 @@ pub struct ErasePerson {
     /// The deadline of the desk's case. Without it, `deadline_days` count from `asked_ms`.
     #[prost(int64, optional, tag = "21")]
     pub due_ms: ::core::option::Option<i64>,
+    /// This field and the next exist from log version 15 on, for a move. The hash of the key row whose history has gone on.
+    /// With another one, the command is refused.
+    #[prost(bytes = "vec", optional, tag = "22")]
+    pub seen_record: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// True if the user gives up a history that can't come along. Late events then go nowhere either.
+    #[prost(bool, tag = "23")]
+    pub is_given_up: bool,
 }
 /// The way by which an erasure has come, and where it must go on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1510,7 +1532,7 @@ pub struct OutboxRow {
     /// True for a notice that names items. An erasure of its user deletes it.
     #[prost(bool, tag = "12")]
     pub has_items: bool,
-    #[prost(oneof = "outbox_row::Message", tags = "8, 9, 10, 11")]
+    #[prost(oneof = "outbox_row::Message", tags = "8, 9, 10, 11, 13")]
     pub message: ::core::option::Option<outbox_row::Message>,
 }
 /// Nested message and enum types in `OutboxRow`.
@@ -1526,6 +1548,9 @@ pub mod outbox_row {
         /// A bailiwick.peer.v1.HomeNotice, sealed under a key of the domain.
         #[prost(message, tag = "11")]
         Notice(super::Sealed),
+        /// From log version 15 on: the BufferedBody of events that follow a login or a move, sealed in the same way.
+        #[prost(message, tag = "13")]
+        LateEvents(super::Sealed),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1584,6 +1609,11 @@ pub struct ForwardingAddress {
     /// The account's row key in that domain, which alone can open it.
     #[prost(bytes = "vec", tag = "2")]
     pub sealed_key: ::prost::alloc::vec::Vec<u8>,
+    /// This field and the next exist from log version 15 on. The code of the new home.
+    #[prost(string, optional, tag = "3")]
+    pub home: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(int64, optional, tag = "4")]
+    pub moved_ms: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OutboxAnswer {
@@ -1619,7 +1649,7 @@ pub struct NoteErased {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersonBody {
-    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub change: ::core::option::Option<person_body::Change>,
 }
 /// Nested message and enum types in `PersonBody`.
@@ -1643,7 +1673,19 @@ pub mod person_body {
         /// From log version 14 on.
         #[prost(message, tag = "7")]
         Profile(super::MovingProfile),
+        /// From log version 15 on.
+        #[prost(message, tag = "8")]
+        ResidentHome(super::ResidentHome),
     }
+}
+/// Corrects the record of a resident into which a visitor of the same id has written, before log version 15.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResidentHome {
+    #[prost(string, tag = "1")]
+    pub home: ::prost::alloc::string::String,
+    /// True if the link to an account is the visitor's.
+    #[prost(bool, tag = "2")]
+    pub drops_link: bool,
 }
 /// The profile of a guest, or from a former home.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1667,7 +1709,7 @@ pub struct MovingProfile {
     pub counted_items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Absent fields stay as they are.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsentChange {
     #[prost(string, optional, tag = "1")]
     pub consent: ::core::option::Option<::prost::alloc::string::String>,
@@ -1684,6 +1726,9 @@ pub struct ConsentChange {
     /// From log version 9 on: the new `left_ms` of the row.
     #[prost(int64, optional, tag = "6")]
     pub left_ms: ::core::option::Option<i64>,
+    /// From log version 15 on.
+    #[prost(message, repeated, tag = "7")]
+    pub purposes: ::prost::alloc::vec::Vec<PurposeSwitch>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LinkedEvents {
@@ -1714,6 +1759,9 @@ pub struct SliceNote {
     /// From log version 13 on: true if the domain has no slice, but is the user's new home.
     #[prost(bool, tag = "2")]
     pub is_new_home: bool,
+    /// From log version 15 on, for the SlicesRow.
+    #[prost(message, optional, tag = "3")]
+    pub name: ::core::option::Option<Sealed>,
 }
 /// Events that are counted without a link to a user. Their marks are keyed with a salt that is destroyed when its day
 /// ends.
@@ -2033,6 +2081,18 @@ pub struct MergedRow {
     /// In a command, from log version 14 on: the erased guest that makes room in a full account.
     #[prost(bytes = "vec", optional, tag = "6")]
     pub dropped_guest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The next fields exist from log version 15 on, for a guest. The time of the last login.
+    #[prost(int64, optional, tag = "7")]
+    pub merged_ms: ::core::option::Option<i64>,
+    /// True if the token of that login was not marked as a guest's. The account sees nothing later.
+    #[prost(bool, tag = "8")]
+    pub is_unmarked: bool,
+    /// True if an import has renamed this id to the account's.
+    #[prost(bool, tag = "9")]
+    pub is_renamed: bool,
+    /// In a command: true if the user leaves its account or its guests for `account`.
+    #[prost(bool, tag = "10")]
+    pub replaces_links: bool,
 }
 /// The id of a user. Other domains find their rows only by it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2151,6 +2211,9 @@ pub struct HeadRow {
     /// The time of the newest stored undo that names no event.
     #[prost(int64, optional, tag = "16")]
     pub undone_ms: ::core::option::Option<i64>,
+    /// The time of the newest undo that has expired. No event up to then is stored again. From log version 15 on.
+    #[prost(int64, optional, tag = "17")]
+    pub expired_undo_ms: ::core::option::Option<i64>,
 }
 /// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2226,7 +2289,7 @@ pub struct SealedRow {
     #[prost(message, optional, tag = "2")]
     pub body: ::core::option::Option<Sealed>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsentRow {
     #[prost(uint32, tag = "1")]
     pub format: u32,
@@ -2250,6 +2313,34 @@ pub struct ConsentRow {
     /// From log version 9 on: the time at which the user moved away and left these rows behind. 0 means not.
     #[prost(int64, tag = "9")]
     pub left_ms: i64,
+    /// This field and the next exist from log version 15 on.
+    #[prost(message, repeated, tag = "10")]
+    pub purposes: ::prost::alloc::vec::Vec<PurposeSwitch>,
+    /// The answers before the last changes, oldest first. They decide about events that come late.
+    #[prost(message, repeated, tag = "11")]
+    pub earlier: ::prost::alloc::vec::Vec<EarlierAnswers>,
+}
+/// The switch for the lists of one purpose.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurposeSwitch {
+    #[prost(string, tag = "1")]
+    pub purpose: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub toggle: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub answered_ms: i64,
+}
+/// The answers that were in force up to a time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EarlierAnswers {
+    #[prost(string, tag = "1")]
+    pub consent: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub sensitive: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub toggle: ::prost::alloc::string::String,
+    #[prost(int64, tag = "4")]
+    pub until_ms: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InterestsRow {
@@ -2347,6 +2438,9 @@ pub struct SlicesRow {
     /// From log version 13 on: the domain to which the user moves. Its server keys may fetch and erase these rows.
     #[prost(string, optional, tag = "3")]
     pub new_home: ::core::option::Option<::prost::alloc::string::String>,
+    /// From log version 15 on: the UserName, sealed under a key of the domain.
+    #[prost(message, optional, tag = "4")]
+    pub name: ::core::option::Option<Sealed>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Interaction {
@@ -2420,9 +2514,16 @@ pub struct TombstoneRow {
     /// From log version 14 on: the receiver of later refusals, until the user is erased or moves back.
     #[prost(message, optional, tag = "14")]
     pub forwarding: ::core::option::Option<ForwardingAddress>,
+    /// This field and the next exist from log version 15 on, and are sealed and kept like `refusals`. The DecisionFacts of an
+    /// erased user, if they have a child's age or the opt-out signal.
+    #[prost(message, optional, tag = "16")]
+    pub facts: ::core::option::Option<Sealed>,
+    /// After a login or a move: a ConsentRow with only `earlier`.
+    #[prost(message, optional, tag = "17")]
+    pub earlier: ::core::option::Option<Sealed>,
 }
 /// The time of each refusal of an erased user.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeptRefusals {
     #[prost(int64, optional, tag = "1")]
     pub consent_ms: ::core::option::Option<i64>,
@@ -2432,6 +2533,9 @@ pub struct KeptRefusals {
     pub sensitive_ms: ::core::option::Option<i64>,
     #[prost(int64, optional, tag = "4")]
     pub toggle_ms: ::core::option::Option<i64>,
+    /// From log version 15 on.
+    #[prost(message, repeated, tag = "5")]
+    pub purposes: ::prost::alloc::vec::Vec<PurposeSwitch>,
 }
 /// The state of an erasure. It names its user only while slices are left, and sealed.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2657,6 +2761,9 @@ pub struct ReceiptBody {
     /// The age band that home has stored, if it is a child's.
     #[prost(string, optional, tag = "11")]
     pub child_age_band: ::core::option::Option<::prost::alloc::string::String>,
+    /// The purposes that the user has switched off.
+    #[prost(string, repeated, tag = "12")]
+    pub purposes_off: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignedReceipt {
@@ -2715,6 +2822,9 @@ pub struct BufferedBody {
     /// The UserName, if an event may have to reach another domain.
     #[prost(message, optional, tag = "9")]
     pub name: ::core::option::Option<Sealed>,
+    /// In the outbox: the number of ids that have passed the events on.
+    #[prost(uint32, tag = "10")]
+    pub hops: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionFacts {

@@ -1388,6 +1388,21 @@ pub struct PutConsentRequest {
     /// unset, on or off.
     #[prost(string, optional, tag = "3")]
     pub toggle: ::core::option::Option<::prost::alloc::string::String>,
+    /// Switches single purposes off, or on again.
+    #[prost(message, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purposes: ::core::option::Option<PurposeSwitches>,
+}
+/// A switch for the lists of each purpose: unset, on or off. With `off`, such a list is made as with `toggle` off.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurposeSwitches {
+    #[prost(string, optional, tag = "1")]
+    pub advertising: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub notification: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1409,6 +1424,11 @@ pub struct Consent {
     /// True if no domain stores the user's home any more. The user can then refuse, but permit nothing.
     #[prost(bool, optional, tag = "6")]
     pub refusals_only: ::core::option::Option<bool>,
+    /// The switches of single purposes, if the user has set one.
+    #[prost(message, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purposes: ::core::option::Option<PurposeSwitches>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -140,6 +140,9 @@ impl LogVersion {
     pub const SPREAD_VOTERS: Self = Self(15);
     /// A change of the shop names who made it.
     pub const SHOP_HISTORY: Self = Self(15);
+    /// A visitor's slice has a key of its own. Renamed ids are linked, late events follow their person, and a purpose has a
+    /// switch.
+    pub const ROW_OWNERS: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::Subject;
+use bailiwick_node_users::crypto::PersonId;
 
 use crate::sim::SimError;
 use crate::sim::cluster::{ISSUER, SimCluster};
@@ -22,9 +23,11 @@ pub fn watch_user_keys(cluster: &SimCluster, users: &[&str], home: &str) -> Resu
     let core = cluster.nodes_in(home).find_map(|node| node.core());
     let core = core.ok_or_else(|| SimError::Component(format!("no node of {home} runs")))?;
     let issuer = ISSUER.parse().map_err(SimError::from_error)?;
+    let domain = home.parse().map_err(SimError::from_error)?;
     for user in users {
         let subject: Subject = user.parse().map_err(SimError::from_error)?;
-        let key = core.components().users.shards().user_key(&issuer, &subject);
+        let person = PersonId { issuer: &issuer, subject: &subject, home: &domain };
+        let key = core.components().users.shards().user_key(person);
         cluster.leak_detector.watch_key(key.as_bytes(), home);
     }
     Ok(())

@@ -64,7 +64,7 @@ impl TrainingJudge<'_> {
     }
 
     fn has_sensitive_signal(&self, person: &TrainingProfile) -> bool {
-        let facts = person.facts.to_request_facts(&person.consent);
+        let facts = person.to_request_facts();
         decide_with(&self.resolve_law(person), &facts).granted_signals.contains(Signal::Sensitive)
     }
 

@@ -105,7 +105,7 @@ impl AuditService {
         let probe = self.make_up_person(auditor.home())?;
         let person = self.context.caller_from_token(&probe.token)?;
         let token = person.require_token()?;
-        let key = self.parts.users.shards.user_key(&token.issuer, token.user_subject());
+        let key = self.parts.users.derive_key(token);
         let mut request = ProbeSearchRequest { probe: probe.probe.clone(), search: false };
         self.ask_nodes(&nodes, &request, WATCH_TIMEOUT).await?;
         request.search = true;

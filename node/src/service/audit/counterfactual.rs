@@ -149,7 +149,7 @@ impl RecommendService {
         change: Option<&FactChange>,
     ) -> Result<RankedCase, Failure> {
         let mut place = &person.facts.home;
-        let mut facts = person.facts.to_request_facts(&person.consent);
+        let mut facts = person.to_request_facts();
         let mut query = validate::validate_recommend_request(v1::RecommendRequest::default())?;
         match change {
             Some(FactChange::Age(age_band)) => {

@@ -64,7 +64,7 @@ impl AuditService {
         let domain = self.context.domain().to_string();
         self.context.entropy.fill(&mut seed).map_err(Failure::broken)?;
         let (issuer, subject) = derive_identity(&seed)?;
-        let key = self.parts.users.shards.user_key(&issuer, &subject);
+        let key = self.parts.users.derive_person_key(&issuer, &subject, self.context.domain());
         let start = u64::from_be_bytes(key.as_bytes().first_chunk().copied().unwrap_or_default());
         let marker = derive_text(&seed, "marker");
         let masked_key = start ^ derive_mask(&seed);
@@ -86,11 +86,11 @@ impl AuditService {
             let home = domain.parse().ok()?;
             let (issuer, subject) = derive_identity(&seed).ok()?;
             ledger.has_signed(&home, &[b"probe", &body], &signature).then(|| MadeUpPerson {
+                local_key: self.parts.users.derive_person_key(&issuer, &subject, &home),
                 home,
                 id: subject.as_str().to_owned(),
                 marker: derive_text(&seed, "marker"),
                 home_key: Some((masked_key ^ derive_mask(&seed)).to_be_bytes()),
-                local_key: self.parts.users.shards.user_key(&issuer, &subject),
             })
         };
         let message = "probes must come from POST /v1/audit/probes of this cluster";

@@ -49,7 +49,7 @@ grpc_service!(
             let (call, user) = self.open_export(request).await?;
             let v1::DeskRequest { page, decisions_before, .. } = call.request.clone();
             let request = v1::ExportRequest { page, decisions_before };
-            let export = self.export_user_data(&call.subject, &user, &request).await?;
+            let export = self.export_user_data(&call.subject, &user, None, &request).await?;
             self.record_export(&call, &user, &export).await?;
             Ok(Response::new(export))
         }
@@ -153,7 +153,7 @@ impl UserService {
             Some(subject) => subject,
             None => self.find_subject(&staff, &query).await?,
         };
-        // A visitor's slice stands under the same key, and this domain's staff may only export it.
+        // Until an upgrade is finalized, a visitor's slice may stand under the same key. Staff may only export it.
         let user = self.users.locate_user(&subject).await?;
         self.users.confirm_absence(&user).await?;
         self.users.ensure_fresh(&user).await?;
@@ -227,7 +227,7 @@ impl UserService {
     async fn summarize_user(&self, call: &DeskCall) -> Result<v1::UserSummary, Failure> {
         let user = self.users.require_stored_user(&call.subject).await?;
         let first_page = v1::ExportRequest { page: Some(String::new()), decisions_before: None };
-        let export = self.export_user_data(&call.subject, &user, &first_page).await?;
+        let export = self.export_user_data(&call.subject, &user, None, &first_page).await?;
         let case = self.describe_case(call, &user, CaseKind::Lookup, export.found());
         self.answer_case(&call.staff, case).await?;
         let mut cases = user.shard.group.read(|rows| read_cases(rows, Some(&user.key))).await?;

@@ -1,6 +1,9 @@
 //! The export of a visitor's slice. Its events may not leave this domain, so home's desk can't give them.
 
-use bailiwick_core::ids::{Issuer, Jurisdiction};
+use std::collections::BTreeSet;
+
+use bailiwick_auth::VerifiedToken;
+use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::DeskQuery;
@@ -39,24 +42,6 @@ impl UserService {
         ))
     }
 
-    /// Returns the rows under an id. Its blanks count only if rows stand under exactly that id.
-    async fn locate_named_user(
-        &self,
-        issuer: &Issuer,
-        query: &DeskQuery,
-    ) -> Result<LocalUser, Failure> {
-        if let Some(subject) = &query.untrimmed_subject {
-            let user = self.users.locate_key(self.users.shards.user_key(issuer, subject)).await?;
-            self.users.ensure_fresh(&user).await?;
-            if self.users.read_known(&user)?.has_rows {
-                return Ok(user);
-            }
-        }
-        let user =
-            self.users.locate_key(self.users.shards.user_key(issuer, &query.subject)).await?;
-        self.users.ensure_fresh(&user).await.map(|()| user)
-    }
-
     /// Returns the slice that a request means. With a home of this domain, a resident of that id comes first.
     async fn find_slice(
         &self,
@@ -64,24 +49,57 @@ impl UserService {
         query: &DeskQuery,
     ) -> Result<Option<VisitorSlice>, Failure> {
         let token = staff.require_token()?;
-        let named = self.users.find_other_domain(&query.home);
+        let here = self.context.domain();
+        let named = Some(self.users.find_owner(&query.home)).filter(|home| home != here);
+        let homes = match named.clone() {
+            Some(home) => [home].into(),
+            None => self.users.remote_domains.list_other_domains(here),
+        };
         let mut slices = Vec::new();
-        for issuer in
-            self.list_issuers(token, query, named.as_ref().unwrap_or(self.context.domain()))
-        {
-            let user = self.locate_named_user(&issuer, query).await?;
-            let known = self.users.read_known(&user)?;
-            let home = self.users.find_visitor_home(&user);
-            if named.is_none() && home.is_none() && known.has_rows {
-                return Ok(None);
+        for issuer in self.list_issuers(token, query, named.as_ref().unwrap_or(here)) {
+            // The blanks of an id count only if rows stand under exactly that id.
+            for subject in query.untrimmed_subject.iter().chain([&query.subject]) {
+                let resident = self.users.locate_resident(&issuer, subject).await?;
+                self.users.ensure_fresh(&resident).await?;
+                if named.is_none()
+                    && self.users.read_known(&resident)?.has_rows()
+                    && self.users.find_visitor_home(&resident).is_none()
+                {
+                    return Ok(None);
+                }
+                let found = self.list_slices_of_id(token, &resident, &homes).await?;
+                if !found.is_empty() {
+                    slices.extend(found);
+                    break;
+                }
             }
-            let is_meant = home.is_some() && (named.is_none() || named == home);
-            let facts = known.facts.filter(|it| is_meant && token.may_speak_for(&it.location));
-            slices.extend(facts.map(|it| VisitorSlice { user, location: it.location }));
         }
         if slices.len() > 1 {
-            return Err(Failure::invalid_field("issuer", "several issuers have this id; name one"));
+            let message = "several visitors have this id; name the home, or the issuer";
+            return Err(Failure::invalid_field("issuer", message));
         }
         Ok(slices.pop())
+    }
+
+    /// Returns the slices of the visitors from `homes` who have a resident's id, as far as staff answer for their places.
+    async fn list_slices_of_id(
+        &self,
+        staff: &VerifiedToken,
+        resident: &LocalUser,
+        homes: &BTreeSet<DomainId>,
+    ) -> Result<Vec<VisitorSlice>, Failure> {
+        let mut slices = Vec::new();
+        for home in homes {
+            let user = self.users.locate_slice(resident, home).await?;
+            self.users.ensure_fresh(&user).await?;
+            let known = self.users.read_known(&user)?;
+            if let Some(facts) = known.facts()
+                && known.has_rows()
+                && staff.may_speak_for(&facts.location)
+            {
+                slices.push(VisitorSlice { user, location: facts.location.clone() });
+            }
+        }
+        Ok(slices)
     }
 }

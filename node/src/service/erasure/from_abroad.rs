@@ -2,13 +2,12 @@
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_core::limits;
 use bailiwick_net::VerifiedPeer;
-use bailiwick_node_users::UserErasure;
-use bailiwick_node_users::read::{has_rows, has_traces, read_last_erasure};
+use bailiwick_node_users::read::has_traces;
+use bailiwick_node_users::{UserClaim, UserErasure};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};
-use bailiwick_proto::store::ErasureDelivery;
+use bailiwick_proto::store::{ErasureDelivery, LinkedErasure};
 use futures::FutureExt as _;
 
 use super::{ErasureReceiptId, ErasureService};
@@ -21,6 +20,8 @@ pub(in crate::service) enum ErasureTarget {
     Slice,
     /// The sender only guesses. Nothing is written about an unknown user.
     FormerHome,
+    /// The sender only guesses, and this domain has logged decisions about the user. A tombstone hides them.
+    Decisions,
 }
 
 fn parse_receipt_hash(hash: &[u8]) -> Result<[u8; 32], Failure> {
@@ -41,52 +42,62 @@ impl ErasureService {
         let receipt = parse_receipt_hash(&request.receipt)?;
         let caller = users.verify_home_peer(from, &request.token, Some(asked))?;
         let token = caller.require_token()?;
-        let mut user = users.locate_for_domain(home, token).await?;
-        if user.shard.read_erasure(&receipt).await?.is_some() {
-            return Ok(true);
+        let rows = users.locate_foreign_rows(token).await?;
+        let mut found = Vec::new();
+        for user in rows.iter() {
+            if user.shard.read_erasure(&receipt).await?.is_some() {
+                return Ok(true);
+            }
+            // After an earlier erasure or a move, the files may still hold the user.
+            let is_expected = match target {
+                ErasureTarget::Slice => user.key == rows.slice.key,
+                ErasureTarget::FormerHome => false,
+                ErasureTarget::Decisions => {
+                    rows.former.as_ref().is_none_or(|it| it.key == user.key)
+                }
+            };
+            if is_expected || has_traces(user.shard.group.reader(), &user.key)? {
+                found.push(user);
+            } else {
+                users.end_forwarding(user).await?;
+            }
         }
-        // The sender's keys may have stored a slice while the id was barred to them.
-        let stand_in = users.locate_stand_in(&user, home.as_str().as_bytes()).await?;
-        if has_rows(stand_in.shard.group.reader(), &stand_in.key)?
-            && !self.is_overtaken(&stand_in, asked, target)?
-        {
-            self.erase_unreported(home, &stand_in, asked).await?;
-        }
-        // After an earlier erasure or a move, the files may still hold the user.
-        if target == ErasureTarget::FormerHome && !has_traces(user.shard.group.reader(), &user.key)?
-        {
-            users.end_forwarding(&user).await?;
+        if found.is_empty() {
             return Ok(false);
         }
-        if self.is_overtaken(&user, asked, target)? {
-            // The user's later life stays. A stand-in takes the receipt by which the sender asks about the files.
-            users.receive_reset(token, &user, asked).boxed().await?;
-            user = users.locate_stand_in(&user, &receipt).await?;
+        let mut due = Vec::new();
+        for user in found {
+            let is_known_slice =
+                target == ErasureTarget::Slice && users.find_visitor_home(user).is_some();
+            let claim = UserClaim::Erasure { asked_at: asked, is_known_slice };
+            // A user who can't be read can still be erased.
+            if users.read_known(user).is_ok_and(|known| known.merge(claim).is_err()) {
+                // The user's later life stays.
+                users.receive_reset(token, user, asked).boxed().await?;
+            } else {
+                due.push(user.clone());
+            }
         }
-        let erase = self.prepare_for_home(home, &user, receipt, Some(token))?;
-        self.erase_person(&user, erase, asked).boxed().await?;
+        // The sender asks about the files by one receipt. If no rows are due, a stand-in takes it.
+        let last = match due.pop() {
+            Some(user) => user,
+            None => {
+                users
+                    .locate_key(users.shards.secret.stand_in_key(&rows.slice.key, &receipt))
+                    .await?
+            }
+        };
+        let mut erase = self.prepare_for_home(home, &last, receipt, Some(token))?;
+        for user in due {
+            let own = ErasureReceiptId(users.shards.erasure_id(&user.key, asked)).hash();
+            self.erase_person(&user, self.prepare_for_home(home, &user, own, Some(token))?, asked)
+                .boxed()
+                .await?;
+            let group = user.shard.group.id().to_string();
+            erase.linked.push(LinkedErasure { group, receipt: own.into() });
+        }
+        self.erase_person(&last, erase, asked).boxed().await?;
         Ok(true)
-    }
-
-    /// Returns whether the user has chosen, settled or been erased here since the request.
-    fn is_overtaken(
-        &self,
-        user: &LocalUser,
-        asked: UnixMillis,
-        target: ErasureTarget,
-    ) -> Result<bool, Failure> {
-        if read_last_erasure(user.shard.group.reader(), &user.key)? > Some(asked) {
-            return Ok(true);
-        }
-        // A user who can't be read can still be erased.
-        let Ok(known) = self.users.read_known(user) else { return Ok(false) };
-        if let Some(left_at) = known.choices.left_at {
-            return Ok(left_at > asked.plus_ms(limits::CLOCK_SKEW_MS_MAX));
-        }
-        let is_known_slice =
-            target == ErasureTarget::Slice && self.users.find_visitor_home(user).is_some();
-        let has_settled = !is_known_slice && known.facts.is_some_and(|it| it.stated_at > asked);
-        Ok(has_settled || known.choices.asked_at > asked)
     }
 
     /// Returns the erasure of a user from another home. With a token, it goes on to the slices that are known here.
@@ -131,10 +142,14 @@ impl ErasureService {
         new_home: &DomainId,
         user: &LocalUser,
         request: &SliceErasureRequest,
+        seen_record: Option<[u8; 32]>,
+        is_given_up: bool,
     ) -> Result<(), Failure> {
         let mut erase =
             self.prepare_for_home(new_home, user, parse_receipt_hash(&request.receipt)?, None)?;
         erase.is_move = true;
+        erase.seen_record = seen_record;
+        erase.is_given_up = is_given_up;
         // A choice since the handover must not be lost.
         erase.delivery.is_binding = false;
         self.erase_person(user, erase, UnixMillis(request.asked_ms)).boxed().await?;

@@ -7,7 +7,7 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{
     has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure,
 };
-use bailiwick_node_users::{ErasureProgress, UserErasure};
+use bailiwick_node_users::{ErasureProgress, UserErasure, UserProfile};
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::{GuestsErasure, LinkedErasure};
 use futures::FutureExt as _;
@@ -58,7 +58,7 @@ impl ErasureService {
     }
 
     /// Erases a user with all who were merged with it, and returns the log index. A guest's account comes first, so a
-    /// second try still finds it. A move ends only the user's guests, since no later erasure would find them.
+    /// second try still finds it. A move ends only the user's guests and renamed ids, since no later erasure would find them.
     pub(super) async fn erase_person(
         &self,
         user: &LocalUser,
@@ -68,16 +68,21 @@ impl ErasureService {
         let links = self.users.read_merged(user).await?;
         // The group refuses an erasure that is older than the user's last choice. It must not take the others either.
         if !erase.delivery.is_binding
-            && self.users.read_known(user).is_ok_and(|known| asked < known.choices.asked_at)
+            && self.users.read_known(user).is_ok_and(|known| known.has_chosen_after(asked))
         {
             return self.erase_rows(user, &erase, asked).await;
         }
-        let named = if erase.is_move { None } else { links.account };
+        let named = if erase.is_move && !links.is_renamed { None } else { links.account };
         if let Some((account, mut guests)) = self.users.find_account(user, named).await? {
             guests.retain(|key| *key != user.key);
             let (_, mut of_account) =
                 self.prepare_erasure(&account, asked, erase.deadline_days).await?;
             of_account.due_ms = erase.due_ms;
+            if erase.is_move {
+                of_account.is_move = true;
+                of_account.is_given_up = true;
+                of_account.delivery.home_domain.clone_from(&erase.delivery.home_domain);
+            }
             let group = account.shard.group.id().to_string();
             erase.linked.push(LinkedErasure { group, receipt: of_account.receipt_hash.into() });
             self.erase_with_guests(&account, &guests, of_account, asked).boxed().await?;
@@ -154,6 +159,8 @@ impl ErasureService {
             && read_last_erasure(rows, &guest.key)? <= Some(asked);
         if is_due && guest.shard.read_erasure(&erase.receipt_hash).await?.is_none() {
             erase.is_move = erasure.is_move;
+            erase.is_given_up =
+                self.users.read_record(&guest).is_ok_and(|it| it.profile != UserProfile::default());
             erase.due_ms = erasure.due_ms;
             erase.delivery.is_binding = true;
             self.erase_rows(&guest, &erase, asked).await?;
@@ -216,13 +223,13 @@ impl ErasureService {
     /// Erases a guest whose history has joined an account.
     pub(in crate::service) async fn erase_merged_guest(
         &self,
-
         guest: &LocalUser,
         account: UserKey,
+        seen_record: Option<[u8; 32]>,
         asked: UnixMillis,
     ) -> Result<(), Failure> {
         let (_, erase) = self.prepare_erasure(guest, asked, 0).await?;
-        let erase = UserErasure { is_move: true, merged_into: Some(account), ..erase };
+        let erase = UserErasure { is_move: true, merged_into: Some(account), seen_record, ..erase };
         self.erase_rows(guest, &erase, asked).await?;
         Ok(())
     }

@@ -43,7 +43,7 @@ use super::cluster::STATUS_TIMEOUT;
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
-use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
+use super::{EventService, RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::join::join_all;
 use crate::learning::FederatedLearning;
 use crate::upkeep::{UpkeepStatus, count_trace_days};
@@ -100,6 +100,8 @@ fn have_all_erased(members: &[MemberStatus], erasure: &ErasureProgress) -> bool 
 pub struct ErasureService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) users: Arc<UserAccess>,
+    /// Takes the late events of the outbox.
+    pub(crate) events: Arc<EventService>,
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) mesh: Arc<Mesh>,
     pub(crate) learning: Arc<FederatedLearning>,

@@ -114,7 +114,7 @@ const STORES: [UserDataStore; 12] = [
     },
     UserDataStore {
         kind: ErasureStore::Tombstone,
-        contents: "the time of the erasure and any refusal, under a keyed hash of the person; a refusal does not expire",
+        contents: "the time of the erasure, any refusal and a child's age, under a keyed hash of the person; a refusal does not expire",
         waits_for: "it keeps old data and an old consent from coming back",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.tombstone),

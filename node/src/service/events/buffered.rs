@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
     ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, decide_with,
 };
 use bailiwick_node_cluster::replication::GroupError;
 use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome, SenderReach};
-use bailiwick_node_users::{CommandOutcome, ConsentState};
+use bailiwick_node_users::{ChoicesInForce, CommandOutcome, KnownUser};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::CheckedEvent;
@@ -18,9 +19,42 @@ use super::{EventSender, EventService, PendingEvents, RecordError, build_respons
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 
+impl PendingEvents {
+    pub(super) fn into_batch(self, received_at: UnixMillis) -> BufferedBatch {
+        BufferedBatch {
+            sender_reach: SenderReach::default(),
+            user_key: self.key,
+            received_at,
+            asked_at: self.asked_at,
+            issued_by: self.issued_by,
+            is_from_backend: self.sender == EventSender::Backend,
+            name: self.name,
+            request_facts: self.facts,
+            events: self.events,
+        }
+    }
+}
+
 impl EventService {
-    /// Buffers sealed events until their group has a quorum again. The consent of that later moment decides whether
-    /// they are stored. Here, events are dropped only if no consent at all would allow them.
+    pub(super) fn resume_batch(&self, user: LocalUser, batch: BufferedBatch) -> PendingEvents {
+        PendingEvents {
+            key: user.key,
+            shard: user.shard,
+            events: batch.events,
+            sender: if batch.is_from_backend { EventSender::Backend } else { EventSender::Browser },
+            may_be_guest: !batch.is_from_backend,
+            name: batch.name,
+            facts: batch.request_facts,
+            asked_at: batch.asked_at,
+            issued_by: batch.issued_by,
+            is_buffered: true,
+            linked_from: None,
+            timeout: self.context.time_limits.events_timeout,
+        }
+    }
+
+    /// Buffers sealed events until their group has a quorum again. They are linked only if the choices of both
+    /// moments allow it. Here, events are dropped only if no consent at all would allow them.
     pub(super) async fn buffer_events(
         &self,
         caller: &VerifiedCaller,
@@ -65,14 +99,17 @@ impl EventService {
         if !self.is_home(&law) {
             return Err(failure);
         }
-        let key = self.users.shards.user_key(&token.issuer, token.user_subject());
+        let key = self.users.derive_key(token);
         let mut user = LocalUser { key, shard: self.users.shards.shard_of(&key) };
         // A sender who may not speak for the user learns that now, if this node can tell.
         if user.shard.group.replica().is_some() {
-            user = self.users.locate_user(caller).await?;
+            match self.users.locate_user(caller).await {
+                Err(failure) if failure.kind == ErrorKind::Unavailable => {}
+                located => user = located?,
+            }
         }
         let pending = self.prepare_events(caller, user, events)?;
-        let facts = pending.facts.to_request_facts(&ConsentState::default());
+        let facts = pending.facts.to_request_facts(ChoicesInForce::default());
         if self.is_bound_abroad(&decide_with(&law, &facts.most_permissive()), &pending) {
             return Err(failure);
         }
@@ -99,19 +136,9 @@ impl EventService {
             is_for_resident: self.users.find_own_key(token).is_some(),
             homes: homes.unwrap_or_default().to_vec(),
         };
-        let batch = BufferedBatch {
-            sender_reach,
-            user_key: pending.key,
-            received_at: self.clock_monitor.now()?,
-            asked_at: pending.asked_at,
-            issued_by: pending.issued_by,
-            is_from_backend: pending.sender == EventSender::Backend,
-            name: pending.name,
-            request_facts: pending.facts,
-            events: pending.events,
-        };
-        let buffer = Arc::clone(&self.buffer);
         let cipher = Arc::clone(&pending.shard.cipher);
+        let batch = BufferedBatch { sender_reach, ..pending.into_batch(self.clock_monitor.now()?) };
+        let buffer = Arc::clone(&self.buffer);
         let accepted = u32::try_from(batch.events.len()).unwrap_or(u32::MAX);
         let put = self.offload.call(move || buffer.store_batch(&cipher, &batch)).await;
         put.map_err(Failure::broken)??;
@@ -158,25 +185,21 @@ impl EventService {
         };
         let shard = self.users.shards.shard_of(&batch.user_key);
         shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
-        let pending = PendingEvents {
-            key: batch.user_key,
-            shard,
-            events: batch.events,
-            sender: if batch.is_from_backend { EventSender::Backend } else { EventSender::Browser },
-            may_be_guest: !batch.is_from_backend,
-            name: batch.name,
-            facts: batch.request_facts,
-            asked_at: batch.asked_at,
-            issued_by: batch.issued_by,
-            linked_from: None,
-            timeout: self.context.time_limits.events_timeout,
-        };
+        let user = LocalUser { key: batch.user_key, shard };
+        let home = &batch.request_facts.home;
+        if self.users.find_owner(home) == *self.context.domain()
+            && self.users.separate_owners(&user, Some(home)).await.is_err()
+        {
+            return Ok(DeliveryOutcome::Undecided);
+        }
+        let sender_reach = batch.sender_reach.clone();
+        let pending = self.resume_batch(user, batch);
         let (Ok(facts), Ok(())) =
             (self.current_request_facts(&pending), self.context.require_policy_lease())
         else {
             return Ok(DeliveryOutcome::Deferred);
         };
-        if !self.is_within_reach(&pending.user(), &batch.sender_reach) {
+        if !self.is_within_reach(&pending.user(), &sender_reach) {
             return Ok(DeliveryOutcome::Dropped);
         }
         let law = self.context.require_law(&pending.facts.home, &pending.facts.location);
@@ -184,7 +207,7 @@ impl EventService {
             return Ok(DeliveryOutcome::Undecided);
         };
         let decision = decide_with(&law, &facts);
-        Ok(match self.store_once(&pending, &decision).await.map(|stored| stored.total()) {
+        Ok(match self.store_or_follow(&pending, &decision).await.map(|stored| stored.total()) {
             Ok((_, 0)) => DeliveryOutcome::Dropped,
             Ok(_) => DeliveryOutcome::Delivered,
             // The events themselves are invalid, so a retry can't help. Waiting would only delay the other events.
@@ -196,9 +219,8 @@ impl EventService {
     }
 
     fn is_within_reach(&self, user: &LocalUser, reach: &SenderReach) -> bool {
-        let Some(stored) = self.users.read_known(user).ok().and_then(|known| known.facts) else {
-            return true;
-        };
+        let known = self.users.read_known(user).ok().filter(KnownUser::has_rows);
+        let Some(stored) = known.as_ref().and_then(KnownUser::facts) else { return true };
         let is_visitor = self.users.find_other_domain(&stored.home).is_some();
         let is_named =
             reach.homes.is_empty() || reach.homes.iter().any(|place| stored.home.is_within(place));
@@ -206,7 +228,8 @@ impl EventService {
     }
 
     fn current_request_facts(&self, pending: &PendingEvents) -> Result<RequestFacts, Failure> {
-        let choices = self.users.read_known(&pending.user())?.choices;
-        self.add_stored_facts(pending, pending.facts.to_request_facts(&choices))
+        let known = self.users.read_known(&pending.user())?;
+        let choices = known.judge(pending.to_datum(UnixMillis(i64::MAX))).choices;
+        self.add_stored_facts(pending, pending.facts.to_request_facts(choices))
     }
 }

@@ -1,12 +1,15 @@
-//! Finds the events that an earlier import has stored under another id, order number or user.
+//! Finds the events that an earlier import has stored under another id, order number or user, and links renamed users.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{EventId, Subject};
+use bailiwick_core::ids::{EventId, Jurisdiction, Subject};
+use bailiwick_core::policy::Consent;
 use bailiwick_node_users::read::{read_event_states, read_former_states};
-use bailiwick_node_users::{AnswerMeaning, UserAnswer as _, UserEvent};
+use bailiwick_node_users::{
+    AnswerMeaning, BEFORE_ANY_CHOICE, Datum, DatumFate, DatumSource, UserAnswer as _, UserEvent,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 use bailiwick_proto::validate::{FormerIdentity, ImportRow};
@@ -16,6 +19,7 @@ use super::import::CONCURRENT_USERS;
 use super::orders::OrderLines;
 use super::{EventService, PendingEvents};
 use crate::service::user::access::LocalUser;
+use crate::service::user::renaming::NamedRows;
 
 /// The former identities of one user's events, by their present ids.
 pub(super) type FormerIdentities = BTreeMap<EventId, FormerIdentity>;
@@ -24,6 +28,59 @@ pub(super) type FormerIdentities = BTreeMap<EventId, FormerIdentity>;
 pub(super) type NumberedRow = (u32, ImportRow);
 
 impl EventService {
+    /// Links each id that the rows rename. Returns the new ids of users who have moved away.
+    pub(super) async fn link_renamed_users(
+        &self,
+        token: &VerifiedToken,
+        rows: &[NumberedRow],
+    ) -> Result<BTreeSet<Subject>, Failure> {
+        let mut renames = BTreeMap::new();
+        for (_, row) in rows {
+            let former = row.former.as_ref().and_then(|former| former.person.as_ref());
+            if let Some((former, new)) = former.zip(row.person.as_ref()).filter(|(a, b)| a != b) {
+                renames.insert([former, new], row.home.as_ref().unwrap_or(&token.home));
+            }
+        }
+        let mut counts = BTreeMap::<_, usize>::new();
+        for id in renames.keys().flatten() {
+            *counts.entry(*id).or_default() += 1;
+        }
+        // Renames that share an id, as in a chain or a ring, take turns.
+        let (apart, entwined): (Vec<_>, Vec<_>) =
+            renames.iter().partition(|(ids, _)| ids.iter().all(|id| counts.get(id) == Some(&1)));
+        let mut departed = BTreeSet::new();
+        for (renames, width) in [(apart, CONCURRENT_USERS), (entwined, 1)] {
+            let links: Vec<_> =
+                renames.into_iter().map(|(ids, home)| self.link_ids(token, *ids, home)).collect();
+            let found: Vec<_> =
+                futures::stream::iter(links).buffer_unordered(width).try_collect().await?;
+            departed.extend(found.into_iter().flatten());
+        }
+        Ok(departed)
+    }
+
+    async fn link_ids(
+        &self,
+        token: &VerifiedToken,
+        ids @ [_, new_id]: [&Subject; 2],
+        home: &Jurisdiction,
+    ) -> Result<Option<Subject>, Failure> {
+        let mut named = Vec::new();
+        for subject in ids {
+            let user = match self.users.locate_subject(token, subject).await {
+                Err(failure) if failure.kind != ErrorKind::Unavailable => return Ok(None),
+                located => located?,
+            };
+            named.push(NamedRows { user, name: self.users.seal_subject(token, subject, home)? });
+        }
+        let [former, new] = named.as_slice() else { return Ok(None) };
+        if self.users.read_known(&former.user)?.has_left() {
+            let known = self.users.read_known(&new.user)?;
+            return Ok((!known.has_rows()).then(|| new_id.clone()));
+        }
+        Box::pin(self.users.link_renamed(former, new)).await.map(|()| None)
+    }
+
     /// Returns the lines that stay with their former user. Under the present id they would be stored again.
     pub(super) async fn find_lines_of_former_users(
         &self,
@@ -55,12 +112,15 @@ impl EventService {
             located => located?,
         };
         let known = self.users.read_known(&user)?;
-        let refuses = known.choices.consent.meaning() == AnswerMeaning::Refuses;
         let ids: Vec<_> = rows.iter().flat_map(|(_, row)| list_event_ids(row)).collect();
         let stored = read_id_states(&user, &ids).await?;
         let is_known = |row: &ImportRow| {
-            let is_forgotten = known.forgotten_at.is_some_and(|end| row.event.at <= Some(end));
-            refuses || is_forgotten || list_event_ids(row).any(|id| stored.contains_key(id))
+            let at = row.event.at.unwrap_or(BEFORE_ANY_CHOICE);
+            let verdict = known.judge(Datum { at, source: DatumSource::Import(Consent::None) });
+            let refuses = verdict.choices.consent.meaning() == AnswerMeaning::Refuses;
+            refuses
+                || verdict.fate == DatumFate::Forgotten
+                || list_event_ids(row).any(|id| stored.contains_key(id))
         };
         Ok(rows.iter().filter(|(_, row)| is_known(row)).map(|(line, _)| *line).collect())
     }

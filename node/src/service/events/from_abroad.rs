@@ -76,6 +76,7 @@ impl EventService {
             facts: caller.facts_at_home(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),
+            is_buffered: false,
             linked_from: None,
             timeout: self.context.time_limits.write_timeout,
         }

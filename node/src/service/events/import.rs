@@ -15,8 +15,8 @@ use bailiwick_core::policy::{
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ConsentState, EventKind, KnownUser,
-    StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
+    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ChoicesInForce, Datum, DatumSource, EventKind,
+    KnownUser, StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
@@ -42,6 +42,7 @@ use crate::service::user::access::LocalUser;
 pub(super) const CONCURRENT_USERS: usize = 64;
 /// Nobody waits for a single command of an import, so it may take longer than an app's.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+const HOME_ABROAD: &str = "the person has a home in another domain";
 
 /// Imports past events.
 pub struct ImportService {
@@ -170,6 +171,11 @@ impl ImportService {
                 Err(failure) => report.leave_out(&failure.message, 1, [line]),
             }
         }
+        let departed = self.events.link_renamed_users(token, &valid).await?;
+        let moved = valid.extract_if(.., |(_, row)| {
+            row.person.as_ref().is_some_and(|person| departed.contains(person))
+        });
+        leave_out_all(HOME_ABROAD, moved.map(|(line, _)| line).collect(), report);
         let former_lines = self.events.find_lines_of_former_users(token, &valid).await?;
         let mut users = BTreeMap::new();
         for (line, mut row) in valid {
@@ -249,38 +255,41 @@ impl ImportService {
         user: &LocalUser,
         rows: &UserRows,
         report: &mut ImportEventsResponse,
-    ) -> Result<Option<(StoredRequestFacts, ConsentState)>, Failure> {
+    ) -> Result<Option<(StoredRequestFacts, ChoicesInForce)>, Failure> {
         let users = &self.events.users;
-        let consent = rows.stated.choices.consent;
+        let consent = rows.stated.judge(Datum::from_request(None)).choices.consent;
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
         let known = users.read_known(user)?;
-        let lives_here = !known.has_left() && !known.facts.as_ref().is_some_and(is_abroad);
+        let lives_here = !known.has_left() && !known.facts().is_some_and(is_abroad);
         if !lives_here {
             return Ok(None);
         }
-        let Some(stated) = rows.stated.facts.as_ref() else {
+        let Some(stated) = rows.stated.facts() else {
             return Ok(None);
         };
-        let merged =
-            users.merge_choices(user, UserClaim::Import(stated, consent), BEFORE_ANY_CHOICE);
-        let KnownUser { mut choices, facts, .. } = match merged.await {
+        let refuses = consent.meaning() == AnswerMeaning::Refuses;
+        // An erasure stops a permission from before it, and no refusal.
+        let asked_at = if refuses { self.events.context.now() } else { BEFORE_ANY_CHOICE };
+        let merged = users.merge_choices(user, UserClaim::Import(stated, consent), asked_at);
+        let known = match merged.await {
             // A tombstone is later than any row's consent.
             Err(failure) if failure.kind == ErrorKind::Stale => {
                 users.read_known(user)?.merge(UserClaim::Import(stated, Consent::None))?
             }
             merged => merged?,
         };
-        // A refusal that is not stored holds for its own rows.
-        if consent.meaning() == AnswerMeaning::Refuses {
-            if choices.consent.meaning() == AnswerMeaning::Permits {
+        if refuses {
+            if known.judge(Datum::from_request(None)).choices.consent.meaning()
+                == AnswerMeaning::Permits
+            {
                 report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
             }
-            choices.consent = consent;
             users.share_choices(user).await?;
         }
-        Ok(facts.map(|facts| (facts, choices)))
+        let line = Datum { at: self.events.context.now(), source: DatumSource::Import(consent) };
+        Ok(known.facts().map(|facts| (facts.clone(), known.judge(line).choices)))
     }
 
     async fn import_rows(
@@ -311,14 +320,17 @@ impl ImportService {
         let (lines, events): (Vec<_>, Vec<_>) = rows.events.into_iter().unzip();
         let LocalUser { key, shard } =
             users.locate_key(users.shards.secret.unknown_buyer_key(order.as_str())).await?;
-        let Some(facts) = rows.stated.facts else { return Ok((report, StoredEvents::default())) };
+        let Some(facts) = rows.stated.facts().cloned() else {
+            return Ok((report, StoredEvents::default()));
+        };
         if shard.group.require_log_version(LogVersion::BASKETS).is_err() {
             let reason = "an order without a customer needs `cluster finalize-upgrade` first";
             leave_out_all(reason, lines, &mut report);
             return Ok((report, StoredEvents::default()));
         }
         let law = context.require_law(&facts.home, &facts.location)?;
-        let request_facts = facts.to_request_facts(&rows.stated.choices);
+        let request_facts =
+            facts.to_request_facts(rows.stated.judge(Datum::from_request(None)).choices);
         let decision = decide_with(&law, &request_facts);
         let logged = DecisionSubject {
             operation: "import",
@@ -337,6 +349,7 @@ impl ImportService {
             sender: EventSender::Import,
             may_be_guest: false,
             issued_by: None,
+            is_buffered: false,
             linked_from: Some(UnixMillis(i64::MAX)),
             timeout: COMMAND_TIMEOUT,
         };
@@ -365,11 +378,11 @@ impl ImportService {
             found => found?.with_origin(ChangeOrigin::Import),
         };
         let Some((facts, choices)) = self.merge_rows(&user, &rows, &mut report).await? else {
-            leave_out_all("the person has a home in another domain", list_lines(), &mut report);
+            leave_out_all(HOME_ABROAD, list_lines(), &mut report);
             return Ok((report, StoredEvents::default()));
         };
         let law = context.require_law(&facts.home, &facts.location)?;
-        let request_facts = facts.to_request_facts(&choices);
+        let request_facts = facts.to_request_facts(choices);
         let decision = decide_with(&law, &request_facts);
         // Rows that are only counted leave no trace of their user.
         let is_linked = matches!(decision.linked_placement, EventPlacement::Linked(_));
@@ -401,6 +414,7 @@ impl ImportService {
             sender: EventSender::Import,
             may_be_guest: false,
             issued_by: None,
+            is_buffered: false,
             linked_from: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,
         };

@@ -10,6 +10,7 @@ mod buffered;
 mod former;
 mod from_abroad;
 mod import;
+mod late;
 mod orders;
 mod retractions;
 mod revenue;
@@ -51,7 +52,8 @@ use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
 use bailiwick_node_users::{
-    CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent, is_younger,
+    CommandOutcome, Datum, DatumFate, DatumSource, EventKind, StoredRequestFacts, UserClaim,
+    UserEvent, is_younger,
 };
 
 use super::caller::VerifiedCaller;
@@ -76,6 +78,7 @@ enum EventSender {
 }
 
 /// The events of one request that are not stored yet.
+#[derive(Clone)]
 struct PendingEvents {
     key: UserKey,
     shard: UserShard,
@@ -90,6 +93,8 @@ struct PendingEvents {
     asked_at: UnixMillis,
     /// The time by which their token was issued, if it says so.
     issued_by: Option<UnixMillis>,
+    /// Whether they have waited in the buffer.
+    is_buffered: bool,
     /// The time before which an event is too old to be linked. Only an import has one.
     linked_from: Option<UnixMillis>,
     /// The time in which the group must take each command.
@@ -99,6 +104,12 @@ struct PendingEvents {
 impl PendingEvents {
     fn user(&self) -> LocalUser {
         LocalUser { key: self.key, shard: self.shard.clone() }
+    }
+
+    /// Returns the question about an event of this request, by its time.
+    fn to_datum(&self, at: UnixMillis) -> Datum {
+        let Self { asked_at, issued_by, is_buffered, .. } = *self;
+        Datum { at, source: DatumSource::Request { asked_at, issued_by, is_buffered } }
     }
 
     /// Returns whether the user's group knows an order by itself.
@@ -330,6 +341,7 @@ impl EventService {
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),
+            is_buffered: false,
             linked_from: None,
             timeout: self.context.time_limits.events_timeout,
         })
@@ -343,14 +355,14 @@ impl EventService {
         mut facts: RequestFacts,
     ) -> Result<RequestFacts, Failure> {
         let known = self.users.read_known(&pending.user())?;
-        let merged = known.merge(UserClaim::Token(&pending.facts))?.facts;
-        let held = merged.as_ref().unwrap_or(&pending.facts);
+        let merged = known.merge(UserClaim::Token(&pending.facts))?;
+        let held = merged.facts().unwrap_or(&pending.facts);
         if !is_younger(facts.age_band, held.age_band) {
             facts.age_band = held.age_band;
             facts.age_assurance = held.age_assurance;
         }
         if self.users.find_other_domain(&pending.facts.home).is_none()
-            && known.toggle_for_events(pending.issued_by) == PersonalizationToggle::Off
+            && known.judge(Datum::from_request(pending.issued_by)).fate == DatumFate::Ownerless
         {
             facts.toggle = PersonalizationToggle::Off;
         }
@@ -411,7 +423,7 @@ impl EventService {
                 return Err(wrong_domain(domain).into());
             }
         }
-        let mut stored = self.store_once(pending, decision).await?;
+        let mut stored = self.store_or_follow(pending, decision).await?;
         if is_guest_slice
             && let Err(failure) = Box::pin(self.users.mark_guest_slice(&pending.user())).await
         {
@@ -424,6 +436,7 @@ impl EventService {
         } else {
             None
         };
+        let placement = stored.late_placement.take().into_iter().fold(placement, Ord::max);
         let mut response = build_response(&placement, &outcome, revision);
         if stored.has_lost_instructions {
             let error = "blocks and dislikes did not reach the home's store; \

@@ -1,6 +1,6 @@
 //! A retraction is an undo or an unblock. It also reaches the user's guests, slices, and rows that a move left behind.
 
-use bailiwick_node_users::{CommandOutcome, CommandTime, EventKind, UserEvent};
+use bailiwick_node_users::{CommandOutcome, CommandTime, EventKind, UserEvent, UserRecord};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Retractions;
 use bailiwick_proto::store::{ChangeOrigin, EventRow};
@@ -20,7 +20,7 @@ pub(super) fn is_retraction(kind: EventKind) -> bool {
 }
 
 /// Returns the retractions among events, with only the fields that find their targets.
-fn list_retractions(events: &[UserEvent]) -> Vec<UserEvent> {
+pub(super) fn list_retractions(events: &[UserEvent]) -> Vec<UserEvent> {
     let lines = hash_lines(events);
     let trim = |event: &UserEvent| UserEvent {
         order_line: lines.get(&event.id).copied().or(event.order_line),
@@ -41,18 +41,19 @@ impl EventService {
         let events = list_retractions(&pending.events);
         let user = pending.user();
         let asked_at = pending.asked_at;
-        let guests = self.users.list_guests(&user).await.map_err(|_| RecordError::NoQuorum)?;
+        let guests = self.users.list_other_ids(&user).await.map_err(|_| RecordError::NoQuorum)?;
         let own = pending.name.clone().map(|name| NoticeSource { user: &user, name, asked_at });
         let mut sources: Vec<_> = own.into_iter().collect();
         for guest in &guests {
-            let applied = self
-                .apply_retractions(pending, &guest.with_origin(ChangeOrigin::Link), &events)
-                .await?;
+            // The outcome would tell the account of items that it may not see.
+            let record = self.users.read_record(guest)?.trim_for_account();
+            let linked = guest.with_origin(ChangeOrigin::Link);
+            let applied = self.apply_retractions(pending, &linked, &record, &events).await?;
             let matched = applied.undone.min(outcome.unmatched);
             outcome.unmatched -= matched;
             outcome.undone += matched;
             outcome.refunds.extend(applied.refunds);
-            sources.extend(self.users.find_merged_source(guest, asked_at).await?);
+            sources.extend(self.users.find_stored_source(guest, asked_at).await?);
         }
         for sources in sources.chunks(CONCURRENT_GUESTS) {
             let calls: Vec<_> =
@@ -62,16 +63,15 @@ impl EventService {
         Ok(())
     }
 
-    /// Applies the retractions whose items these rows have. The others leave no trace.
-    async fn apply_retractions(
+    /// Applies the retractions whose items a user's `record` has. The others leave no trace.
+    pub(super) async fn apply_retractions(
         &self,
         pending: &PendingEvents,
         user: &LocalUser,
+        record: &UserRecord,
         events: &[UserEvent],
     ) -> Result<CommandOutcome, RecordError> {
         let LocalUser { key, shard } = user;
-        let record = shard.read_user(key)?;
-        let record = self.context.open_local(&record)?;
         let profile = &record.profile;
         let is_known = |event: &&UserEvent| {
             let entries = profile.explicit.iter().chain(&profile.behavior).map(|entry| &entry.item);
@@ -109,7 +109,9 @@ impl EventService {
             );
         }
         pending.check_kinds()?;
-        let applied = self.apply_retractions(&pending, &pending.user(), &pending.events).await;
+        let record = self.users.read_record(user)?;
+        let applied =
+            self.apply_retractions(&pending, &pending.user(), &record, &pending.events).await;
         let mut outcome = applied.map_err(error_to_failure)?;
         Box::pin(self.share_retractions(&pending, &mut outcome)).await.map_err(error_to_failure)?;
         self.book_revenue(&pending, &[], &outcome.refunds).await

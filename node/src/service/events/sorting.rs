@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
-use bailiwick_node_users::{EventKind, UserEvent};
+use bailiwick_node_users::{DatumFate, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 
@@ -43,18 +43,15 @@ impl EventService {
         lines: &OrderLines,
     ) -> Result<SortedEvents, Failure> {
         // The group drops an event from before an erasure or a reset, and says so.
-        let erased_at = if lines.values().any(|line| line.state() != LineState::New) {
-            let known = self.users.read_known(&pending.user())?;
-            known.forgotten_at.max(known.erased_at)
-        } else {
-            None
-        };
+        let has_marks = lines.values().any(|line| line.state() != LineState::New);
+        let known = has_marks.then(|| self.users.read_known(&pending.user())).transpose()?;
         let mut sorted = SortedEvents::default();
         let has_order_lines = pending.has_order_lines();
         let hashes = hash_lines(if has_order_lines { &pending.events } else { &[] });
         for mut event in pending.events.iter().cloned() {
-            event.order_line = hashes.get(&event.id).copied();
-            let line = if Some(event.at) > erased_at { lines.get(&event.id) } else { None };
+            event.order_line = event.order_line.or(hashes.get(&event.id).copied());
+            let fate = known.as_ref().map(|known| known.judge(pending.to_datum(event.at)).fate);
+            let line = lines.get(&event.id).filter(|_| fate != Some(DatumFate::Forgotten));
             let marked = line.map_or(LineState::New, MarkedLine::state);
             let before = if marked == LineState::Claimed { LineState::New } else { marked };
             let is_claimed = marked == LineState::Claimed && event.undo.is_none();

@@ -33,6 +33,8 @@ pub(super) struct StoredEvents {
     pub(super) counted: (CommandOutcome, u64),
     /// True if there were instructions, and this is not the user's home or the group is not upgraded yet.
     pub(super) has_lost_instructions: bool,
+    /// The place of the events that follow a login or a move.
+    pub(super) late_placement: Option<EventPlacement>,
     /// The lines of orders that are to be marked.
     pub(super) lines: Vec<MarkedLine>,
     /// The new purchases that count, with and without a link.

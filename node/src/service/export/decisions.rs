@@ -13,7 +13,8 @@ use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, find_decisions};
-use bailiwick_node_users::read::{read_decision_subjects, read_unlinked_at};
+use bailiwick_node_users::read::read_decision_subjects;
+use bailiwick_node_users::{Datum, DatumFate, DatumSource, KnownUser};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
@@ -46,13 +47,13 @@ impl DecisionFinder {
     pub(super) async fn add_decisions(
         &self,
         token: &VerifiedToken,
-        user: &UserKey,
+        user: &LocalUser,
         guests: &[LocalUser],
         before: Option<UnixMillis>,
         export: &mut v1::ExportResponse,
     ) -> Result<(), Failure> {
         let search = DecisionSearch {
-            row_key: user.as_bytes().to_vec(),
+            row_key: user.key.as_bytes().to_vec(),
             before_ms: before.map_or(i64::MAX, |at| at.0),
             guests: guests.iter().map(|guest| guest.key.as_bytes().to_vec()).collect(),
         };
@@ -75,9 +76,17 @@ impl DecisionFinder {
         export.lost_logs = self.list_lost_logs(&members);
         export.missing_nodes.retain(|node| !export.lost_logs.contains(node));
         export.missing_nodes.extend(export.lost_logs.iter().cloned());
-        let group = self.users.shards.shard_of(user).group;
-        let unlinked_at = group.read(|rows| read_unlinked_at(rows, user)).await?;
-        records.retain(|(_, record)| Some(UnixMillis(record.at_ms)) > unlinked_at);
+        let own = self.users.read_known(user)?;
+        let of_guests = self.index_guests(guests)?;
+        records.retain(|(_, record)| {
+            let at = UnixMillis(record.at_ms);
+            let guest = of_guests.get(&record.row_key);
+            own.judge(Datum { at, source: DatumSource::OwnDecision }).fate == DatumFate::Kept
+                && guest.is_none_or(|guest| {
+                    guest.judge(Datum { at, source: DatumSource::AccountExport }).fate
+                        == DatumFate::Kept
+                })
+        });
         // While a log is handed over, two nodes have it.
         records.sort_by(|(_, one), (_, other)| {
             (one.at_ms, &one.log_id).cmp(&(other.at_ms, &other.log_id))
@@ -99,6 +108,19 @@ impl DecisionFinder {
         export.decisions_since =
             if since_ms > 0 { time_to_rfc3339(UnixMillis(since_ms)) } else { None };
         Ok(())
+    }
+
+    /// Returns the record of each guest, by the names under which the log may know it.
+    fn index_guests(&self, guests: &[LocalUser]) -> Result<BTreeMap<Vec<u8>, KnownUser>, Failure> {
+        let mut index = BTreeMap::new();
+        for guest @ LocalUser { key, shard } in guests {
+            let known = self.users.read_known(guest)?;
+            let names = read_decision_subjects(shard.group.reader(), &shard.cipher, key)?;
+            for name in [&names.current[..], &names.unstored, key.as_bytes()] {
+                index.insert(name.to_vec(), known.clone());
+            }
+        }
+        Ok(index)
     }
 
     /// Returns the names of former members whose logs no node has, unless these would have expired by now.

@@ -8,7 +8,7 @@ mod sealing;
 
 use std::sync::Arc;
 
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
 use prost::Message as _;
@@ -18,7 +18,9 @@ pub(super) use self::log_copy::PART_BYTES;
 pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
 use bailiwick_node_users::read::{EventReader, TimePosition, has_rows};
-use bailiwick_node_users::{StoredRequestFacts, UserEvent, UserProfile, UserReadError};
+use bailiwick_node_users::{
+    Datum, DatumFate, DatumSource, StoredRequestFacts, UserEvent, UserProfile, UserReadError,
+};
 
 use super::UserService;
 use super::caller::VerifiedCaller;
@@ -30,10 +32,37 @@ use super::user_controls::{interests_to_proto, time_to_rfc3339};
 const PAGE_BYTES_MAX: usize = 12 << 20;
 
 impl UserService {
+    /// Exports what this domain has of the caller, wherever the caller's home is. Rows that a move has left behind come
+    /// first, if the token may open them. A slice then stands among the guests.
+    pub(super) async fn export_local_data(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::ExportRequest,
+    ) -> Result<v1::ExportResponse, Failure> {
+        let users = &self.users;
+        let token = caller.require_token()?;
+        let user = users.locate_confirmed_user(caller).await?;
+        if users.find_owner(&token.home) != *self.context.domain()
+            && let Some(former) = users.locate_former(token).await?
+            && former.key != user.key
+            && users.is_linked_to_home(token, &former)?
+            && has_rows(former.shard.group.reader(), &former.key)?
+            && (!token.names_only_some_users()
+                || users.read_new_home(&former)?.is_none()
+                    && users.can_open_rows(token, &former)?)
+        {
+            users.confirm_absence(&user).await?;
+            let slice = has_rows(user.shard.group.reader(), &user.key)?.then_some(user);
+            return self.export_user_data(caller, &former, slice, request).await;
+        }
+        self.export_user_data(caller, &user, None, request).await
+    }
+
     pub(super) async fn export_user_data(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
+        slice: Option<LocalUser>,
         request: &v1::ExportRequest,
     ) -> Result<v1::ExportResponse, Failure> {
         let shard = &user.shard;
@@ -42,12 +71,14 @@ impl UserService {
         if shard.group.read_barrier(self.context.time_limits.read_timeout).await.is_err() {
             self.users.ensure_fresh(user).await?;
         }
-        let guests = self.users.list_guests(user).await?;
+        let mut guests = self.users.list_other_ids(user).await?;
+        guests.extend(slice);
         // The size of an event is estimated, at less than three times the truth.
         let bytes_max = if request.page.is_some() { PAGE_BYTES_MAX } else { 3 * MESSAGE_BYTES_MAX };
         let owner = start.guest.map_or(Some(user), |number| guests.get(number));
         let Some(owner) = owner else { return Ok(v1::ExportResponse::default()) };
-        let (events, after) = self.read_event_page(owner, start.after, bytes_max).await?;
+        let is_guest = start.guest.is_some();
+        let (events, after) = self.read_event_page(owner, is_guest, start.after, bytes_max).await?;
         let guest_events = match start.guest {
             Some(_) => None,
             None => self.read_guest_events(&guests).await?,
@@ -66,20 +97,23 @@ impl UserService {
         export.guests = self.export_guests(&guests, guest_events.unwrap_or_default())?;
         let record = shard.read_user(&user.key)?;
         let record = self.context.open_local(&record)?;
-        let choices = self.users.read_known(user)?.choices;
-        export.consent = Some(self.consent_to_proto(caller, user, &choices, None));
+        export.consent = Some(self.consent_to_proto(caller, user, record.known.to_consent(), None));
         export.interests = Some(interests_to_proto(record.interests.clone(), None));
         export.blocked = record.blocked_items.iter().map(|block| block.item.to_string()).collect();
         export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();
         export.profile = profile_to_proto(&record.profile);
-        export.facts = record.facts.as_ref().map(facts_to_proto);
+        export.facts = record.known.facts().map(facts_to_proto);
         let token = caller.require_token()?;
-        self.decisions.add_decisions(token, &user.key, &guests, before, &mut export).await?;
+        self.decisions.add_decisions(token, user, &guests, before, &mut export).await?;
         let reader = shard.group.reader();
         export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
         export.complaints = self.list_explained_complaints(user).await?;
         for (guest, part) in guests.iter().zip(&mut export.guests) {
-            part.complaints = self.list_explained_complaints(guest).await?;
+            // A merge has moved the earlier ones to the account.
+            let later = Datum { at: UnixMillis(i64::MAX), source: DatumSource::AccountExport };
+            if self.users.read_known(guest)?.judge(later).fate == DatumFate::Kept {
+                part.complaints = self.list_explained_complaints(guest).await?;
+            }
         }
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
@@ -95,6 +129,7 @@ impl UserService {
     async fn read_event_page(
         &self,
         user: &LocalUser,
+        is_guest: bool,
         after: Option<TimePosition>,
         bytes_max: usize,
     ) -> Result<(Vec<v1::Event>, Option<TimePosition>), Failure> {
@@ -102,7 +137,19 @@ impl UserService {
             .scan_events(user, move |events| events.read_by_time(after.as_ref(), bytes_max))
             .await?;
         let page = self.context.open_local(&page)?;
-        Ok((page.events.iter().map(event_to_proto).collect(), page.next.clone()))
+        let known = self.users.read_known(user)?;
+        let shown: Vec<_> = page
+            .events
+            .iter()
+            .filter(|event| {
+                let datum = Datum { at: event.at, source: DatumSource::AccountExport };
+                !is_guest || known.judge(datum).fate != DatumFate::Hidden
+            })
+            .map(event_to_proto)
+            .collect();
+        // All later events are hidden too, and a position would name one.
+        let next = page.next.clone().filter(|_| shown.len() == page.events.len());
+        Ok((shown, next))
     }
 
     /// Returns whether the domain has rows or decisions of a user, or a former home that an erasure reaches has rows.
@@ -112,17 +159,22 @@ impl UserService {
         user: &LocalUser,
     ) -> Result<bool, Failure> {
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        if has_rows(user.shard.group.reader(), &user.key)? {
-            return Ok(true);
-        }
-        let mut export = v1::ExportResponse::default();
-        self.decisions
-            .add_decisions(caller.require_token()?, &user.key, &[], None, &mut export)
-            .await?;
-        if !export.decisions.is_empty() {
+        if has_rows(user.shard.group.reader(), &user.key)?
+            || self.has_decisions(caller, user).await?
+        {
             return Ok(true);
         }
         Ok(self.find_former_homes(caller, &[]).await.found.iter().any(|home| home.is_erasable))
+    }
+
+    pub(super) async fn has_decisions(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<bool, Failure> {
+        let mut export = v1::ExportResponse::default();
+        self.decisions.add_decisions(caller.require_token()?, user, &[], None, &mut export).await?;
+        Ok(!export.decisions.is_empty())
     }
 
     /// Runs a read that may go through all events of a user.

@@ -7,14 +7,14 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::{
-    BlockedItem, ConsentState, DeclaredInterests, KnownUser, StoredRequestFacts, UserClaim,
-    UserProfile, UserRecord, read,
+    BlockedItem, DeclaredInterests, KnownUser, StoredRequestFacts, UserClaim, UserProfile,
+    UserRecord, read,
 };
 use bailiwick_proto::export::MovingHistory;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
-    ChildAge, FormerErasureAnswer, FormerErasureRequest, Handover, HandoverRequest, HistoryPage,
-    Instruction,
+    FormerErasureAnswer, FormerErasureRequest, Handover, HandoverRequest, HistoryPage, Instruction,
+    SliceErasureRequest,
 };
 use bailiwick_proto::v1;
 use bailiwick_raft::types::LogVersion;
@@ -53,7 +53,7 @@ impl UserService {
         self.users.record_new_home(&user, &new_home).await?;
         self.users.note_token_of_change(caller, &user).await;
         let consent =
-            self.consent_to_proto(caller, &user, &self.users.read_known(&user)?.choices, None);
+            self.consent_to_proto(caller, &user, self.users.read_known(&user)?.to_consent(), None);
         Ok(v1::MoveResponse { consent: Some(consent), ..v1::MoveResponse::default() })
     }
 
@@ -62,25 +62,27 @@ impl UserService {
         from: &VerifiedPeer,
         request: HandoverRequest,
     ) -> Result<Handover, Failure> {
-        let user = self.users.locate_for_home(from, &request.token).await?;
+        let Some(user) = self.users.locate_for_new_home(from, &request.token).await? else {
+            return Ok(Handover::default());
+        };
+        let token = self.context.verify_token(&request.token, self.context.now())?;
         if request.has_moved && self.read_former_user(&user).await?.is_some() {
-            self.users.begin_forwarding(&user, from.domain(), request.address).await?;
+            self.users.begin_forwarding(&user, &token, request.address).await?;
             let now = self.context.now();
-            self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
-            let forgotten_at = request.forgotten_ms.map(UnixMillis);
-            let new_home = KnownUser { forgotten_at, ..KnownUser::default() };
+            for id in [&self.users.find_newest_id(&user).await?, &user] {
+                self.users.merge_choices(id, UserClaim::Departure(now), now).await?;
+            }
+            let reset = Handover { forgotten_ms: request.forgotten_ms, ..Handover::default() };
+            let new_home = KnownUser::from_handover(&reset)?;
             self.users.merge_choices(&user, UserClaim::OtherHome(&new_home), now).await?;
             self.users.announce_new_home(&user, from, &request.token).await?;
             self.users.share_choices(&user).await?;
             if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
                 self.users.record_new_home(&user, from.domain()).await?;
             }
-        } else if request.has_moved {
+        } else if request.has_moved && !token.names_only_some_users() {
             // A key could name any id, and so collect the refusals of a stranger who comes here later.
-            let token = self.context.verify_token(&request.token, self.context.now())?;
-            if !token.names_only_some_users() {
-                self.users.begin_forwarding(&user, from.domain(), request.address).await?;
-            }
+            self.users.begin_forwarding(&user, &token, request.address).await?;
         }
         self.build_migration(&user, from.domain()).await
     }
@@ -90,9 +92,10 @@ impl UserService {
         from: &VerifiedPeer,
         request: HandoverRequest,
     ) -> Result<MovingHistory, Failure> {
-        let user = self.users.locate_for_home(from, &request.token).await?;
         let refused =
             || Failure::new(ErrorKind::Refused, "no history may go to the sender's domain");
+        let user =
+            self.users.locate_for_new_home(from, &request.token).await?.ok_or_else(refused)?;
         let FormerUser { record, reach } =
             self.read_former_user(&user).await?.ok_or_else(refused)?;
         let page = self.read_history_page(&user, record.interests, request.after).await?;
@@ -130,21 +133,46 @@ impl UserService {
     ) -> Result<FormerErasureAnswer, Failure> {
         let erasure = request.erasure.unwrap_or_default();
         let Some(seen) = request.fingerprint else {
-            let had_user =
-                self.erasures.receive_erasure(from, &erasure, ErasureTarget::FormerHome).await?;
+            let target = Box::pin(self.choose_target(from, &erasure)).await?;
+            let had_user = self.erasures.receive_erasure(from, &erasure, target).await?;
             return Ok(FormerErasureAnswer { had_user });
         };
-        let user = self.users.locate_for_home(from, &erasure.token).await?;
+        let Some(user) = self.users.locate_for_new_home(from, &erasure.token).await? else {
+            return Ok(FormerErasureAnswer::default());
+        };
         let had_user = self.read_newest_record(&user).await?.is_some();
         if had_user {
-            self.users.begin_forwarding(&user, from.domain(), request.address).await?;
+            let token = self.context.verify_token(&erasure.token, self.context.now())?;
+            self.users.begin_forwarding(&user, &token, request.address).await?;
             self.users.announce_new_home(&user, from, &erasure.token).await?;
-            if seen != self.build_migration(&user, from.domain()).await?.fingerprint {
+            let seen_record = read::hash_record(user.shard.group.reader(), &user.key)?;
+            let migration = self.build_migration(&user, from.domain()).await?;
+            if seen != migration.fingerprint {
                 return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
             }
-            self.erasures.erase_moved_user(from.domain(), &user, &erasure).await?;
+            let is_given_up = migration.has_history && !migration.is_in_reach;
+            self.erasures
+                .erase_moved_user(from.domain(), &user, &erasure, seen_record, is_given_up)
+                .await?;
         }
         Ok(FormerErasureAnswer { had_user })
+    }
+
+    /// Looks whether a user without rows has asked for lists while this was their home.
+    async fn choose_target(
+        &self,
+        from: &VerifiedPeer,
+        erasure: &SliceErasureRequest,
+    ) -> Result<ErasureTarget, Failure> {
+        let asked_at = Some(UnixMillis(erasure.asked_ms));
+        let caller = self.users.verify_home_peer(from, &erasure.token, asked_at)?;
+        if let Some(user) = self.users.locate_former(caller.require_token()?).await?
+            && !read::has_traces(user.shard.group.reader(), &user.key)?
+            && self.has_decisions(&caller, &user).await?
+        {
+            return Ok(ErasureTarget::Decisions);
+        }
+        Ok(ErasureTarget::FormerHome)
     }
 
     pub(super) async fn build_migration(
@@ -153,15 +181,13 @@ impl UserService {
         new_home: &DomainId,
     ) -> Result<Handover, Failure> {
         let former = self.read_former_user(user).await?;
-        let erased_ms =
-            read::read_erased_at(user.shard.group.reader(), &user.key)?.map_or(0, |at| at.0);
         let known = self.users.read_known(user)?;
-        let handover = Handover {
-            erased_ms,
-            forgotten_ms: known.forgotten_at.map(|at| at.0),
-            ..choices_to_handover(&known.choices, former.is_some())
+        let handover = known.to_handover(former.is_some());
+        let child = known.facts().and_then(StoredRequestFacts::to_child_age);
+        let Some(FormerUser { record, reach }) = former else {
+            // The tombstone of an erased child has the age.
+            return Ok(Handover { child: child.filter(|_| !known.has_rows()), ..handover });
         };
-        let Some(FormerUser { record, reach }) = former else { return Ok(handover) };
         let signals = self.scan_events(user, |events| events.count_signals()).await?;
         let hash = |parts: &[&[u8]]| {
             sha256_of(&[user.key.as_bytes().as_slice(), &parts.concat()].concat())
@@ -187,11 +213,6 @@ impl UserService {
         };
         let interests = interests_to_page(record.interests).encode_to_vec();
         let fingerprint = hash(&[&signals.to_le_bytes(), &migration.encode_to_vec(), &interests]);
-        let child = record.facts.filter(StoredRequestFacts::is_minor).map(|facts| ChildAge {
-            band: facts.age_band.to_string(),
-            assurance: facts.age_assurance.to_string(),
-            stated_ms: facts.stated_at.0,
-        });
         let is_account =
             known.is_account() || !self.users.read_merged(user).await?.guests.is_empty();
         let has_undos =
@@ -211,7 +232,7 @@ impl UserService {
         account: &LocalUser,
         own: &UserRecord,
     ) -> Result<bool, Failure> {
-        for guest in self.users.list_guests(account).await? {
+        for guest in self.users.list_other_ids(account).await? {
             if self.has_own_history(&guest, own)? {
                 return Ok(true);
             }
@@ -235,7 +256,7 @@ impl UserService {
     }
 
     async fn has_open_complaint(&self, account: &LocalUser) -> Result<bool, Failure> {
-        for user in self.users.list_guests(account).await?.iter().chain([account]) {
+        for user in self.users.list_other_ids(account).await?.iter().chain([account]) {
             if self.list_complaints(user).await?.iter().any(|it| it.answer.is_none()) {
                 return Ok(true);
             }
@@ -249,12 +270,11 @@ impl UserService {
         user: &LocalUser,
     ) -> Result<Option<FormerUser>, Failure> {
         let Some(record) = self.read_newest_record(user).await? else { return Ok(None) };
-        let facts = record.facts.as_ref();
+        let facts = record.known.facts();
         let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.location));
         // Only a home stores these.
-        let has_choices = ConsentState { left_at: None, ..record.consent.clone() }
-            != ConsentState::default()
-            || record.interests != DeclaredInterests::default();
+        let has_choices =
+            record.known.has_chosen() || record.interests != DeclaredInterests::default();
         let here = self.context.domain();
         let is_here = |rules: &JurisdictionRules| rules.domain.as_ref() == Some(here);
         let reach = match law {
@@ -269,21 +289,6 @@ impl UserService {
 
 fn has_preferences(record: &UserRecord) -> bool {
     record.profile != UserProfile::default() || record.interests != DeclaredInterests::default()
-}
-
-/// A user with neither rows nor refusals gets the empty handover of an unknown id.
-fn choices_to_handover(choices: &ConsentState, has_rows: bool) -> Handover {
-    if !has_rows && choices.asked_at.0 == 0 {
-        return Handover::default();
-    }
-    Handover {
-        consent: choices.consent.to_string(),
-        sensitive: choices.sensitive.to_string(),
-        toggle: choices.toggle.to_string(),
-        asked_ms: choices.asked_at.0,
-        answered_ms: choices.answered_at.to_stored(),
-        ..Handover::default()
-    }
 }
 
 fn interests_to_page(interests: DeclaredInterests) -> HistoryPage {

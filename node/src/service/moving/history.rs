@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, ItemId, UnixMillis};
 use bailiwick_core::limits;
-use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
+use bailiwick_core::policy::{
+    Consent, Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with,
+};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::rpc;
 use bailiwick_node_users::read::{EventReader, RowReader};
 use bailiwick_node_users::{
-    CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord,
+    CommandTime, Datum, DatumFate, DatumSource, DeclaredInterests, EventKind, UserClaim, UserEvent,
+    UserRecord,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Handover, HistoryPage};
@@ -86,9 +89,10 @@ impl UserMove<'_> {
         terms.list_decisions().all(|decision| matches!(place(decision), EventPlacement::Linked(_)))
     }
 
-    /// Returns whether data of this time are forgotten. They neither come along, nor count as left behind.
-    pub(super) fn is_forgotten(&self, at: UnixMillis) -> bool {
-        Some(at) <= self.known_user.forgotten_at
+    /// Returns whether data of this time may come along. Those that are forgotten don't count as left behind either.
+    pub(super) fn is_wanted(&self, at: UnixMillis) -> bool {
+        let datum = Datum { at, source: DatumSource::Transfer };
+        self.known_user.judge(datum).fate != DatumFate::Forgotten
     }
 
     /// Returns the oldest time that the new home keeps. A shorter limit counts only once it may delete.
@@ -119,8 +123,9 @@ impl UserMove<'_> {
             let stated = self.caller.facts_at_home(self.service.context.anonymous_service);
             let known =
                 self.service.users.read_known(&self.user)?.merge(UserClaim::Token(&stated))?;
-            let stored = known.facts.unwrap_or(stated);
-            let facts = stored.to_request_facts(&known.choices);
+            let stored = known.facts().unwrap_or(&stated);
+            let verdict = known.judge(Datum::from_request(self.caller.issued_by()));
+            let facts = stored.to_request_facts(verdict.choices);
             let law = self.service.context.require_law(&stored.home, &stored.home)?;
             let decision = decide_with(&law, &facts);
             if logged.replace(facts) != Some(facts) {
@@ -143,7 +148,7 @@ impl UserMove<'_> {
             let page = self.fetch_page(source, after).await?;
             profile.merge(page.profile.as_slice()).map_err(unreadable_answer)?;
             moved.left_behind.extend(match profile.interests_ms {
-                Some(at_ms) if self.is_forgotten(UnixMillis(at_ms)) => None,
+                Some(at_ms) if !self.is_wanted(UnixMillis(at_ms)) => None,
                 None if self.may_be_forgotten(&page, migration) => Some(ERASED),
                 _ => self.add_interests(&page, &record, terms).await?,
             });
@@ -177,9 +182,11 @@ impl UserMove<'_> {
     /// source's last choice or erasure stands in.
     fn may_be_forgotten(&self, page: &HistoryPage, migration: &Handover) -> bool {
         let known_ms = migration.asked_ms.max(migration.erased_ms).max(migration.forgotten_ms());
+        // Like a line of an import, they have no time that could be trusted.
+        let datum =
+            Datum { at: UnixMillis(known_ms + 1), source: DatumSource::Import(Consent::None) };
         [&page.categories, &page.creators, &page.languages].iter().any(|own| !own.is_empty())
-            && Some(UnixMillis(known_ms))
-                < self.known_user.forgotten_at.max(self.known_user.erased_at)
+            && self.known_user.judge(datum).fate == DatumFate::Forgotten
     }
 
     /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
@@ -199,7 +206,7 @@ impl UserMove<'_> {
         let mut selected = Vec::new();
         for row in &page.events {
             let mut event = decode_event(row)?;
-            if self.is_forgotten(event.at) {
+            if !self.is_wanted(event.at) {
                 continue;
             }
             let is_linked = self.is_linked(terms, &event.item, event.meant_kind());

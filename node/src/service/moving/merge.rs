@@ -8,8 +8,8 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, decide_with};
-use bailiwick_node_users::read::read_last_erasure;
-use bailiwick_node_users::{CommandTime, GUESTS_MAX, StoredRequestFacts, UserClaim};
+use bailiwick_node_users::read::{hash_record, read_erased_at, read_last_erasure};
+use bailiwick_node_users::{CommandTime, Datum, GUESTS_MAX, StoredRequestFacts, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Handover;
 use bailiwick_proto::store::MergedRow;
@@ -39,6 +39,8 @@ const ATTEMPTS_MAX: usize = 3;
 struct MergeParty<'a> {
     caller: &'a VerifiedCaller,
     user: LocalUser,
+    /// The id that keeps the user's links. It differs once an import has renamed the user.
+    newest_id: LocalUser,
     /// The token's facts, with the age that holds.
     facts: StoredRequestFacts,
     is_account: bool,
@@ -108,11 +110,12 @@ impl UserService {
         let known = self.users.read_known(&user)?;
         let mut stated = caller.facts_at_home(self.context.anonymous_service);
         // A token has no opt-out signal.
-        stated.gpc = known.facts.as_ref().map_or(stated.gpc, |stored| stored.gpc);
+        stated.gpc = known.facts().map_or(stated.gpc, |stored| stored.gpc);
         Ok(MergeParty {
             caller,
+            newest_id: self.users.find_newest_id(&user).await?,
             user,
-            facts: known.merge(UserClaim::Token(&stated))?.facts.unwrap_or(stated),
+            facts: known.merge(UserClaim::Token(&stated))?.facts().cloned().unwrap_or(stated),
             is_account: known.is_account(),
         })
     }
@@ -123,7 +126,7 @@ impl UserService {
         account: &MergeParty<'_>,
         guest: &MergeParty<'_>,
     ) -> Result<bool, Failure> {
-        let own = self.users.read_merged(&account.user).await?;
+        let own = self.users.read_merged(&account.newest_id).await?;
         let other = self.users.read_merged(&guest.user).await?;
         // A child's history must not become that of a user who may be an adult.
         let is_mixed = if guest.facts.is_minor() {
@@ -131,7 +134,7 @@ impl UserService {
         } else {
             guest.facts.age_band == AgeBand::Adult && account.facts.is_minor()
         };
-        let problem = if account.user.key == guest.user.key {
+        let problem = if account.newest_id.key == guest.newest_id.key {
             return Err(refuse_guest(
                 ErrorKind::Invalid,
                 "it names the caller; send the token from before the login",
@@ -141,7 +144,7 @@ impl UserService {
         } else if own.account.is_some() {
             "the caller is itself the guest of another account"
         } else if !other.guests.is_empty()
-            || other.account.is_some_and(|key| key != account.user.key)
+            || other.account.is_some_and(|key| key != account.newest_id.key)
         {
             // Otherwise the erasure of one account would reach another through a shared device.
             MERGED_ELSEWHERE
@@ -174,6 +177,8 @@ impl UserService {
         let migration = self.build_migration(&guest.user, self.context.domain()).await?;
         let moved = self.bring_history(account, guest, &migration).await?;
         // A guest who is still active stays for the next merge.
+        guest.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let seen_record = hash_record(guest.user.shard.group.reader(), &guest.user.key)?;
         let is_erased = migration.has_history
             && moved.left_behind.is_empty()
             && migration.slices.is_empty()
@@ -183,7 +188,9 @@ impl UserService {
         let later = guest_time.plus_ms(1);
         if is_erased {
             let known = self.users.read_known(&guest.user)?;
-            self.erasures.erase_merged_guest(&guest.user, account.user.key, guest_time).await?;
+            self.erasures
+                .erase_merged_guest(&guest.user, account.newest_id.key, seen_record, guest_time)
+                .await?;
             self.store_merge(&guest.user, link, later).await?;
             self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
         }
@@ -197,13 +204,13 @@ impl UserService {
             (true, _) => (!migration.slices.is_empty()).then_some(SLICES_STAY),
         };
         account.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let consent = self.users.read_known(&account.user)?.choices;
+        let consent = self.users.read_known(&account.user)?.to_consent();
         Ok(v1::MergeResponse {
             was_merged,
             events: moved.events,
             blocked: u32::try_from(migration.blocks.len()).unwrap_or(u32::MAX),
             left_behind: left_behind.map(str::to_owned),
-            consent: Some(self.consent_to_proto(account.caller, &account.user, &consent, None)),
+            consent: Some(self.consent_to_proto(account.caller, &account.user, consent, None)),
         })
     }
 
@@ -215,7 +222,7 @@ impl UserService {
         asked_at: UnixMillis,
     ) -> Result<UnixMillis, Failure> {
         let erased_at = read_last_erasure(guest.user.shard.group.reader(), &guest.user.key)?;
-        let wished_at = self.users.read_known(&guest.user)?.erased_at;
+        let wished_at = read_erased_at(guest.user.shard.group.reader(), &guest.user.key)?;
         let merged_at = if erased_at == wished_at { None } else { erased_at };
         Ok(merged_at.map_or(asked_at, |at| at.plus_ms(1).max(asked_at)))
     }
@@ -232,22 +239,27 @@ impl UserService {
             Ok(MergedRow { name: Some(name), ..MergedRow::default() })
         };
         let mut guests = self.make_room(account, guest).await?;
-        let link =
-            MergedRow { account: Some(account.user.key.as_bytes().into()), ..begin_row(guest)? };
+        let link = MergedRow {
+            account: Some(account.newest_id.key.as_bytes().into()),
+            merged_ms: Some(self.context.now().0),
+            is_unmarked: !guest.caller.is_guest(),
+            ..begin_row(guest)?
+        };
         self.store_merge(&guest.user, link.clone(), guest_time).await?;
         if self
             .users
             .read_merged(&guest.user)
             .await?
             .account
-            .is_some_and(|it| it != account.user.key)
+            .is_some_and(|it| it != account.newest_id.key)
         {
             return Err(refuse_guest(ErrorKind::Refused, MERGED_ELSEWHERE));
         }
         let asked_at = account.caller.asked_at;
         guests.guests.push(guest.user.key.as_bytes().into());
-        guests.name = begin_row(account)?.name;
-        self.store_merge(&account.user, guests, asked_at).await.map(|()| link)
+        guests.name =
+            begin_row(account)?.name.filter(|_| account.newest_id.key == account.user.key);
+        self.store_merge(&account.newest_id, guests, asked_at).await.map(|()| link)
     }
 
     /// Erases the oldest guest of a full account that has nothing of its own. Returns the change of the account's row,
@@ -258,19 +270,20 @@ impl UserService {
         guest: &MergeParty<'_>,
     ) -> Result<MergedRow, Failure> {
         let mut change = MergedRow::default();
-        let guests = self.users.read_merged(&account.user).await?.guests;
+        let guests = self.users.read_merged(&account.newest_id).await?.guests;
         if guests.len() < GUESTS_MAX || guests.contains(&guest.user.key) {
             return Ok(change);
         }
         let own = self.read_newest_record(&account.user).await?.unwrap_or_default();
         for key in guests {
             let old = self.users.locate_key(key).await?;
-            let is_needed = self.users.read_merged(&old).await?.account == Some(account.user.key)
+            let is_needed = self.users.read_merged(&old).await?.account
+                == Some(account.newest_id.key)
                 && (self.has_own_history(&old, &own)?
                     || !self.list_complaints(&old).await?.is_empty());
             if !is_needed {
                 self.erasures
-                    .erase_dropped_guest(&account.user, key, account.caller.asked_at)
+                    .erase_dropped_guest(&account.newest_id, key, account.caller.asked_at)
                     .await?;
                 change.dropped_guest = Some(key.as_bytes().into());
                 return Ok(change);
@@ -301,7 +314,8 @@ impl UserService {
         let record = self.read_newest_record(&guest.user).await?;
         let Some(record) = record else { return Ok(MovedHistory::default()) };
         let law = self.context.resolve_law(&guest.facts.home, &guest.facts.home);
-        let decision = decide_with(&law, &guest.facts.to_request_facts(&record.consent));
+        let verdict = record.known.judge(Datum::from_request(guest.caller.issued_by()));
+        let decision = decide_with(&law, &guest.facts.to_request_facts(verdict.choices));
         let source = HistorySource::Guest(&guest.user, &record.interests, &decision);
         attempt.fetch_history(source, migration).await
     }
@@ -312,14 +326,7 @@ impl UserService {
         others: MergedRow,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let shard = &user.shard;
         let when = CommandTime { asked_at, proposed_at: self.context.now() };
-        let build =
-            || shard.builder.record_merge(shard.group.reader(), &user.key, others.clone(), when);
-        let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
-        Ok(shard
-            .group
-            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
-            .await?)
+        self.users.store_link(user, others, when).await
     }
 }

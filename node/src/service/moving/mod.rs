@@ -17,14 +17,12 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
 use bailiwick_net::rpc;
-use bailiwick_node_users::{
-    ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read,
-};
+use bailiwick_node_users::{Datum, DatumFate, DatumSource, KnownUser, UserClaim, UserRecord};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
     FormerErasureRequest, Handover, HandoverRequest, Instruction, SliceErasureRequest,
 };
-use bailiwick_proto::store::{ChangeOrigin, ConsentRow, MergedRow};
+use bailiwick_proto::store::{ChangeOrigin, MergedRow};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 
@@ -87,12 +85,14 @@ impl UserService {
             .collect();
         let mut migrations = Vec::new();
         let mut former_homes = Vec::new();
+        let mut ages = Vec::new();
         for (domain, migration) in domains.iter().zip(join_all(calls).await) {
             let Ok(migration) = migration else {
                 answer.unreachable.push(domain.to_string());
                 continue;
             };
-            former_homes.push(migration_to_known(&migration)?);
+            former_homes.push(KnownUser::from_handover(&migration)?);
+            ages.extend(migration.child.clone());
             migrations.extend((!migration.fingerprint.is_empty()).then_some((domain, migration)));
         }
         if let Some(home) = visited_from.filter(|home| migrations.iter().all(|(it, _)| *it != home))
@@ -111,7 +111,14 @@ impl UserService {
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
         attempt.known_user = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
         self.users.end_forwarding(&attempt.user).await.map_err(mark_half_done)?;
-        for (_, migration) in &migrations {
+        let stated = caller.facts_at_home(self.context.anonymous_service);
+        for age in &ages {
+            let former = stated.with_child_age(age)?;
+            let noted = self.users.note_facts(&attempt.user, &former, caller.asked_at, true);
+            noted.await.map_err(mark_half_done)?;
+        }
+        for (domain, migration) in &migrations {
+            attempt.adopt_own_slice(domain).await.map_err(mark_half_done)?;
             attempt.adopt_facts(migration).await.map_err(mark_half_done)?;
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
         }
@@ -132,28 +139,29 @@ impl UserService {
         let caught_up =
             attempt.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await;
         caught_up.map_err(|error| mark_half_done(error.into()))?;
-        let KnownUser { has_rows, choices: consent, .. } = self.users.read_known(&attempt.user)?;
-        if has_rows {
+        let known = self.users.read_known(&attempt.user)?;
+        if known.has_rows() {
             self.users.note_token_of_change(caller, &attempt.user).await;
         }
-        answer.consent = Some(self.consent_to_proto(caller, &attempt.user, &consent, None));
+        answer.consent =
+            Some(self.consent_to_proto(caller, &attempt.user, known.to_consent(), None));
         answer.done =
             answer.unreachable.is_empty() && answer.former_homes.iter().all(|former| former.erased);
         Ok(answer)
     }
 
-    /// Returns the place of a user who moves here. For a key's user with a visitor's slice, it also returns the domain
-    /// that must hand the user over before the key may open the slice.
+    /// Returns the place of a user who moves here. Until an upgrade is finalized, a visitor's slice may stand there. For a
+    /// key's user, it then also returns the domain that must hand the user over before the key may open the slice.
     async fn locate_arrival(
         &self,
         caller: &VerifiedCaller,
     ) -> Result<(LocalUser, Option<DomainId>), Failure> {
         self.users.require_local_home(caller)?;
         let token = caller.require_token()?;
-        if token.server_key.is_none() {
+        let user = self.users.locate_resident(&token.issuer, token.user_subject()).await?;
+        if token.server_key.is_none() || user.has_owner() {
             return Ok((self.users.locate_confirmed_user(caller).await?, None));
         }
-        let user = self.users.locate_unchecked(token).await?;
         self.users.confirm_absence(&user).await?;
         let visited_from = self.users.find_visitor_home(&user);
         Ok((user, visited_from))
@@ -194,8 +202,7 @@ impl UserService {
     /// Reads a user's rows as the group's leader has them.
     async fn read_newest_record(&self, user: &LocalUser) -> Result<Option<UserRecord>, Failure> {
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let found = read::read_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
-        found.map(|record| self.context.open_local(&record).cloned()).transpose()
+        Ok(Some(self.users.read_record(user)?).filter(|record| record.known.has_rows()))
     }
 }
 
@@ -223,23 +230,25 @@ impl UserMove<'_> {
         let merge = |all: KnownUser, former| all.merge(UserClaim::Arrival(former));
         let former = former_homes.iter().try_fold(KnownUser::default(), merge)?;
         let claim = UserClaim::Arrival(&former);
+        // Ids that were renamed here have left together, and return together.
+        for alias in users.list_aliases(&self.user).await? {
+            users.merge_choices(&alias, claim, self.caller.asked_at).await?;
+        }
         users.merge_choices(&self.user, claim, self.caller.asked_at).await
     }
 
-    /// Makes this domain the home of rows that it has, and stores a child's age and the mark of an account.
+    /// Takes the slice that the user has here from visits. The former home has just named the user as this one.
+    async fn adopt_own_slice(&self, former_home: &DomainId) -> Result<(), Failure> {
+        let users = &self.service.users;
+        let slice = users.locate_slice(&self.user, former_home).await?;
+        users.transfer_slice(&slice, &self.user, self.caller.home()).await
+    }
+
+    /// Makes this domain the home of rows that it has, and stores the mark of an account.
     async fn adopt_facts(&self, migration: &Handover) -> Result<(), Failure> {
         let service = self.service;
         let asked_at = self.caller.asked_at;
         let stated = self.caller.facts_at_home(service.context.anonymous_service);
-        if let Some(child) = &migration.child {
-            let former = StoredRequestFacts {
-                age_band: child.band.parse().map_err(unreadable_answer)?,
-                age_assurance: child.assurance.parse().map_err(unreadable_answer)?,
-                stated_at: UnixMillis(child.stated_ms),
-                ..stated.clone()
-            };
-            service.users.note_facts(&self.user, &former, asked_at, true).await?;
-        }
         if migration.is_account
             && self.user.shard.group.require_log_version(LogVersion::PERSONS).is_ok()
         {
@@ -251,7 +260,8 @@ impl UserMove<'_> {
     async fn adopt_blocks_and_slices(&self, migration: &Handover) -> Result<(), Failure> {
         // An earlier release tells no time.
         let is_left = |own: &&Instruction| {
-            own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.known_user.erased_at
+            let block = Datum { at: UnixMillis(own.blocked_ms), source: DatumSource::MovedBlock };
+            own.blocked_ms == 0 || self.known_user.judge(block).fate == DatumFate::Kept
         };
         let blocks: Vec<_> = migration.blocks.iter().filter(is_left).cloned().collect();
         let stored = self.service.events.store_foreign_instructions(
@@ -265,15 +275,21 @@ impl UserMove<'_> {
         for domain in &migration.slices {
             let domain: DomainId = domain.parse().map_err(unreadable_answer)?;
             if domain != *self.service.context.domain() {
-                self.service.record_slice(&self.user, &domain).await?;
+                self.record_slice(&domain).await?;
             }
         }
         Ok(())
     }
 
+    async fn record_slice(&self, domain: &DomainId) -> Result<(), Failure> {
+        let users = &self.service.users;
+        let name = users.seal_name(self.caller.require_token()?)?;
+        users.record_slice(&self.user, domain, Some(name)).await
+    }
+
     /// Tells a former home that its rows stay behind, and notes that an erasure must reach them.
     async fn leave_rows_behind(&self, domain: &DomainId) -> Result<(), Failure> {
-        self.service.record_slice(&self.user, domain).await?;
+        self.record_slice(domain).await?;
         self.leave_address(domain).await
     }
 
@@ -282,7 +298,7 @@ impl UserMove<'_> {
         let request = HandoverRequest {
             has_moved: true,
             address: Some(self.service.users.seal_address(&self.user)?),
-            forgotten_ms: self.known_user.forgotten_at.map(|at| at.0),
+            forgotten_ms: self.known_user.to_reset_notice().map(|at| at.0),
             ..self.build_request(Vec::new())
         };
         let answer = self.client.call_domain::<rpc::UserHandover>(domain, &request);
@@ -339,19 +355,6 @@ impl UserMove<'_> {
             advice: (!erased).then(|| ADVICE.to_owned()),
         })
     }
-}
-
-fn migration_to_known(migration: &Handover) -> Result<KnownUser, Failure> {
-    let erased_at = Some(UnixMillis(migration.erased_ms)).filter(|at| at.0 > 0);
-    let forgotten_at = migration.forgotten_ms.map(UnixMillis).max(erased_at);
-    if migration.consent.is_empty() {
-        return Ok(KnownUser { erased_at, forgotten_at, ..KnownUser::default() });
-    }
-    let Handover { consent, sensitive, toggle, asked_ms, answered_ms, .. } = migration.clone();
-    let row =
-        ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, ..Default::default() };
-    let choices = ConsentState::from_row(&row).map_err(unreadable_answer)?;
-    Ok(KnownUser { choices, erased_at, forgotten_at, ..KnownUser::default() })
 }
 
 /// `unavailable` would promise that nothing was stored.

@@ -33,7 +33,7 @@ impl UserMove<'_> {
                 let item: ItemId = entry.item.parse().map_err(unreadable_answer)?;
                 let kind: EventKind = entry.kind.parse().map_err(unreadable_answer)?;
                 let is_lifted = kind == EventKind::Dislike && !blocked.contains(&item);
-                if is_lifted || self.is_forgotten(UnixMillis(entry.at_ms)) {
+                if is_lifted || !self.is_wanted(UnixMillis(entry.at_ms)) {
                     continue;
                 }
                 if !self.is_linked(terms, &item, kind) {

@@ -63,11 +63,12 @@ impl UserService {
         request: FormerHomeRequest,
     ) -> Result<FormerHomeAnswer, Failure> {
         let caller = self.users.verify_home_peer(from, &request.token, None)?;
-        let user = self.users.locate_unchecked(caller.require_token()?).await?;
+        let token = caller.require_token()?;
+        let user = self.users.locate_resident(&token.issuer, token.user_subject()).await?;
         let Some(former) = self.read_former_user(&user).await? else {
             return Ok(FormerHomeAnswer::default());
         };
-        let is_erasable = self.users.locate_for_home(from, &request.token).await?.key == user.key;
+        let is_erasable = self.users.locate_former(token).await?.is_some();
         let has_user = is_erasable || former.reach.contains(from.domain());
         Ok(FormerHomeAnswer { has_user, is_erasable })
     }

@@ -61,8 +61,7 @@ impl ErasureService {
     ) -> Result<(), Failure> {
         let Some(name) = progress.own_name() else { return Ok(()) };
         let open = self.users.open_name(name)?;
-        let user =
-            self.users.locate_key(self.users.shards.user_key(&open.issuer, &open.subject)).await?;
+        let user = self.users.locate_resident(&open.issuer, &open.subject).await?;
         self.resume_open_parts(&user, name, progress.asked_at).await
     }
 

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_auth::VerifiedToken;
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_node_users::read::{has_rows, read_forwarding};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::PassedRefusals;
@@ -29,11 +30,16 @@ impl UserAccess {
     pub(in crate::service) async fn begin_forwarding(
         &self,
         user: &LocalUser,
-        new_home: &DomainId,
+        token: &VerifiedToken,
         sealed_key: Option<Vec<u8>>,
     ) -> Result<(), Failure> {
         let Some(sealed_key) = sealed_key else { return self.end_forwarding(user).await };
-        let address = ForwardingAddress { domain: new_home.to_string(), sealed_key };
+        let address = ForwardingAddress {
+            domain: self.find_owner(&token.home).to_string(),
+            sealed_key,
+            home: Some(token.home.to_string()),
+            moved_ms: Some(self.context.now().0),
+        };
         Box::pin(self.store_forwarding(user, Some(address))).await
     }
 
@@ -51,7 +57,7 @@ impl UserAccess {
         address: Option<ForwardingAddress>,
     ) -> Result<(), Failure> {
         let mut by_group = BTreeMap::new();
-        for LocalUser { key, shard } in self.list_guests(account).await? {
+        for LocalUser { key, shard } in self.list_other_ids(account).await? {
             let (_, keys) = by_group.entry(shard.group.id().clone()).or_insert((shard, Vec::new()));
             keys.push(key.as_bytes().to_vec());
         }
@@ -89,18 +95,27 @@ impl UserAccess {
         Ok(true)
     }
 
-    /// Stores refusals that have come to an address. One that this domain has not sealed names no user.
+    /// Returns the user of an address, as the leader has them. One that this domain has not sealed names no user.
+    pub(in crate::service) async fn locate_address(
+        &self,
+        address: &[u8],
+    ) -> Result<Option<LocalUser>, Failure> {
+        let sealed = Sealed::decode(address).unwrap_or_default();
+        let Ok(key) = self.open_for_domain::<Vec<u8>>(ADDRESS_PURPOSE, &sealed) else {
+            return Ok(None);
+        };
+        let user = self.locate_key(parse_user_key(&key)?).await?;
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        Ok(Some(user))
+    }
+
+    /// Stores refusals that have come to an address.
     pub(super) async fn receive_forwarded(
         &self,
         refusals: &PassedRefusals,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let sealed = Sealed::decode(refusals.address()).unwrap_or_default();
-        let Ok(key) = self.open_for_domain::<Vec<u8>>(ADDRESS_PURPOSE, &sealed) else {
-            return Ok(());
-        };
-        let user = self.locate_key(parse_user_key(&key)?).await?;
-        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let Some(user) = self.locate_address(refusals.address()).await? else { return Ok(()) };
         let has_moved_on = self.forward_refusals(&user, refusals, asked_at).await?;
         if has_moved_on && !has_rows(user.shard.group.reader(), &user.key)? {
             return Ok(());

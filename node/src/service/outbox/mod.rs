@@ -8,7 +8,7 @@
 
 mod earlier_erasures;
 mod forwarding;
-mod guest_slices;
+mod holders;
 mod names;
 mod notices;
 
@@ -29,7 +29,7 @@ use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 use tokio::time::timeout;
 
-pub(super) use self::notices::NoticeSource;
+pub(super) use self::notices::{EVENTS_PER_NOTICE, HOPS_MAX, NoticeSource};
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::{ErasureService, UserAccess, UserShard};
@@ -137,6 +137,9 @@ impl ErasureService {
                 self.users.deliver_choices(&self.users.locate_key(user).await?).await?
             }
             Some(Message::Notice(_)) => self.users.deliver_notice(row, within).await?,
+            Some(Message::LateEvents(batch)) => {
+                self.events.deliver_late_events(user, batch, within).boxed().await?;
+            }
             None => return Err(Failure::broken("this release does not know the message")),
         }
         Ok(answer)

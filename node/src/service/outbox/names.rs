@@ -90,6 +90,12 @@ impl UserAccess {
         self.seal_for_domain(NAME_PURPOSE, &name)
     }
 
+    /// Seals the same id without its token.
+    pub(in crate::service) fn strip_token(&self, sealed: &Sealed) -> Result<Sealed, Failure> {
+        let name: UserName = self.open_for_domain(NAME_PURPOSE, sealed)?;
+        self.seal_for_domain(NAME_PURPOSE, &UserName { token: None, ..name })
+    }
+
     pub(super) fn open_name(&self, sealed: &Sealed) -> Result<OpenName, Failure> {
         let UserName { issuer, subject, home, token } =
             self.open_for_domain(NAME_PURPOSE, sealed)?;

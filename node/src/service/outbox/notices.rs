@@ -5,15 +5,15 @@ use std::time::Duration;
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_net::{VerifiedPeer, rpc};
-use bailiwick_node_users::read::{has_traces, read_last_home, read_sealed_name};
+use bailiwick_node_users::read::{has_traces, read_erased_at, read_last_home, read_sealed_name};
 use bailiwick_node_users::{
-    AnswerMeaning, AnswerTimes, ConsentPatch, ConsentState, KnownUser, StoredRequestFacts,
-    UserAnswer, UserClaim, UserEvent,
+    ConsentPatch, Datum, DatumFate, DatumSource, KnownUser, StoredRequestFacts, UserClaim,
+    UserEvent,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::home_notice::Content;
 use bailiwick_proto::peer::{
-    DelayedBlocks, FreshStart, HomeNotice, Instruction, PassedRefusals, Retractions,
+    DelayedBlocks, HomeNotice, HomeNoticeAnswer, Instruction, PassedRefusals, Retractions,
 };
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRow, Sealed};
@@ -31,24 +31,15 @@ const NOTICE_PURPOSE: &str = "notice";
 /// The time for the work of the other domain, while a request waits.
 const FIRST_CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// A refusal follows at most this many moves. Two homes may each believe that the user has gone to the other.
-pub(super) const HOPS_MAX: u32 = 8;
+pub(in crate::service) const HOPS_MAX: u32 = 8;
 /// This many events with the longest ids fit a row.
-const EVENTS_PER_NOTICE: usize = 64;
+pub(in crate::service) const EVENTS_PER_NOTICE: usize = 64;
 
 /// The user whom a notice is about, and the time of the request.
 pub(in crate::service) struct NoticeSource<'a> {
     pub(in crate::service) user: &'a LocalUser,
     pub(in crate::service) name: Sealed,
     pub(in crate::service) asked_at: UnixMillis,
-}
-
-fn refusal_to_text(answer: Option<impl UserAnswer + ToString>) -> Option<String> {
-    answer.filter(|it| it.meaning() == AnswerMeaning::Refuses).map(|it| it.to_string())
-}
-
-fn parse_refusal<T: UserAnswer + std::str::FromStr>(text: Option<&str>) -> Result<T, Failure> {
-    let answer = text.map(str::parse::<T>).transpose().map_err(hide_unreadable)?;
-    Ok(answer.map_or(T::OPEN, T::without_permission))
 }
 
 impl UserAccess {
@@ -60,12 +51,7 @@ impl UserAccess {
         user: &LocalUser,
         patch: &ConsentPatch,
     ) -> Result<(), Failure> {
-        let refusals = PassedRefusals {
-            consent: refusal_to_text(patch.consent),
-            sensitive: refusal_to_text(patch.sensitive),
-            toggle: refusal_to_text(patch.toggle),
-            ..PassedRefusals::default()
-        };
+        let refusals = patch.to_refusals();
         if refusals == PassedRefusals::default()
             || self.forward_refusals(user, &refusals, caller.stated_at).await?
             || !self.read_known(user).is_ok_and(|known| known.has_left())
@@ -75,7 +61,7 @@ impl UserAccess {
         let token = caller.require_token()?;
         let account = self.find_account(user, self.read_links(user).await?.account).await?;
         let source = match &account {
-            Some((account, _)) => self.find_merged_source(account, caller.stated_at).await?,
+            Some((account, _)) => self.find_stored_source(account, caller.stated_at).await?,
             None => Some(NoticeSource {
                 user,
                 name: self.seal_name(token)?,
@@ -86,8 +72,8 @@ impl UserAccess {
         self.queue_refusals(&source, &token.home, refusals).await
     }
 
-    /// Returns the source of a notice about a merged user, whose id is stored.
-    pub(in crate::service) async fn find_merged_source<'a>(
+    /// Returns the source of a notice about a user whose id is stored: one with links or slices.
+    pub(in crate::service) async fn find_stored_source<'a>(
         &self,
         user: &'a LocalUser,
         asked_at: UnixMillis,
@@ -125,29 +111,6 @@ impl UserAccess {
         let law = self.context.resolve_law(home, home);
         let others = self.remote_domains.list_other_domains(self.context.domain());
         others.into_iter().filter(|domain| law.home.reach.contains(domain)).collect()
-    }
-
-    pub(super) fn list_slices(&self, user: &LocalUser) -> Result<Vec<DomainId>, Failure> {
-        let record = user.shard.read_user(&user.key)?;
-        Ok(self.context.open_local(&record)?.slices.clone())
-    }
-
-    /// Returns the other domains that have rows of a user.
-    fn list_holders(&self, user: &LocalUser) -> Result<Vec<DomainId>, Failure> {
-        let mut domains = self.list_slices(user)?;
-        if self.read_known(user)?.has_left() {
-            domains.extend(self.read_new_home(user)?);
-        }
-        Ok(domains)
-    }
-
-    /// Queues a reset for the domains that have rows of the user.
-    pub(in crate::service) async fn pass_on_reset(
-        &self,
-        source: &NoticeSource<'_>,
-    ) -> Result<(), Failure> {
-        self.queue_notice(source, &self.list_holders(source.user)?, Content::Reset(FreshStart {}))
-            .await
     }
 
     /// Queues undos and unblocks for the domains that have rows of the user, as far as the user's pack reaches.
@@ -294,7 +257,7 @@ impl UserAccess {
         refusals: PassedRefusals,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let user = self.locate_unchecked(token).await?;
+        let user = self.locate_resident(&token.issuer, token.user_subject()).await?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let is_from_here = has_traces(user.shard.group.reader(), &user.key)?
             && self.find_visitor_home(&user).is_none();
@@ -315,14 +278,7 @@ impl UserAccess {
         refusals: &PassedRefusals,
         asked_at: UnixMillis,
     ) -> Result<KnownUser, Failure> {
-        let choices = ConsentState {
-            consent: parse_refusal(refusals.consent.as_deref())?,
-            sensitive: parse_refusal(refusals.sensitive.as_deref())?,
-            toggle: parse_refusal(refusals.toggle.as_deref())?,
-            answered_at: AnswerTimes { consent: asked_at, sensitive: asked_at, toggle: asked_at },
-            ..ConsentState::default()
-        };
-        let known_user = KnownUser { choices, ..KnownUser::default() };
+        let known_user = KnownUser::from_refusals(refusals, asked_at)?;
         self.merge_choices(user, UserClaim::OtherHome(&known_user), self.context.now()).await
     }
 
@@ -333,17 +289,13 @@ impl UserAccess {
         user: &LocalUser,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let known = self.read_known(user)?;
-        if known.forgotten_at >= Some(asked_at)
+        let source = DatumSource::Transfer;
+        if self.read_known(user)?.judge(Datum { at: asked_at, source }).fate == DatumFate::Forgotten
             || !has_traces(user.shard.group.reader(), &user.key)?
         {
             return Ok(());
         }
-        // No first attempt: the notice may come back, and only a stored time ends that.
-        let source = NoticeSource { user, name: self.seal_name(token)?, asked_at };
-        self.store_notice(&source, &self.list_holders(user)?, Content::Reset(FreshStart {}))
-            .await?;
-        self.delete_history(user, Some(asked_at)).await?;
+        self.delete_history(user, Some(asked_at), Some(self.seal_name(token)?)).await?;
         self.share_choices(user).await
     }
 }
@@ -353,45 +305,56 @@ impl UserService {
         &self,
         from: &VerifiedPeer,
         notice: HomeNotice,
-    ) -> Result<(), Failure> {
+    ) -> Result<HomeNoticeAnswer, Failure> {
         let users = &self.users;
         let asked_at = UnixMillis(notice.asked_ms).min(self.context.now());
-        let verify = || users.verify_home_peer(from, &notice.token, Some(asked_at));
-        let locate = || async {
-            let caller = verify()?;
-            let user = users.locate_for_domain(from.domain(), caller.require_token()?).await?;
-            Ok::<_, Failure>((caller, user))
-        };
         match notice.content {
-            Some(Content::Refusals(refusals)) if refusals.address.is_some() => {
-                users.receive_forwarded(&refusals, asked_at).await
+            Some(Content::LateEvents(late)) => {
+                return self.events.receive_late_events(from, late).await;
             }
-            Some(Content::Refusals(refusals)) => {
-                users.receive_refusals(verify()?.require_token()?, refusals, asked_at).await
+            Some(Content::Refusals(refusals)) if refusals.address.is_some() => {
+                users.receive_forwarded(&refusals, asked_at).await?;
             }
             Some(Content::Blocks(blocks)) => {
-                self.events.receive_delayed_blocks(&notice.token, blocks, asked_at).await
+                self.events.receive_delayed_blocks(&notice.token, blocks, asked_at).await?;
             }
-            Some(Content::Reset(_)) => {
-                let (caller, user) = locate().await?;
-                users.receive_reset(caller.require_token()?, &user, asked_at).await
+            Some(content) => {
+                let caller = users.verify_home_peer(from, &notice.token, Some(asked_at))?;
+                self.receive_from_home(&VerifiedCaller { asked_at, ..caller }, content).await?;
             }
-            Some(Content::Retractions(retractions)) => {
-                let (caller, user) = locate().await?;
-                let caller = VerifiedCaller { asked_at, ..caller };
-                self.events.receive_retractions(&caller, &user, &retractions).await
-            }
-            Some(Content::Merged(_)) => {
-                let (_, user) = locate().await?;
-                users.mark_guest_slice(&user).await
-            }
-            Some(Content::NewHome(home)) => {
-                let home = home.parse().map_err(hide_unreadable)?;
-                let (_, user) = locate().await?;
-                self.erasures.receive_new_home(&user, home, asked_at).await
-            }
-            None => Err(Failure::invalid("this release does not know the notice")),
+            None => return Err(Failure::invalid("this release does not know the notice")),
         }
+        Ok(HomeNoticeAnswer::default())
+    }
+
+    /// Applies a notice from the home that the caller's token names.
+    async fn receive_from_home(
+        &self,
+        caller: &VerifiedCaller,
+        content: Content,
+    ) -> Result<(), Failure> {
+        let users = &self.users;
+        let token = caller.require_token()?;
+        if let Content::Refusals(refusals) = content {
+            return users.receive_refusals(token, refusals, caller.asked_at).await;
+        }
+        let rows = users.locate_foreign_rows(token).await?;
+        for user in rows.iter() {
+            match &content {
+                Content::Reset(_) => users.receive_reset(token, user, caller.asked_at).await?,
+                Content::Retractions(retractions) => {
+                    self.events.receive_retractions(caller, user, retractions).await?;
+                }
+                Content::Merged(_) => users.mark_guest_slice(user).await?,
+                Content::Child(child) => users.receive_child_age(user, child).await?,
+                Content::NewHome(home) => {
+                    let home = home.parse().map_err(hide_unreadable)?;
+                    self.erasures.receive_new_home(token, user, home, caller.asked_at).await?;
+                }
+                Content::Refusals(_) | Content::Blocks(_) | Content::LateEvents(_) => {}
+            }
+        }
+        Ok(())
     }
 }
 
@@ -399,6 +362,7 @@ impl ErasureService {
     /// Gives a slice, or rows that were left behind, to the user's new home.
     async fn receive_new_home(
         &self,
+        token: &VerifiedToken,
         user: &LocalUser,
         home: Jurisdiction,
         moved_at: UnixMillis,
@@ -406,21 +370,25 @@ impl ErasureService {
         let users = &self.users;
         let Some(domain) = users.find_other_domain(&home) else { return Ok(()) };
         let known = users.read_known(user)?;
-        let is_visitor = users.find_visitor_home(user).is_some();
-        if !known.has_rows || !is_visitor && !known.has_left() {
+        let is_visitor = users.find_visitor_home(user).is_some() && !known.has_left();
+        if !known.has_rows() || !is_visitor && !known.has_left() {
             return Ok(());
         }
-        // The new home's erasure may have overtaken this notice, and found only a stand-in.
-        let stand_in = users.locate_stand_in(user, domain.as_str().as_bytes()).await?;
-        stand_in.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        if let Some(erased_at) = users.read_known(&stand_in)?.erased_at.filter(|at| *at >= moved_at)
-        {
-            return self.erase_unreported(&domain, user, erased_at).await;
+        let resident = users.locate_resident(&token.issuer, token.user_subject()).await?;
+        let slice = users.locate_slice(&resident, &domain).await?;
+        if is_visitor && user.has_owner() && user.key != resident.key {
+            return users.transfer_slice(user, &slice, &home).await;
+        }
+        // The new home's erasure may have overtaken this notice, and found only a slice of its own.
+        slice.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let erased_at = read_erased_at(slice.shard.group.reader(), &slice.key)?;
+        if let Some(erased_at) = erased_at.filter(|at| *at >= moved_at) {
+            return self.erase_unreported(&domain, user, erased_at).await.map(drop);
         }
         let user = user.with_origin(ChangeOrigin::Link);
-        match known.facts {
+        match known.facts() {
             Some(facts) if is_visitor => {
-                let moved = StoredRequestFacts { home, stated_at: moved_at, ..facts };
+                let moved = StoredRequestFacts { home, stated_at: moved_at, ..facts.clone() };
                 users.store_facts(&user, &moved, self.context.now()).await
             }
             _ => users.record_new_home(&user, &domain).await,

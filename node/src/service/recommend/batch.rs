@@ -65,8 +65,8 @@ impl RecommendService {
         caller.wants_receipt = false;
         caller.is_present = false;
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
-        if let Some(token) = &caller.verified
-            && self.users.read_known(&self.users.locate_unchecked(token).await?)?.is_gone()
+        if caller.verified.is_some()
+            && self.users.read_known(&self.users.locate_user(&caller).await?)?.is_gone()
         {
             let text = "this user was erased or has moved away, and has permitted nothing since; send nothing";
             answer.notices.push(v1::Notice { key: "erased_user".into(), text: text.into() });

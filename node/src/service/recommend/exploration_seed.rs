@@ -32,9 +32,9 @@ impl RecommendService {
         if decision.home_domain.as_ref() != Some(self.context.domain()) {
             return None;
         }
-        let key = caller
-            .user_identity()
-            .map(|(issuer, subject)| self.users.shards.user_key(issuer, subject));
+        let key = caller.user_identity().map(|(issuer, subject)| {
+            self.users.derive_person_key(issuer, subject, self.context.domain())
+        });
         let user = key.as_ref().map_or(&[][..], |key| key.as_bytes());
         Some(seeded_rng(user, self.context.now(), asked))
     }

@@ -73,12 +73,14 @@ impl RecommendService {
             ..ListLabel::default()
         };
         let identity = caller.user_identity();
-        let is_at_home = decision.home_domain.as_ref() == Some(self.context.domain());
+        let here = self.context.domain();
+        let is_at_home = decision.home_domain.as_ref() == Some(here);
         if label.is_uncounted || identity.is_some() && !is_at_home {
             return Ok(LabeledList { label, nonce, person: None });
         }
         // The user's key is a keyed hash that only home can compute.
-        let key = identity.map(|(issuer, subject)| self.users.shards.user_key(issuer, subject));
+        let key =
+            identity.map(|(issuer, subject)| self.users.derive_person_key(issuer, subject, here));
         let chance = CounterRng::new(u64::from_le_bytes(chance));
         let person = key.map_or(chance, key_to_draws);
         let experiment = self.catalog.view().named_rows().get(&query.row).and_then(|row| {

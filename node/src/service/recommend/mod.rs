@@ -174,6 +174,7 @@ impl RecommendService {
         let law = self.context.policy.apply_leases(&known, caller.home(), &caller.location);
         let facts = RequestFacts {
             purpose: query.purpose,
+            toggle: user.choices.find_toggle(query.purpose),
             local_hour: query.local_hour,
             ..user.request_facts(caller, self.context.anonymous_service)
         };
@@ -272,7 +273,7 @@ impl RecommendService {
         let within = self.context.time_limits.read_timeout;
         user.shard.group.ensure_fresh(age_max, within).await?;
         let slice = self.users.open_user(&user)?;
-        self.users.recheck_user(caller, &user).await?;
+        self.users.recheck_user(caller, &user)?;
         Ok((Some(slice), ProfileSource::VisitorSlice))
     }
 

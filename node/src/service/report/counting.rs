@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::limits;
-use bailiwick_core::policy::{ClosedEnum as _, PersonalizationToggle};
+use bailiwick_core::policy::{ClosedEnum as _, Consent, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, TallyKind, day_to_month};
-use bailiwick_node_users::{ConsentState, census_to_row};
+use bailiwick_node_users::census_to_row;
 use bailiwick_proto::store::{ListLabel, TallyChange};
+use bailiwick_proto::v1;
 use parking_lot::Mutex;
 use prost::Message as _;
 
@@ -55,8 +56,7 @@ impl EventService {
     /// Returns the number that stands for a user all month. The data directory must not show whose bit is set.
     fn number_person(&self, caller: &VerifiedCaller, day: u32) -> Option<u64> {
         let shards = &self.users.shards;
-        let (issuer, subject) = caller.user_identity()?;
-        let key = shards.user_key(issuer, subject);
+        let key = self.users.derive_key(caller.verified.as_ref()?);
         let month = *day_to_month(day).start();
         Some(u128::from_le_bytes(shards.case_id(&key, &[&month.to_be_bytes()])) as u64)
     }
@@ -92,8 +92,8 @@ impl EventService {
     pub(in crate::service) fn count_answers(
         &self,
         caller: &VerifiedCaller,
-        before: &ConsentState,
-        after: &ConsentState,
+        before: &v1::Consent,
+        after: &v1::Consent,
     ) {
         let law = self.context.resolve_law(caller.home(), caller.home());
         let day = self.today();
@@ -105,8 +105,10 @@ impl EventService {
         };
         // One person may answer under many guests' ids, and the cell can't join them after a login.
         let person = (!caller.is_guest()).then_some(person);
-        let is_off = after.toggle != before.toggle && after.toggle == PersonalizationToggle::Off;
-        let consent = (after.consent != before.consent).then(|| after.consent.as_str());
+        let is_off =
+            after.toggle != before.toggle && after.toggle == PersonalizationToggle::Off.as_str();
+        let consent = (after.consent != before.consent).then(|| after.consent.parse().ok());
+        let consent = consent.flatten().map(Consent::as_str);
         for consent in consent.into_iter().chain(is_off.then_some("switched_off")) {
             let place = name_counted_place(pack, caller.home());
             let name = CensusName { place, consent, ..CensusName::default() };

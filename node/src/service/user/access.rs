@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::{KeyMode, KeyUse, TokenScope, VerifiedToken};
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::SharedTrust;
@@ -14,14 +14,12 @@ use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
 use bailiwick_node_users::consent_receipt::LastReceipt;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::{
-    BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser,
-};
+use bailiwick_node_users::{BlockedItem, CommandBuildError, CommandOutcome, KnownUser, UserRecord};
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::PublicRequest;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
+use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, Sealed, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -134,11 +132,6 @@ impl UserAccess {
         domain.filter(|it| it != self.context.domain() && self.context.policy.has_domain(it))
     }
 
-    /// Returns the domain in which a visitor lives, by the stored home. Rows that can't be read show nothing to anybody.
-    pub(in crate::service) fn find_visitor_home(&self, user: &LocalUser) -> Option<DomainId> {
-        self.find_other_domain(&self.read_known(user).ok()?.facts?.home)
-    }
-
     /// Checks that the caller's home is in this domain.
     pub(in crate::service) fn require_local_home(
         &self,
@@ -227,110 +220,9 @@ impl UserAccess {
 
     /// Returns the way to the group of a user who is at home here. `None` on a node that has all groups.
     fn find_holders(&self, caller: &VerifiedCaller) -> Option<&HolderClient> {
-        let (issuer, subject) = caller.user_identity()?;
+        let token = caller.verified.as_ref()?;
         (self.shards.lacks_groups() && self.require_local_home(caller).is_ok())
-            .then(|| self.shards.holders_of(&self.shards.user_key(issuer, subject)))
-    }
-
-    /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
-    pub(in crate::service) async fn locate_user(
-        &self,
-        caller: &VerifiedCaller,
-    ) -> Result<LocalUser, Failure> {
-        let token = caller.require_token()?;
-        self.locate_subject(token, token.user_subject()).await
-    }
-
-    /// Does the same for a call that goes on to read or change the leader's rows.
-    pub(in crate::service) async fn locate_confirmed_user(
-        &self,
-        caller: &VerifiedCaller,
-    ) -> Result<LocalUser, Failure> {
-        let token = caller.require_token()?;
-        let user = self.locate_unchecked(token).await?;
-        if self.is_confined(token) {
-            Box::pin(self.confirm_absence(&user)).await?;
-        }
-        self.confine_user(token, user).await
-    }
-
-    /// Catches up with the leader if this replica lacks a user. The rows on their way may be barred to the caller.
-    pub(in crate::service) async fn confirm_absence(
-        &self,
-        user: &LocalUser,
-    ) -> Result<(), Failure> {
-        if !users::read::has_rows(user.shard.group.reader(), &user.key)? {
-            user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        }
-        Ok(())
-    }
-
-    /// Checks after a read that no barred rows have arrived since the user was located.
-    pub(in crate::service) async fn recheck_user(
-        &self,
-        caller: &VerifiedCaller,
-        user: &LocalUser,
-    ) -> Result<(), Failure> {
-        let token = caller.require_token()?;
-        if self.is_confined(token)
-            && Box::pin(self.confine_user(token, user.clone())).await?.key != user.key
-        {
-            return Err(Failure::new(ErrorKind::Unavailable, "the node is catching up; try again"));
-        }
-        Ok(())
-    }
-
-    /// Returns whether the stored home decides if a token opens its user's rows.
-    fn is_confined(&self, token: &VerifiedToken) -> bool {
-        token.names_only_some_users() || self.find_own_key(token).is_some()
-    }
-
-    /// Returns the place of a user's rows, unless the stored user lives where the token's issuer may not speak.
-    pub(in crate::service) async fn locate_subject(
-        &self,
-        token: &VerifiedToken,
-        subject: &Subject,
-    ) -> Result<LocalUser, Failure> {
-        let user = self.locate_key(self.shards.user_key(&token.issuer, subject)).await?;
-        self.confine_user(token, user).await
-    }
-
-    async fn confine_user(
-        &self,
-        token: &VerifiedToken,
-        user: LocalUser,
-    ) -> Result<LocalUser, Failure> {
-        // A key writes its user's home itself, and a visitor's slice stands under the same id as a user from here.
-        if let Some(key) = self.find_own_key(token)
-            && let Some(home) = self.find_visitor_home(&user)
-        {
-            return Err(key.refuse_foreign_user(&home));
-        }
-        self.confine_to_issuer(token, user).await
-    }
-
-    /// Returns the server key of this domain that has named a token's user.
-    pub(in crate::service) fn find_own_key<'t>(
-        &self,
-        token: &'t VerifiedToken,
-    ) -> Option<&'t KeyUse> {
-        token.server_key.as_ref().filter(|key| {
-            key.domain == *self.context.domain() && key.mode != KeyMode::Alone && !key.is_domain()
-        })
-    }
-
-    /// Returns the place of the rows under a token's id, whoever may open them.
-    pub(in crate::service) async fn locate_unchecked(
-        &self,
-        token: &VerifiedToken,
-    ) -> Result<LocalUser, Failure> {
-        self.locate_key(self.shards.user_key(&token.issuer, token.user_subject())).await
-    }
-
-    pub(in crate::service) async fn locate_key(&self, key: UserKey) -> Result<LocalUser, Failure> {
-        let shard = self.shards.shard_of(&key);
-        shard.group.open().await?;
-        Ok(LocalUser { key, shard })
+            .then(|| self.shards.holders_of(&self.derive_key(token)))
     }
 
     /// Ensures that rows read at home are at most as old as consent may be.
@@ -364,6 +256,22 @@ impl UserAccess {
         })
     }
 
+    /// Does the same, and waits until this replica has applied the command.
+    pub(in crate::service) async fn commit_sealed(
+        &self,
+        shard: &UserShard,
+        build: &(dyn Fn() -> Result<Pinned<Bytes>, CommandBuildError> + Sync),
+    ) -> Result<(), Failure> {
+        let (committed, _) = self.propose_with_retry(shard, build).await?;
+        let timeout = self.context.time_limits.write_timeout;
+        Ok(shard.group.wait_applied(committed.log_index, timeout).await?)
+    }
+
+    /// Returns a copy of a user's rows, as this replica has them.
+    pub(in crate::service) fn read_record(&self, user: &LocalUser) -> Result<UserRecord, Failure> {
+        self.context.open_local(&user.shard.read_user(&user.key)?).cloned()
+    }
+
     /// Proposes an unsealed change of log version 12, and waits until this replica has applied it.
     pub(in crate::service) async fn commit_plain(
         &self,
@@ -381,14 +289,20 @@ impl UserAccess {
         Ok((committed.log_index, outcome))
     }
 
-    /// Deletes what a user did and liked: up to a time, or else all. Returns the last log index, and the number of events.
+    /// Deletes what a user did and liked, also in other domains: up to a time, or else all. `name` is the sealed id, if the
+    /// caller has it. Returns the last log index, and the number of events.
     pub(in crate::service) async fn delete_history(
         &self,
         user: &LocalUser,
         until: Option<UnixMillis>,
+        name: Option<Sealed>,
     ) -> Result<(u64, u32), Failure> {
         let reset = match user.shard.group.require_log_version(LogVersion::CHOICE_RECORD) {
-            Ok(()) => user.shard.builder.plan_reset(&user.key, until)?,
+            Ok(()) => {
+                // A token has no place in a row that outlives its request.
+                let stored = name.as_ref().map(|name| self.strip_token(name)).transpose()?;
+                user.shard.builder.plan_reset(&user.key, until, stored)?
+            }
             Err(error) if until.is_some() => return Err(error),
             Err(_) => {
                 let due = ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() };
@@ -400,6 +314,7 @@ impl UserAccess {
             let (index, outcome) = self.commit_plain(&user.shard, reset.clone()).await?;
             events += outcome.accepted;
             if !outcome.is_unfinished {
+                Box::pin(self.pass_on_reset(user, name)).await?;
                 return Ok((index, events));
             }
         }
@@ -413,9 +328,9 @@ impl UserAccess {
     ) -> Option<String> {
         caller.receipt_subject()?;
         let record = user.shard.read_user(&user.key).ok()?;
-        let known = self.read_known(user).ok()?;
-        let known = self.merge_caller(caller, &known).ok()?;
-        let blocked = &self.context.open_local(&record).ok()?.blocked_items;
+        let record = self.context.open_local(&record).ok()?;
+        let known = self.merge_caller(caller, &record.known).ok()?;
+        let blocked = &record.blocked_items;
         self.issue_receipt(caller, &known, blocked, &LastReceipt::default())
     }
 
@@ -428,12 +343,8 @@ impl UserAccess {
         last: &LastReceipt,
     ) -> Option<String> {
         let (user, audience) = caller.receipt_subject()?;
-        let toggle = known.toggle_for_events(caller.issued_by());
-        let choices = ConsentState { toggle, ..known.choices.clone() };
-        let child_age = known.child_age().map(|(band, _)| band);
-        let vouched = users::consent_receipt::ReceiptFacts { state: &choices, child_age };
         Some(self.context.keys.receipt_signer().sign_receipt(
-            vouched,
+            known.to_receipt(caller.issued_by()),
             blocked,
             &user,
             audience,

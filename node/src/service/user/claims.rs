@@ -4,7 +4,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl};
 use bailiwick_node_users::{
-    CommandTime, CountingPolicy, KnownUser, StoredRequestFacts, UserClaim, read,
+    CommandTime, CountingPolicy, KnownUser, RecordChange, StoredRequestFacts, UserClaim, read,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::types::LogVersion;
@@ -58,17 +58,16 @@ impl UserAccess {
         let known = self.read_known(user)?;
         let shard = &user.shard;
         let merged = known.merge(claim)?;
-        if let Some(patch) = known.choices.derive_patch(&merged.choices) {
+        let RecordChange { patch, reset_until } = known.plan_change(&merged);
+        if let Some(patch) = patch {
             let when = CommandTime { asked_at, proposed_at: self.context.now() };
             let build = || shard.builder.put_consent(shard.group.reader(), &user.key, patch, when);
-            let (committed, _) = self.propose_with_retry(shard, &build).await?;
-            let timeout = self.context.time_limits.write_timeout;
-            shard.group.wait_applied(committed.log_index, timeout).await?;
+            self.commit_sealed(shard, &build).await?;
         }
-        if merged.forgotten_at > known.forgotten_at
+        if reset_until.is_some()
             && shard.group.require_log_version(LogVersion::CHOICE_RECORD).is_ok()
         {
-            Box::pin(self.delete_history(user, merged.forgotten_at)).await?;
+            Box::pin(self.delete_history(user, reset_until, None)).await?;
         }
         Ok(merged)
     }
@@ -88,31 +87,30 @@ impl UserAccess {
         let claim =
             if known.has_left() { UserClaim::Hint(stated) } else { UserClaim::Token(stated) };
         let merged = known.merge(claim)?;
-        if merged == known || !(is_stored || known.has_rows || is_from_child) {
+        if merged == known || !(is_stored || known.has_rows() || is_from_child) {
             return Ok(());
         }
         self.share_age(user, stated).await?;
-        let held = if known.has_left() { merged.facts.as_ref() } else { None };
+        let held = if known.has_left() { merged.facts() } else { None };
         self.store_facts(user, held.unwrap_or(stated), asked_at).await
     }
 
     /// Stores the home, the age and the opt-out signal of a stored user's request without events, if they differ from
-    /// `stored`. Only events lift the signal, since a user's devices differ. If this fails, the next request tries again.
+    /// the known ones. Only events lift the signal, since a user's devices differ. If this fails, the next request tries again.
     pub(in crate::service) async fn note_token(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
-        stored: Option<&StoredRequestFacts>,
+        known: &KnownUser,
     ) {
         let mut stated = caller.facts_at_home(self.context.anonymous_service);
         if !caller.can_correct_facts() {
-            let known = KnownUser { facts: stored.cloned(), ..KnownUser::default() };
-            match known.merge(UserClaim::Hint(&stated)).map(|merged| merged.facts) {
+            match known.merge(UserClaim::Hint(&stated)).map(|merged| merged.facts().cloned()) {
                 Ok(Some(stricter)) if caller.is_present => stated = stricter,
                 _ => return,
             }
         }
-        if let Some(stored) = stored {
+        if let Some(stored) = known.facts() {
             if stated.age_band == AgeBand::Unknown {
                 stated.age_band = stored.age_band;
                 stated.age_assurance = stored.age_assurance;
@@ -141,7 +139,7 @@ impl UserAccess {
         user: &LocalUser,
     ) {
         if let Ok(known) = self.read_known(user) {
-            self.note_token(caller, user, known.facts.as_ref()).await;
+            self.note_token(caller, user, &known).await;
         }
     }
 
@@ -159,10 +157,6 @@ impl UserAccess {
         let when = CommandTime { asked_at, proposed_at: self.context.now() };
         let build =
             || shard.builder.record_linked_events(reader, key, &[], Some(facts), counting, when);
-        let (committed, _) = self.propose_with_retry(shard, &build).await?;
-        Ok(shard
-            .group
-            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
-            .await?)
+        self.commit_sealed(shard, &build).await
     }
 }

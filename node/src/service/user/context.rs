@@ -9,11 +9,13 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus,
-    PersonalizationToggle, ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
+    PersonalizationToggle, ReasonCode, RequestFacts, Service, Signal, SignalSet,
 };
 use bailiwick_node_ranking::recommend::{InterestProfile, PastInteraction, UserHistory};
 use bailiwick_node_users::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
-use bailiwick_node_users::{EventKind, KnownUser, ProfileEntry, UserRecord, is_younger};
+use bailiwick_node_users::{
+    ChoicesInForce, Datum, EventKind, KnownUser, ProfileEntry, UserRecord, is_younger,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::normalize_text;
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -34,9 +36,7 @@ pub(in crate::service) enum ConsentSource {
 
 /// The user's choices, and their source.
 pub(in crate::service) struct UserContext {
-    pub(in crate::service) consent: Consent,
-    pub(in crate::service) sensitive: SensitiveConsent,
-    pub(in crate::service) toggle: PersonalizationToggle,
+    pub(in crate::service) choices: ChoicesInForce,
     /// The age that home has stored, if it is a child's.
     child_age: Option<(AgeBand, AgeAssurance)>,
     pub(in crate::service) home_status: HomeStatus,
@@ -59,9 +59,7 @@ impl UserContext {
     fn anonymous() -> Self {
         Self {
             consent_source: ConsentSource::Read,
-            consent: Consent::None,
-            sensitive: SensitiveConsent::NotApplicable,
-            toggle: PersonalizationToggle::Unset,
+            choices: ChoicesInForce::default(),
             child_age: None,
             home_status: HomeStatus::Reachable,
             is_home_late: false,
@@ -74,9 +72,11 @@ impl UserContext {
 
     /// The context of a user without a valid receipt whose home can't be reached.
     fn home_unreachable() -> Self {
+        let mut choices = ChoicesInForce::default();
+        choices.toggle = PersonalizationToggle::Off;
         Self {
             consent_source: ConsentSource::Unread,
-            toggle: PersonalizationToggle::Off,
+            choices,
             home_status: HomeStatus::Unreachable,
             ..Self::anonymous()
         }
@@ -84,9 +84,7 @@ impl UserContext {
 
     fn from_receipt(facts: ReceiptClaims, home_status: HomeStatus) -> Self {
         Self {
-            consent: facts.consent,
-            sensitive: facts.sensitive,
-            toggle: facts.toggle,
+            choices: facts.to_choices(),
             child_age: facts.child_age.map(|band| (band, AgeAssurance::Declared)),
             home_status,
             consent_source: ConsentSource::Read,
@@ -105,9 +103,8 @@ impl UserContext {
         receipt: Option<String>,
     ) -> Self {
         Self {
-            consent: known.choices.consent,
-            sensitive: known.choices.sensitive,
-            toggle: known.choices.toggle_in_force(),
+            // A list stores nothing, so the age of its token does not matter.
+            choices: known.judge(Datum::from_request(None)).choices,
             child_age: known.child_age(),
             home_status: HomeStatus::Reachable,
             consent_source: ConsentSource::Read,
@@ -131,10 +128,10 @@ impl UserContext {
         RequestFacts {
             age_band,
             age_assurance,
-            consent: self.consent,
-            toggle: self.toggle,
+            consent: self.choices.consent,
+            toggle: self.choices.toggle,
             gpc: caller.gpc,
-            sensitive_consent: self.sensitive,
+            sensitive_consent: self.choices.sensitive,
             home_status: self.home_status,
             ..RequestFacts::anonymous(caller.service_or(anonymous_service))
         }
@@ -183,7 +180,7 @@ impl UserAccess {
                 if let Some(user) = &at_home
                     && context.is_some()
                 {
-                    self.recheck_user(caller, user).await?;
+                    self.recheck_user(caller, user)?;
                 }
                 let context = context
                     .unwrap_or_else(|| self.consent_from_receipt(caller, receipt, Some(home)));
@@ -248,22 +245,18 @@ impl UserAccess {
             record = self.open_user(user)?;
         }
         let open = self.context.open_local(&record.record)?;
-        let known = if *open == UserRecord::default() {
-            self.read_known(user)?
-        } else {
-            self.note_token(caller, user, open.facts.as_ref()).await;
-            let choices = open.consent.clone();
-            let facts = open.facts.clone();
-            KnownUser { has_rows: true, choices, facts, role: open.role, ..KnownUser::default() }
-        };
-        let mut known = self.merge_caller(caller, &known)?;
-        if is_planted(Mutant::StaleConsent) && known.choices.consent != Consent::None {
-            known.choices.consent = Consent::Granted;
+        if open.known.has_rows() {
+            self.note_token(caller, user, &open.known).await;
         }
+        let known = self.merge_caller(caller, &open.known)?;
         let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
         let receipt = self.issue_receipt(caller, &known, &open.blocked_items, &record.last_receipt);
         self.shards.open_users.recount_bytes(&record);
-        Ok(Some(UserContext::from_home(&known, blocked, record, receipt)))
+        let mut context = UserContext::from_home(&known, blocked, record, receipt);
+        if is_planted(Mutant::StaleConsent) && context.choices.consent != Consent::None {
+            context.choices.consent = Consent::Granted;
+        }
+        Ok(Some(context))
     }
 
     /// Returns a user's record, which stays open until it changes.

@@ -3,6 +3,8 @@
 pub(super) mod access;
 mod claims;
 pub(super) mod context;
-mod foreign_access;
+pub(super) mod owner;
 pub(super) mod person;
+pub(super) mod renaming;
 pub(super) mod revision_tracker;
+mod slice_transfer;

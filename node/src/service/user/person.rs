@@ -4,15 +4,17 @@
 //! The request that brings the choice shares it. If it breaks off, its row in the outbox is left for the leader.
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
-use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, decide_with};
+use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, SignalSet, decide_with};
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{MergedUsers, RowReader, read_merged_users};
-use bailiwick_node_users::{ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserReadError};
+use bailiwick_node_users::{
+    ChoicesInForce, Datum, KnownUser, StoredRequestFacts, UserClaim, UserReadError,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome};
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 
@@ -20,7 +22,7 @@ use super::access::LocalUser;
 use crate::join::join_all;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
-use crate::service::outbox::{NoticeSource, build_answer};
+use crate::service::outbox::build_answer;
 
 /// The guests whose commands are under way at once.
 pub(in crate::service) const CONCURRENT_GUESTS: usize = 64;
@@ -124,7 +126,7 @@ impl UserAccess {
         user: &LocalUser,
     ) -> Result<(), Failure> {
         self.share_knowledge(user, &self.read_known(user)?).boxed().await?;
-        self.announce_merge(user).boxed().await
+        self.tell_holders(user).boxed().await
     }
 
     /// Deletes the history of all ids of a person, also abroad. Returns the log index and the number of the caller's events.
@@ -133,33 +135,20 @@ impl UserAccess {
         caller: &VerifiedCaller,
         user: &LocalUser,
     ) -> Result<(u64, u32), Failure> {
-        let deleted = self.delete_history(user, None).await?;
-        let asked_at = self
-            .read_known(user)?
-            .forgotten_at
-            .filter(|_| user.shard.has_outbox())
-            .unwrap_or(caller.stated_at);
-        self.pass_on_reset(&NoticeSource { user, name: self.seal_caller(caller)?, asked_at })
-            .await?;
+        let deleted = self.delete_history(user, None, Some(self.seal_caller(caller)?)).await?;
         // A merged guest's history has gone to its account.
         let account = self.find_account(user, self.read_links(user).await?.account).await?;
         if let Some((account, _)) = &account {
-            self.pass_on_merged_reset(account, asked_at).await?;
-            self.delete_history(account, None).await?;
+            self.delete_history(account, None, None).await?;
         }
         let account = account.as_ref().map_or(user, |(account, _)| account);
         // Until an upgrade is finalized, the account's choices have no time of a reset.
         if !account.shard.has_outbox() {
             for guest in self.list_guests(account).await? {
-                self.delete_history(&guest, None).await?;
+                self.delete_history(&guest, None, None).await?;
             }
         }
         self.share_choices(account).await.map(|()| deleted)
-    }
-
-    async fn pass_on_merged_reset(&self, user: &LocalUser, at: UnixMillis) -> Result<(), Failure> {
-        let Some(source) = self.find_merged_source(user, at).await? else { return Ok(()) };
-        self.pass_on_reset(&source).boxed().await
     }
 
     async fn share_knowledge(&self, user: &LocalUser, known: &KnownUser) -> Result<(), Failure> {
@@ -173,7 +162,7 @@ impl UserAccess {
             return self.instruct_guest(user, &after).await;
         }
         self.instruct_guests(&account, &after).await?;
-        self.store_shared(&account, UserClaim::Guest(known)).await.map(drop)
+        self.store_shared(&account, UserClaim::Guest(known)).await
     }
 
     async fn instruct_guests(&self, account: &LocalUser, known: &KnownUser) -> Result<(), Failure> {
@@ -186,60 +175,57 @@ impl UserAccess {
     }
 
     async fn instruct_guest(&self, guest: &LocalUser, account: &KnownUser) -> Result<(), Failure> {
-        if let Some(at) = account.forgotten_at
-            && self.read_known(guest)?.forgotten_at < Some(at)
+        let before = self.read_known(guest)?;
+        let after = before.merge(UserClaim::Account(account))?;
+        // The history goes before the age is stored. So a second try still finds that age new.
+        if guest.shard.group.require_log_version(LogVersion::RIGHTS).is_ok()
+            && let Some(facts) = after.facts().filter(|facts| facts.is_minor())
         {
-            self.pass_on_merged_reset(guest, at).await?;
+            let barred = self.list_adult_signals(facts, [&after, account]);
+            let record = self.read_record(guest)?;
+            // This domain can't see what a slice has.
+            let is_abroad = after.child_age() != before.child_age()
+                && !record.slices.is_empty()
+                && !is_planted(Mutant::KeepChildSlices);
+            let has_behavior = is_abroad || !record.profile.behavior.is_empty();
+            let has_opinions = is_abroad || !record.profile.explicit.is_empty();
+            if barred.contains(Signal::Behavior) && has_behavior
+                || barred.contains(Signal::Explicit) && has_opinions
+            {
+                self.delete_history(guest, None, None).await?;
+            }
         }
-        let known = self.store_shared(guest, UserClaim::Account(account)).await?;
-        let can_delete = guest.shard.group.require_log_version(LogVersion::RIGHTS).is_ok();
-        if can_delete && self.has_barred_history(guest, &known, account)? {
-            self.delete_history(guest, None).await?;
-        }
-        Ok(())
+        self.store_shared(guest, UserClaim::Account(account)).await
     }
 
     /// Stores the choices and the age after a choice of another id.
-    async fn store_shared(
-        &self,
-        user: &LocalUser,
-        claim: UserClaim<'_>,
-    ) -> Result<KnownUser, Failure> {
+    async fn store_shared(&self, user: &LocalUser, claim: UserClaim<'_>) -> Result<(), Failure> {
         // Such a change makes no user, so it need not come before an erasure to be harmless.
         let asked_at = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
         let before = self.read_known(user)?;
         let user = user.with_origin(ChangeOrigin::Link);
         let after = self.merge_choices(&user, claim, asked_at).await?;
-        if let Some(facts) = after.facts.as_ref()
-            && after.facts != before.facts
+        if let Some(facts) = after.facts()
+            && after.facts() != before.facts()
         {
             self.store_facts(&user, facts, asked_at).await?;
         }
-        Ok(after)
+        Ok(())
     }
 
-    /// Returns whether a guest has a history that was linked only because nobody knew it for a child's.
-    fn has_barred_history(
-        &self,
-        guest: &LocalUser,
-        known: &KnownUser,
-        account: &KnownUser,
-    ) -> Result<bool, Failure> {
-        let Some(facts) = known.facts.as_ref().filter(|facts| facts.is_minor()) else {
-            return Ok(false);
+    /// Returns the signals that the law stores of an adult, but not of this child. `ids` may have a guardian's consent.
+    fn list_adult_signals(&self, facts: &StoredRequestFacts, ids: [&KnownUser; 2]) -> SignalSet {
+        let consents = ids.map(|known| known.judge(Datum::from_request(None)).choices.consent);
+        let consent = if consents.contains(&Consent::Parental) {
+            Consent::Parental
+        } else {
+            Consent::Granted
         };
-        let has_guardian =
-            [known, account].iter().any(|it| it.choices.consent == Consent::Parental);
-        let consent = if has_guardian { Consent::Parental } else { Consent::Granted };
-        let child = facts.to_request_facts(&ConsentState { consent, ..ConsentState::default() });
+        let child = RequestFacts { consent, ..facts.to_request_facts(ChoicesInForce::default()) };
         let law = self.context.resolve_law(&facts.home, &facts.home);
         let [as_child, as_adult] = [child, RequestFacts { age_band: AgeBand::Adult, ..child }]
             .map(|facts| decide_with(&law, &facts).trace.storable_signals);
-        let barred = as_adult.difference(as_child);
-        let record = guest.shard.read_user(&guest.key)?;
-        let profile = &self.context.open_local(&record)?.profile;
-        Ok(barred.contains(Signal::Behavior) && !profile.behavior.is_empty()
-            || barred.contains(Signal::Explicit) && !profile.explicit.is_empty())
+        as_adult.difference(as_child)
     }
 
     /// Returns a guest and its account as this node knows them, without asking a leader.
@@ -256,6 +242,7 @@ impl UserAccess {
     /// Returns whether a guest's account has all of the guest's refusals, or has answered since.
     pub(crate) async fn is_covered_by_account(&self, key: UserKey) -> Result<bool, Failure> {
         let Some((_, [guest, account])) = self.read_pair(key).await? else { return Ok(false) };
-        Ok(account.has_rows && account.merge(UserClaim::Guest(&guest))?.choices == account.choices)
+        let merged = account.merge(UserClaim::Guest(&guest))?;
+        Ok(account.has_rows() && account.plan_change(&merged).patch.is_none())
     }
 }

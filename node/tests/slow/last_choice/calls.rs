@@ -20,7 +20,7 @@ use bailiwick_proto::{edge, v1};
 
 use super::Life;
 use super::model::{Act, Call};
-use crate::world::{HOMES, ISSUER, TestCluster, request, until};
+use crate::world::{HOMES, TestCluster, request, until};
 
 const SCOPES: &str = "person events import";
 
@@ -63,7 +63,7 @@ impl Life<'_> {
 
     pub async fn find_rows(&self, name: &str, domain: &str) -> (UserKey, UserShard, LocalDomain) {
         let shards = self.world.components(TestCluster::of_domain(domain)).users.shards();
-        let key = shards.user_key(&ISSUER.parse().unwrap(), &name.parse().unwrap());
+        let key = self.world.user_key(TestCluster::of_domain(domain), name, domain);
         let shard = shards.shard_of(&key);
         shard.group.read_barrier(Duration::from_secs(60)).await.unwrap();
         (key, shard, LocalDomain::from_certificate(domain.parse().unwrap()))

@@ -17,7 +17,7 @@ use bailiwick_node::config::NodeConfig;
 use bailiwick_node::environment::{Environment, system_clock};
 use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_node::start::{NodeComponents, NodeCore, NodeServices};
-use bailiwick_node_users::crypto::{EntropySource, SealError};
+use bailiwick_node_users::crypto::{EntropySource, PersonId, SealError, UserKey};
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::items_server::Items as _;
@@ -255,6 +255,15 @@ impl TestCluster {
 
     pub fn of_domain(domain: &str) -> &'static str {
         NODES.iter().find(|(_, found)| *found == domain).unwrap().0
+    }
+
+    /// Returns the key under which a node has the rows of a person from `home`.
+    pub fn user_key(&self, node: &str, name: &str, home: &str) -> UserKey {
+        self.components(node).users.shards().user_key(PersonId {
+            issuer: &ISSUER.parse().unwrap(),
+            subject: &name.parse().unwrap(),
+            home: &home.parse().unwrap(),
+        })
     }
 
     pub fn services(&self, name: &str) -> &NodeServices {

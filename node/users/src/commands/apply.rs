@@ -16,8 +16,9 @@ use super::undo::is_moved_undo;
 use super::user_writer::{ProposedKey, UserWriter};
 use super::{
     anonymous_events, cases, domain_order, erase, event_rows, expire, key_renewal, links,
-    log_heads, orders, outbox, reset, shop, tallies, transfer, user_events,
+    log_heads, orders, outbox, reset, shop, slices, tallies, transfer, user_events,
 };
+use crate::PurposeSwitches;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::rows::command_batch::{CommandBatch, CommandWrites};
 use crate::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
@@ -90,6 +91,9 @@ pub(crate) fn apply_command(
         Some(Change::Forwarding(change)) if at.log_version >= LogVersion::CHOICE_RECORD => {
             links::change_forwarding(&mut batch, change)
         }
+        Some(Change::DropSlice(change)) if at.log_version >= LogVersion::ROW_OWNERS => {
+            slices::drop_slice(&mut batch, change, now)
+        }
         Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
         Some(Change::LogHead(chain_head)) if has_audits => {
             log_heads::extend_head(&mut batch, chain_head)
@@ -115,6 +119,7 @@ pub(crate) fn apply_command(
             | Change::Orders(_)
             | Change::Outbox(_)
             | Change::Forwarding(_)
+            | Change::DropSlice(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)
@@ -190,12 +195,17 @@ fn change_user(
             links::record_slice(batch, &writer, &note).map(|()| CommandOutcome::default())
         }
         Body::Merged(others) if batch.log_version() >= LogVersion::MERGES => {
-            links::record_merge(batch, &mut writer, others).map(|()| CommandOutcome::default())
+            links::record_merge(batch, &mut writer, others, now).map(|()| CommandOutcome::default())
         }
         Body::Complaint(row) if batch.log_version() >= LogVersion::RIGHTS => {
             cases::record_complaint(batch, &writer, row)
         }
-        Body::Merged(_) | Body::Complaint(_) | Body::Profile(_) => Err(missing()),
+        Body::ResidentHome(change) if batch.log_version() >= LogVersion::ROW_OWNERS => {
+            slices::correct_home(batch, &mut writer, change)
+        }
+        Body::Merged(_) | Body::Complaint(_) | Body::Profile(_) | Body::ResidentHome(_) => {
+            Err(missing())
+        }
         Body::Events(_) => Ok(CommandOutcome::default()),
     }?;
     writer.finish(batch, now).map(|()| outcome)
@@ -283,6 +293,9 @@ fn put_consent(
     let mut patch = ConsentPatch::from_change(change)?;
     if !has_times {
         patch.merged = None;
+    }
+    if batch.log_version() < LogVersion::ROW_OWNERS {
+        patch.purposes = PurposeSwitches::default();
     }
     let row = writer.read_consent(batch)?;
     let before = row.as_ref().map(ConsentState::from_row).transpose();

@@ -15,8 +15,8 @@ use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
     AggregateBody, AggregateEvents, BasketChange, CensusRow, ChangeOrigin, ComplaintRow,
     ErasePerson, ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow,
-    MovingProfile, NoteErased, PersonBody, PersonChange, ResetPerson, RevenueChange, SliceNote,
-    TallyChange, UsersCommand, WrappedKey,
+    MovingProfile, NoteErased, PersonBody, PersonChange, ResetPerson, ResidentHome, RevenueChange,
+    Sealed, SliceNote, TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -99,6 +99,10 @@ pub struct UserErasure {
     pub merged_into: Option<UserKey>,
     /// The erasures of the person's other ids.
     pub linked: Vec<LinkedErasure>,
+    /// For a move or a login: the hash of the record whose history has gone on. A later change stops the erasure.
+    pub seen_record: Option<[u8; 32]>,
+    /// For a move: whether the user gives up a history that can't come along.
+    pub is_given_up: bool,
     /// The ids and domains that the erasure must reach too.
     pub delivery: ErasureDelivery,
 }
@@ -197,11 +201,13 @@ impl CommandBuilder {
         &self,
         user: &UserKey,
         until: Option<UnixMillis>,
+        name: Option<Sealed>,
     ) -> Result<Change, CommandBuildError> {
         let hash_key = DataKey::generate(self.entropy.as_ref())?;
         Ok(Change::Reset(ResetPerson {
             row_key: user.as_bytes().into(),
             until_ms: until.map(|at| at.0),
+            name,
             marks: Some(self.cipher.wrap_dedup_key(user, &hash_key)?),
         }))
     }
@@ -221,15 +227,27 @@ impl CommandBuilder {
         self.build_user_change(reader, user, Body::Events(change), when)
     }
 
-    /// Records that `domain` holds a visitor's slice of the user.
+    /// Gives a resident's record its home again. It needs log version 15.
+    pub fn correct_home(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        home: ResidentHome,
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::ResidentHome(home), now.into())
+    }
+
+    /// Records that `domain` holds a visitor's slice of the user. `name` is the sealed id for messages to it.
     pub fn record_slice(
         &self,
         reader: &RowReader,
         user: &UserKey,
         domain: &DomainId,
+        name: Option<Sealed>,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let note = SliceNote { domain: domain.to_string(), is_new_home: false };
+        let note = SliceNote { domain: domain.to_string(), is_new_home: false, name };
         self.build_user_change(reader, user, Body::Slice(note), now.into())
     }
 
@@ -241,7 +259,7 @@ impl CommandBuilder {
         domain: &DomainId,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let note = SliceNote { domain: domain.to_string(), is_new_home: true };
+        let note = SliceNote { domain: domain.to_string(), is_new_home: true, name: None };
         self.build_user_change(reader, user, Body::Slice(note), now.into())
     }
 
@@ -291,6 +309,8 @@ impl CommandBuilder {
             earlier_receipt: erase.earlier_receipt.map(Vec::from),
             merged_into: erase.merged_into.map(|account| account.as_bytes().to_vec()),
             linked: erase.linked.clone(),
+            seen_record: erase.seen_record.map(Vec::from),
+            is_given_up: erase.is_given_up,
             delivery: Some(erase.delivery.clone()),
         };
         Ok(self.encode_command(Change::Erase(change), now))
@@ -351,7 +371,7 @@ impl CommandBuilder {
         // Replicas need not agree on what a proposer leaves out, so the newest rule holds here.
         let arrival =
             EventArrival { origin: self.origin, asked_at, log_version: LogVersion::NEWEST };
-        let is_erased = |event: &UserEvent| erasure.covers_event(event, arrival, has);
+        let is_erased = |event: &UserEvent| erasure.is_past(event, arrival, has);
         // A merged guest is no further person. Its account may be in another group, under another salt.
         let lacks_customer = !counting.has_customer()
             || read_merged_users(reader, &self.cipher, user)?.account.is_some();

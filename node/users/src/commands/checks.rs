@@ -57,6 +57,7 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
             Change::Erased(_)
             | Change::Outbox(_)
             | Change::Forwarding(_)
+            | Change::DropSlice(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)

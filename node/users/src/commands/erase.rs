@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
+use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::store::{
-    ErasePerson, ErasedLearning, ErasureRow, LinkedErasure, MergedRow, NoteErased, SliceErasure,
-    SlicesRow, TombstoneRow,
+    ConsentRow, DecisionFacts, ErasePerson, ErasedLearning, ErasureRow, LinkedErasure, MergedRow,
+    NoteErased, SliceErasure, SlicesRow, TombstoneRow,
 };
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
 use super::event_rows::uncount_events;
 use super::outbox;
+use super::slices::check_unchanged;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
+use crate::is_younger;
 use crate::rows::bucket::open_bucket;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
@@ -51,6 +54,10 @@ pub(crate) fn apply(
     let receipt = erasure_row_key(&change.receipt);
     if batch.contains_key(&receipt) {
         return Ok(CommandOutcome::default());
+    }
+    let has_owners = batch.log_version() >= LogVersion::ROW_OWNERS;
+    if let Some(seen_record) = change.seen_record.as_ref().filter(|_| has_owners) {
+        check_unchanged(batch, &user, seen_record)?;
     }
     let dedup_key =
         change.marks.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
@@ -103,12 +110,15 @@ pub(crate) fn apply(
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
     let mut refusals = earlier.refusals.clone();
     let mut new_home = earlier.home_domain.clone();
+    let mut tombstone_row = tombstone.row().clone();
+    if has_owners {
+        keep_remains(batch, opened.as_ref(), change, &earlier, &mut tombstone_row)?;
+    }
     if let Some(writer) = opened {
         let consent = skip_damaged(writer.read_consent(batch))?.flatten();
         left_ms = consent.as_ref().map_or(0, |it| it.left_ms);
         let kept = consent.and_then(|it| choices_to_refusals(&ConsentState::from_row(&it).ok()?));
-        refusals =
-            kept.map(|it| batch.cipher.seal_refusals(&user, it, erasure_epoch)).transpose()?;
+        refusals = kept.map(|it| batch.cipher.seal_kept(&user, &it, erasure_epoch)).transpose()?;
         if !delivery.is_some_and(|it| it.is_binding) {
             CommandRefusal::check_request_time(time, |at| {
                 check_no_later_choice(batch, &writer, at)
@@ -119,7 +129,7 @@ pub(crate) fn apply(
         uncount_and_mark(batch, &writer, &tombstone)?;
     }
     delete_user(batch, &user);
-    let mut tombstone = tombstone.row().clone();
+    let mut tombstone = tombstone_row;
     // A move has handed the refusals over. A copy here would not hear of a later consent.
     if batch.log_version() >= LogVersion::CHOICE_RECORD && !change.is_move {
         tombstone.refusals = refusals;
@@ -147,6 +157,38 @@ pub(crate) fn apply(
     batch.put_plain(tombstone_key(&user), &tombstone)?;
     batch.put_plain(receipt, &row)?;
     Ok(CommandOutcome::default())
+}
+
+/// Keeps what must outlast the rows besides refusals. After a wish, these are a child's age and the opt-out signal. After
+/// a login or a move, these are the choices by which late events are decided.
+fn keep_remains(
+    batch: &CommandBatch<'_, '_>,
+    writer: Option<&UserWriter>,
+    change: &ErasePerson,
+    earlier: &TombstoneRow,
+    tombstone: &mut TombstoneRow,
+) -> Result<(), ApplyError> {
+    let keeps_choices = change.is_move && !change.is_given_up;
+    let Some(writer) = writer else {
+        tombstone.facts.clone_from(&earlier.facts);
+        tombstone.earlier = earlier.earlier.clone().filter(|_| keeps_choices);
+        return Ok(());
+    };
+    if keeps_choices {
+        let row = skip_damaged(writer.read_consent(batch))?.flatten();
+        let mut state = row.and_then(|it| ConsentState::from_row(&it).ok()).unwrap_or_default();
+        let until = UnixMillis(tombstone.asked_ms.max(tombstone.erased_ms));
+        state.earlier.add_entry(state.to_in_force(), until);
+        let row = ConsentRow { earlier: state.earlier.to_rows(), ..ConsentRow::default() };
+        tombstone.earlier = Some(batch.cipher.seal_kept(&writer.user, &row, tombstone.life)?);
+    } else if !change.is_move
+        && let Some(facts) = skip_damaged(writer.read_facts(batch))?.flatten()
+        && (facts.gpc || facts.age_band.parse().is_ok_and(|age| is_younger(age, AgeBand::Adult)))
+    {
+        let facts = DecisionFacts { location: facts.home.clone(), ..facts };
+        tombstone.facts = Some(batch.cipher.seal_kept(&writer.user, &facts, tombstone.life)?);
+    }
+    Ok(())
 }
 
 /// Notes in the tombstone where the user has gone. A departure outlasts later erasures.

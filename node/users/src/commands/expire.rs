@@ -115,7 +115,15 @@ fn expire_user(
         is_reset || record.is_unused(limits) || keeps_only_wishes && record.has_outlived_facts();
     let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
     let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
+    let deleted_before = progress.deleted.len();
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
+    if let Some(record) = &mut writer.record
+        && !is_reset
+        && batch.log_version() >= LogVersion::ROW_OWNERS
+    {
+        let undos = progress.deleted.iter().skip(deleted_before).filter(|it| it.undo.is_some());
+        record.expired_undo_ms = record.expired_undo_ms.max(undos.map(|undo| undo.at.0).max());
+    }
     if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer, due) {
         writer.update_counters(batch, &Default::default())?;
         writer.record.iter().try_for_each(|record| note_departure(batch, record, now))?;
@@ -197,6 +205,7 @@ fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &E
     let is_lasting = |state: ConsentState| {
         [state.consent.meaning(), state.sensitive.meaning()].contains(&AnswerMeaning::Refuses)
             || state.toggle != PersonalizationToggle::Unset
+            || !state.purposes.name_off().is_empty()
             || has_links && state.left_at.is_some()
     };
     let consent = writer.record.as_ref().and_then(|record| record.consent.as_ref());

@@ -1,12 +1,14 @@
 //! The rows that lead from a user to the same person elsewhere: slices, a new home, an account and its guests.
 
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::{
-    ForwardingAddress, ForwardingChange, MergedRow, SliceNote, SlicesRow, TombstoneRow, UserRole,
+    ForwardingAddress, ForwardingChange, MergedRow, Sealed, SliceNote, SlicesRow, TombstoneRow,
+    UserRole,
 };
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
+use super::outbox::queue_choices;
 use super::user_writer::UserWriter;
 use crate::crypto::UserKey;
 use crate::rows::command_batch::CommandBatch;
@@ -34,19 +36,39 @@ pub(super) fn record_slice(
     let at = writer.row_key(UsersRowKind::Slices);
     let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     row.format = FORMAT;
+    let is_named =
+        batch.log_version() >= LogVersion::ROW_OWNERS && row.name.is_none() && note.name.is_some();
+    if is_named {
+        row.name.clone_from(&note.name);
+    }
     if note.is_new_home && batch.log_version() >= LogVersion::PERSONS {
         row.new_home = Some(note.domain.clone());
-    } else if row.domains.contains(&note.domain) {
-        return Ok(());
-    } else {
+    } else if !row.domains.contains(&note.domain) {
         row.domains.push(note.domain.clone());
         row.domains.sort();
+    } else if !is_named {
+        return Ok(());
     }
     if row.domains.len() > SLICES_MAX {
         let reason = format!("over {SLICES_MAX} domains hold a slice");
         return Err(CommandRefusal::limit_exceeded(reason).into());
     }
     batch.put_sealed(&writer.key, at, &row)
+}
+
+/// Gives the note of a user's slices the sealed id, if an earlier release has written it.
+pub(super) fn name_slices(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    name: &Sealed,
+) -> Result<(), ApplyError> {
+    let at = writer.row_key(UsersRowKind::Slices);
+    match batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
+        Some(row) if row.name.is_none() => {
+            batch.put_sealed(&writer.key, at, &SlicesRow { name: Some(name.clone()), ..row })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Forgets the departure of a user who is back, and the home that the user had gone to.
@@ -67,8 +89,14 @@ pub(super) fn change_forwarding(
     batch: &mut CommandBatch<'_, '_>,
     change: &ForwardingChange,
 ) -> Result<CommandOutcome, ApplyError> {
+    let mut address = change.address.clone();
+    if let Some(address) = address.as_mut().filter(|_| batch.log_version() < LogVersion::ROW_OWNERS)
+    {
+        address.home = None;
+        address.moved_ms = None;
+    }
     for key in &change.row_keys {
-        put_forwarding(batch, &parse_user_key(key)?, change.address.clone())?;
+        put_forwarding(batch, &parse_user_key(key)?, address.clone())?;
     }
     Ok(CommandOutcome::default())
 }
@@ -86,12 +114,13 @@ fn put_forwarding(
     batch.put_plain(at, &TombstoneRow { format: FORMAT, forwarding, ..row })
 }
 
-/// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account. A change that names
-/// neither only marks an account.
+/// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account, unless that is renamed. A
+/// change that names neither only marks an account.
 pub(super) fn record_merge(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
     others: MergedRow,
+    now: UnixMillis,
 ) -> Result<(), ApplyError> {
     let mut keys = others.account.iter().chain(&others.guests);
     keys.try_for_each(|key| parse_user_key(key).map(drop))?;
@@ -99,12 +128,16 @@ pub(super) fn record_merge(
     let mut row: MergedRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     if batch.log_version() >= LogVersion::PERSONS {
         row.account = row.account.or(take_merged_into(batch, writer)?);
+        if batch.log_version() >= LogVersion::ROW_OWNERS {
+            update_terms(&mut row, &others);
+        }
         row.name = others.name.or(row.name);
         let is_new = writer.record.as_ref().is_some_and(|record| record.entries().next().is_none());
         if is_new && row.guests.is_empty() {
             row.first_guest = others.guests.first().cloned();
         }
-        let is_guest = row.account.is_some() || others.account.is_some();
+        // An app may go on with a renamed id, so that one keeps its counts.
+        let is_guest = !row.is_renamed && (row.account.is_some() || others.account.is_some());
         writer.put_role(if is_guest { UserRole::Guest } else { UserRole::Account });
     }
     row.guests.retain(|guest| !others.guests.contains(guest));
@@ -123,7 +156,23 @@ pub(super) fn record_merge(
     }
     row.format = FORMAT;
     row.account = row.account.or(others.account);
-    batch.put_sealed(&writer.key, at, &row)
+    batch.put_sealed(&writer.key, at, &row)?;
+    if others.replaces_links && batch.log_version() >= LogVersion::ROW_OWNERS {
+        queue_choices(batch, &writer.user, now)?;
+    }
+    Ok(())
+}
+
+/// Takes the terms of a change that links this user to an account.
+fn update_terms(row: &mut MergedRow, change: &MergedRow) {
+    if change.replaces_links {
+        row.account.clone_from(&change.account);
+        row.guests.clear();
+        row.is_renamed |= change.is_renamed;
+    } else if change.account.is_some() && (row.account.is_none() || row.account == change.account) {
+        row.merged_ms = row.merged_ms.max(change.merged_ms);
+        row.is_unmarked = change.is_unmarked;
+    }
 }
 
 /// Takes the account from the tombstone of a guest whose merge has just erased it. So no other account gets in between.

@@ -19,6 +19,7 @@ mod reason_items;
 mod reset;
 pub(super) mod restored_part;
 mod shop;
+mod slices;
 mod tallies;
 mod transfer;
 mod undo;

@@ -2,6 +2,7 @@
 //! choices, also queues its messages. So no crash comes between the two.
 
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{
     DomainErasure, ErasePerson, ErasureDelivery, ErasureRow, GuestsErasure, OutboxAnswer,
@@ -12,13 +13,14 @@ use bailiwick_raft::types::LogVersion;
 use super::apply::parse_user_key;
 use super::erase::LINKED_ERASURES_MAX;
 use crate::crypto::UserKey;
+use crate::is_younger;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
 use crate::rows::record::StoredUserRecord;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key, outbox_row_key};
 
-/// Returns the row that brings a user's choices to the person's other ids.
+/// Returns the row that brings a user's choices to the person's other ids, and a reset or a child's age to other domains.
 pub fn build_choices_row(user: &UserKey) -> OutboxRow {
     let message = Some(Message::Word(SharedWord {}));
     OutboxRow { row_key: user.as_bytes().into(), message, ..OutboxRow::default() }
@@ -95,6 +97,29 @@ pub(super) fn queue_choices(
     Ok(())
 }
 
+/// Queues a reset or a child's age for the domains that have rows of the user.
+pub(super) fn queue_for_holders(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    now: UnixMillis,
+) -> Result<(), ApplyError> {
+    if batch.log_version() >= LogVersion::ROW_OWNERS
+        && batch.contains_key(&UsersRowKind::Slices.user_row_key(user))
+    {
+        queue_row(batch, build_choices_row(user), now)?;
+    }
+    Ok(())
+}
+
+/// Returns whether a record has got a child's age, or a lower one.
+pub(super) fn has_younger_age(before: Option<&StoredUserRecord>, after: &StoredUserRecord) -> bool {
+    let [age_before, age] = [before, Some(after)].map(|record| {
+        let band = record.and_then(|it| it.facts.as_ref()?.age_band.parse().ok());
+        band.unwrap_or(AgeBand::Unknown)
+    });
+    is_younger(age, age_before)
+}
+
 /// Queues an erasure for the user's guests, slices and former homes, and lets its report wait for them.
 pub(super) fn queue_erasure(
     batch: &mut CommandBatch<'_, '_>,
@@ -128,9 +153,10 @@ pub(super) fn queue_erasure(
         )?;
         report.awaits_guests = true;
     }
-    // A new home takes over the slices, and a home that erases has erased its own.
+    // A new home takes over the slices. Before log version 15, its own slice stood under the key that it has erased.
     if let Some(home) = &delivery.home_domain {
-        report.slices.retain(|slice| !change.is_move && slice.domain != *home);
+        let has_own_keys = batch.log_version() >= LogVersion::ROW_OWNERS;
+        report.slices.retain(|slice| !change.is_move && (has_own_keys || slice.domain != *home));
     }
     for domain in &delivery.former_homes {
         if report.slices.iter().all(|slice| slice.domain != *domain) {
@@ -174,7 +200,7 @@ fn record_answer(
             report.linked.splice(..0, answer.linked.iter().cloned());
             report.linked.truncate(LINKED_ERASURES_MAX);
         })?,
-        Some(Message::Word(_) | Message::Notice(_)) | None => {}
+        Some(Message::Word(_) | Message::Notice(_) | Message::LateEvents(_)) | None => {}
     }
     if answer.outcome() == OutboxOutcome::Erased {
         return batch.put_plain(answer.key.clone(), &OutboxRow { awaits_files: true, ..row });

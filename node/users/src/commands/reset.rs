@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRow, UserRole};
 use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
 use super::expire::{ExpiryProgress, expire_events};
-use super::outbox::queue_choices;
+use super::links::name_slices;
+use super::outbox::{queue_choices, queue_for_holders};
 use super::user_writer::UserWriter;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::departures::note_departure;
@@ -54,6 +56,12 @@ pub(super) fn apply(
         if writer.role() != UserRole::Guest {
             queue_choices(batch, &user, now)?;
         }
+        if let Some(name) = &change.name
+            && batch.log_version() >= LogVersion::ROW_OWNERS
+        {
+            name_slices(batch, &writer, name)?;
+        }
+        queue_for_holders(batch, &user, now)?;
         writer.finish(batch, now)?;
     }
     if is_planted(Mutant::NoChoiceRecord) {

@@ -46,7 +46,7 @@ pub(super) fn without_erased(
     arrival: EventArrival,
 ) -> Result<Vec<UserEvent>, ApplyError> {
     let is_erased =
-        |event: &UserEvent| erasure.covers_event(event, arrival, |key| batch.contains_key(key));
+        |event: &UserEvent| erasure.is_past(event, arrival, |key| batch.contains_key(key));
     let (erased, remaining): (Vec<_>, Vec<_>) = events.into_iter().partition(is_erased);
     let dedup_hashes = erased.iter().filter_map(|event| erasure.event_hash_key(event));
     dedup_hashes.into_iter().try_for_each(|dedup_hash| batch.put(dedup_hash, Vec::new()))?;
@@ -94,12 +94,15 @@ pub(super) fn apply(
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     let undos = StoredUndos::read_for_events(batch, writer, events)?;
     let last_blocks = date_last_blocks(batch, writer)?;
+    // An expired undo no longer says which events it took back. All events of its time have expired with it.
+    let expired_undo_ms = writer.record.as_ref().and_then(|record| record.expired_undo_ms);
     let mut orders = UserOrders::from_rows(batch, writer, events)?;
     for event in events {
         let is_stored = writer.has_event(batch, &event.id)?;
         let is_moved_undo = is_moved_undo(batch, writer.origin, event);
         let is_repeat = is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice)
             || undos.covers_event(event)
+            || Some(event.at.0) <= expired_undo_ms && !event.meant_kind().is_instruction()
             || event.undo.is_none() && last_blocks.get(&event.item) > Some(&event.at);
         if !orders.admit_event(batch, writer, event, !is_repeat, &mut outcome)? {
             outcome.duplicates += 1;

@@ -146,7 +146,9 @@ impl UserWriter {
             let mut tombstone: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
             let choices = tombstone_to_choices(batch.cipher, user, &tombstone)?;
             record.consent = (choices != ConsentState::default()).then(|| choices.to_row());
-            if tombstone.refusals.take().is_some() {
+            record.facts = batch.cipher.open_kept(user, tombstone.facts.as_ref())?;
+            let kept = [&mut tombstone.refusals, &mut tombstone.facts, &mut tombstone.earlier];
+            if kept.map(Option::take).iter().any(Option::is_some) {
                 batch.put_plain(at, &tombstone)?;
             }
             record.created_ms = now.0;
@@ -449,6 +451,12 @@ impl UserWriter {
         if record.role == UserRole::Guest && batch.log_version() >= LogVersion::COUNT_RELEASE {
             record.counted_days.clear();
         }
+        // Nor do late events count at a home that the user has left.
+        if batch.log_version() >= LogVersion::ROW_OWNERS
+            && record.consent.as_ref().is_some_and(|row| row.left_ms != 0)
+        {
+            record.counted_days.clear();
+        }
         if batch.log_version() >= LogVersion::PERSONS {
             let events = self.buckets.values().flat_map(|bucket| &bucket.events);
             let events = events.map(|event| (event.item.as_str(), event.at.0));
@@ -474,6 +482,9 @@ impl UserWriter {
             && outbox::has_new_choice(self.stored_record.as_ref(), &record)
         {
             outbox::queue_choices(batch, &self.user, now)?;
+        }
+        if outbox::has_younger_age(self.stored_record.as_ref(), &record) {
+            outbox::queue_for_holders(batch, &self.user, now)?;
         }
         let at = self.row_key(UsersRowKind::Key);
         let record = Some(batch.seal(&self.key, &at, &record.to_row())?);

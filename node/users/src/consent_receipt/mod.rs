@@ -23,7 +23,7 @@ use prost::Message as _;
 use ring::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 
 use crate::crypto::{SealError, SecretKey, UserDigest};
-use crate::{BlockedItem, ConsentState};
+use crate::{BlockedItem, ChoicesInForce, PurposeSwitches};
 
 /// The newest receipt format that this build writes and reads.
 const FORMAT: u32 = 1;
@@ -96,11 +96,12 @@ impl ReceiptError {
 
 /// The facts about a user that a receipt vouches for.
 #[derive(Clone, Copy)]
-pub struct ReceiptFacts<'a> {
-    /// The user's choices.
-    pub state: &'a ConsentState,
+pub struct ReceiptFacts {
+    pub(crate) choices: ChoicesInForce,
+    /// The log index of the last change of an answer.
+    pub(crate) revision: u64,
     /// The age, if the user is a child.
-    pub child_age: Option<AgeBand>,
+    pub(crate) child_age: Option<AgeBand>,
 }
 
 /// The last receipt that was signed for one user.
@@ -164,7 +165,7 @@ impl ReceiptSigner {
     /// out: from about 50 long ids or 800 short ones on. A receipt that equals `last` is not signed again.
     pub fn sign_receipt(
         &self,
-        ReceiptFacts { state, child_age }: ReceiptFacts<'_>,
+        ReceiptFacts { choices, revision, child_age }: ReceiptFacts,
         blocked: &[BlockedItem],
         user_digest: &UserDigest,
         audience: &str,
@@ -176,11 +177,12 @@ impl ReceiptSigner {
             domain: self.domain.as_str().to_owned(),
             person: user_digest.as_bytes().to_vec(),
             audience: cut_audience(audience).to_owned(),
-            consent: state.consent.as_str().to_owned(),
-            sensitive: state.sensitive.as_str().to_owned(),
-            toggle: state.toggle.as_str().to_owned(),
+            consent: choices.consent.as_str().to_owned(),
+            sensitive: choices.sensitive.as_str().to_owned(),
+            toggle: choices.toggle.as_str().to_owned(),
             blocked: Vec::new(),
-            revision: state.revision,
+            revision,
+            purposes_off: choices.purposes.name_off(),
             issued_ms: now.0 - now.0.rem_euclid(TIME_STEP_MS),
             child_age_band: child_age.map(|age| age.to_string()),
         };
@@ -259,6 +261,8 @@ pub struct ReceiptClaims {
     pub sensitive: SensitiveConsent,
     /// The personalization switch. An untimely receipt keeps only `off`; all else becomes `unset`.
     pub toggle: PersonalizationToggle,
+    /// The purposes that are switched off.
+    purposes: PurposeSwitches,
     /// The age that home has stored, if it is a child's.
     pub child_age: Option<AgeBand>,
     /// The items that the user has blocked, newest first.
@@ -270,6 +274,12 @@ pub struct ReceiptClaims {
 }
 
 impl ReceiptClaims {
+    /// Returns the answers by which a request is decided.
+    pub fn to_choices(&self) -> ChoicesInForce {
+        let Self { consent, sensitive, toggle, purposes, .. } = *self;
+        ChoicesInForce { consent, sensitive, toggle, purposes }
+    }
+
     /// Keeps only the restrictions, which need no date. Any other choice becomes that of a user who never chose.
     fn into_restrictions(self) -> Self {
         Self {
@@ -377,6 +387,7 @@ pub(crate) fn parse_claims(body: &ReceiptBody) -> Result<ReceiptClaims, ReceiptE
         consent: body.consent.parse()?,
         sensitive: body.sensitive.parse()?,
         toggle: body.toggle.parse()?,
+        purposes: PurposeSwitches::from_names_off(&body.purposes_off, UnixMillis(body.issued_ms)),
         child_age: body.child_age_band.as_deref().map(str::parse).transpose()?,
         blocked_items: body.blocked.iter().map(ItemId::new).collect::<Result<_, _>>()?,
         revision: body.revision,

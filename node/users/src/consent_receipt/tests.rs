@@ -1,6 +1,7 @@
 //! Tests of receipts: what they grant, what they restrict, and who may sign them.
 
 use super::*;
+use crate::ConsentState;
 use crate::crypto::keys::receipt_public_key;
 
 const ISSUED: UnixMillis = UnixMillis(1_800_000_000_000);
@@ -10,8 +11,8 @@ fn domain(text: &str) -> DomainId {
     text.parse().unwrap()
 }
 
-fn adult_with(state: &ConsentState) -> ReceiptFacts<'_> {
-    ReceiptFacts { state, child_age: None }
+fn adult_with(state: &ConsentState) -> ReceiptFacts {
+    ReceiptFacts { choices: state.to_in_force(), revision: state.revision, child_age: None }
 }
 
 fn signer(name: &str, seed: u8) -> ReceiptSigner {

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use bailiwick_core::ids::{Issuer, Subject, UnixMillis, UserSlot};
+use bailiwick_core::hash::sha256_of;
+use bailiwick_core::ids::{DomainId, Issuer, Subject, UnixMillis, UserSlot};
 use ring::digest::{SHA256, digest};
 
 use super::data_key::DataKey;
@@ -12,7 +13,40 @@ use super::secret::{SecretKey, length_prefix};
 pub(crate) const DEFAULT_TENANT: u32 = 0;
 const TENANT_BYTES: [u8; 4] = DEFAULT_TENANT.to_be_bytes();
 
+/// A person: an id and its home domain. The German `1` and the Texan `1` are two people.
+#[derive(Clone, Copy)]
+pub struct PersonId<'a> {
+    pub issuer: &'a Issuer,
+    pub subject: &'a Subject,
+    pub home: &'a DomainId,
+}
+
 /// The key of a user's rows. It is a keyed hash, which reveals nothing without the domain's secret.
+///
+/// Storage takes nothing else, and only a [`PersonId`] makes one:
+/// ```
+/// # use bailiwick_core::ids::{DomainId, Issuer, Subject};
+/// # use bailiwick_node_users::crypto::{DomainSecret, PersonId};
+/// # use bailiwick_node_users::read::{RowReader, has_rows};
+/// fn open(secret: &DomainSecret, rows: &RowReader, person: PersonId<'_>, here: &DomainId) {
+///     let _ = has_rows(rows, &secret.user_key(person, here));
+/// }
+/// ```
+/// An id alone opens no rows, and makes no key:
+/// ```compile_fail,E0308
+/// # use bailiwick_core::ids::Subject;
+/// # use bailiwick_node_users::read::{RowReader, has_rows};
+/// fn open(rows: &RowReader, subject: &Subject) {
+///     let _ = has_rows(rows, subject);
+/// }
+/// ```
+/// ```compile_fail,E0063
+/// # use bailiwick_core::ids::{DomainId, Issuer, Subject};
+/// # use bailiwick_node_users::crypto::{DomainSecret, PersonId};
+/// fn open(secret: &DomainSecret, issuer: &Issuer, subject: &Subject, here: &DomainId) {
+///     let _ = secret.user_key(PersonId { issuer, subject }, here);
+/// }
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserKey([u8; 32]);
 
@@ -95,9 +129,21 @@ impl DomainSecret {
         }
     }
 
-    /// Returns the key of a user's rows: HMAC-SHA256 over tenant, issuer and subject, each with its length.
-    pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
-        UserKey(self.row_key.compute_mac(&identity_parts(issuer, subject)))
+    /// Returns the key of a person's rows in the domain `here`. For a resident it is HMAC-SHA256 over tenant, issuer and
+    /// subject, each with its length. A visitor's slice stands under a key that also has their home.
+    pub fn user_key(&self, person: PersonId<'_>, here: &DomainId) -> UserKey {
+        let key = UserKey(self.row_key.compute_mac(&identity_parts(person.issuer, person.subject)));
+        if person.home == here { key } else { self.slice_key(&key, person.home) }
+    }
+
+    /// Returns the key of the slice of a visitor from `home`, by that of the resident with the same id.
+    pub fn slice_key(&self, resident: &UserKey, home: &DomainId) -> UserKey {
+        self.stand_in_key(resident, home.as_str().as_bytes())
+    }
+
+    /// Returns a key that belongs to a user and a purpose, and is no resident's.
+    pub fn stand_in_key(&self, user: &UserKey, purpose: &[u8]) -> UserKey {
+        UserKey(sha256_of(&self.name_key.keyed_hash("stand-in", &[&user.0, purpose])))
     }
 
     /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of row
@@ -167,8 +213,16 @@ mod tests {
     use super::*;
 
     fn key(secret: u8, issuer: &str, subject: &str) -> UserKey {
-        let secret = DomainSecret::new(&SecretKey::new([secret; 32]));
-        secret.user_key(&issuer.parse().unwrap(), &subject.parse().unwrap())
+        key_from(secret, issuer, subject, "eu")
+    }
+
+    fn key_from(secret: u8, issuer: &str, subject: &str, home: &str) -> UserKey {
+        let person = PersonId {
+            issuer: &issuer.parse().unwrap(),
+            subject: &subject.parse().unwrap(),
+            home: &home.parse().unwrap(),
+        };
+        DomainSecret::new(&SecretKey::new([secret; 32])).user_key(person, &"eu".parse().unwrap())
     }
 
     #[test]
@@ -178,8 +232,10 @@ mod tests {
             key(1, "issuera", "lice"),
             key(1, "other", "alice"),
             key(2, "issuer", "alice"),
+            key_from(1, "issuer", "alice", "us"),
+            key_from(1, "issuer", "alice", "in"),
         ]);
-        assert_eq!(keys.len(), 4);
+        assert_eq!(keys.len(), 6);
         assert_eq!(key(1, "issuer", "alice"), key(1, "issuer", "alice"));
     }
 

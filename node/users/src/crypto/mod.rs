@@ -18,7 +18,7 @@ mod vault;
 
 pub use data_key::{DataKey, RowNonce, SealContext};
 pub(crate) use domain::DEFAULT_TENANT;
-pub use domain::{DomainSecret, UserDigest, UserKey};
+pub use domain::{DomainSecret, PersonId, UserDigest, UserKey};
 pub use epochs::{KekRing, KeyRing};
 pub use error::SealError;
 pub use key_folder::KeyFolder;

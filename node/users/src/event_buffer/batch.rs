@@ -46,6 +46,57 @@ pub struct BufferedBatch {
     pub events: Vec<UserEvent>,
 }
 
+impl BufferedBatch {
+    /// Returns the part that is sealed, in a file or in the outbox.
+    pub fn to_body(&self) -> BufferedBody {
+        let orders = (0..)
+            .zip(&self.events)
+            .filter_map(|(place, event)| Some((place, event.order.as_ref()?.as_str().to_owned())));
+        BufferedBody {
+            events: self.events.iter().map(UserEvent::to_row).collect(),
+            facts: Some(self.request_facts.to_proto()),
+            asked_ms: self.asked_at.0,
+            is_from_backend: self.is_from_backend,
+            is_for_resident: self.sender_reach.is_for_resident,
+            signer_homes: self.sender_reach.homes.iter().map(ToString::to_string).collect(),
+            name: self.name.clone(),
+            issued_ms: self.issued_by.map(|at| at.0),
+            orders: orders.collect(),
+            hops: 0,
+        }
+    }
+
+    /// Reads such a part.
+    ///
+    /// # Errors
+    /// [`BufferError`] if it is not valid.
+    pub fn from_body(
+        user_key: UserKey,
+        received_at: UnixMillis,
+        body: BufferedBody,
+    ) -> Result<Self, BufferError> {
+        let mut events = Vec::new();
+        for (place, row) in (0..).zip(&body.events) {
+            let order = body.orders.get(&place).and_then(|order| order.parse().ok());
+            events.push(UserEvent { order, ..UserEvent::from_row(row)? });
+        }
+        let homes = body.signer_homes.iter().map(|home| home.parse()).collect::<Result<_, _>>()?;
+        Ok(Self {
+            user_key,
+            received_at,
+            asked_at: if body.asked_ms == 0 { received_at } else { UnixMillis(body.asked_ms) },
+            is_from_backend: body.is_from_backend,
+            sender_reach: SenderReach { is_for_resident: body.is_for_resident, homes },
+            name: body.name,
+            issued_by: body.issued_ms.map(UnixMillis),
+            request_facts: StoredRequestFacts::from_proto::<BufferError>(
+                &body.facts.unwrap_or_default(),
+            )?,
+            events,
+        })
+    }
+}
+
 /// Encodes the file of a batch, sealed under a new key of its own. The user's stored key would have to be read from
 /// the group, which can't be asked now.
 pub(super) fn encode_batch(
@@ -55,20 +106,7 @@ pub(super) fn encode_batch(
     check_events(&batch.events)?;
     let entropy = SystemRandom::new();
     let key = DataKey::generate(&entropy)?;
-    let body = BufferedBody {
-        events: batch.events.iter().map(UserEvent::to_row).collect(),
-        facts: Some(batch.request_facts.to_proto()),
-        asked_ms: batch.asked_at.0,
-        is_from_backend: batch.is_from_backend,
-        is_for_resident: batch.sender_reach.is_for_resident,
-        signer_homes: batch.sender_reach.homes.iter().map(ToString::to_string).collect(),
-        name: batch.name.clone(),
-        issued_ms: batch.issued_by.map(|at| at.0),
-        orders: (0..)
-            .zip(&batch.events)
-            .filter_map(|(place, event)| Some((place, event.order.as_ref()?.as_str().to_owned())))
-            .collect(),
-    };
+    let body = batch.to_body();
     let context = cipher.buffer_context(&batch.user_key);
     let file = BufferedEvents {
         format: FORMAT,
@@ -112,24 +150,5 @@ pub(super) fn unseal_batch(
     let key = cipher.unwrap_data_key(&user_key, wrapped)?;
     let plain = key.open_body(&cipher.buffer_context(&user_key), sealed)?;
     let body = BufferedBody::decode(plain.as_slice()).map_err(|_| BufferError::Torn)?;
-    let read_event = |(place, row)| {
-        let order = body.orders.get(&place).and_then(|order| order.parse().ok());
-        UserEvent::from_row(row).map(|event| UserEvent { order, ..event })
-    };
-    Ok(BufferedBatch {
-        user_key,
-        received_at: UnixMillis(file.received_ms),
-        asked_at: UnixMillis(if body.asked_ms == 0 { file.received_ms } else { body.asked_ms }),
-        is_from_backend: body.is_from_backend,
-        sender_reach: SenderReach {
-            is_for_resident: body.is_for_resident,
-            homes: body.signer_homes.iter().map(|home| home.parse()).collect::<Result<_, _>>()?,
-        },
-        name: body.name,
-        issued_by: body.issued_ms.map(UnixMillis),
-        request_facts: StoredRequestFacts::from_proto::<BufferError>(
-            &body.facts.unwrap_or_default(),
-        )?,
-        events: (0..).zip(&body.events).map(read_event).collect::<Result<_, _>>()?,
-    })
+    BufferedBatch::from_body(user_key, UnixMillis(file.received_ms), body)
 }

@@ -16,6 +16,8 @@ pub struct MergedUsers {
     pub guests: Vec<UserKey>,
     /// The guest whose arms of experiments the account keeps, since it had no history of its own.
     pub first_guest: Option<UserKey>,
+    /// True if an import has renamed this id to the account's. An app may still use it.
+    pub is_renamed: bool,
 }
 
 /// Reads with whom a user was merged.
@@ -30,10 +32,12 @@ pub fn read_merged_users(
     }
     let rows = UserRows::open(reader, cipher, user)?;
     let row = rows.map(|rows| rows.read_row::<MergedRow>(UsersRowKind::Merged)).transpose()?;
-    let MergedRow { account, guests, first_guest, .. } = row.flatten().unwrap_or_default();
+    let MergedRow { account, guests, first_guest, is_renamed, .. } =
+        row.flatten().unwrap_or_default();
     let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
     Ok(MergedUsers {
         account: account.and_then(to_key),
+        is_renamed,
         first_guest: first_guest.and_then(to_key),
         guests: guests.into_iter().filter_map(to_key).collect(),
     })

@@ -42,3 +42,15 @@ pub fn read_moving_profile(
     };
     Ok(Pinned::new(cipher.home().clone(), profile))
 }
+
+/// Reads the items whose counters hold the user. They stay in this domain.
+pub fn read_counted_items(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<Pinned<Vec<String>>, UserReadError> {
+    let key_row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
+    let opened = key_row.map(|row| cipher.open_key_row(user, &row, true)).transpose()?;
+    let record = opened.and_then(|(_, _, record)| record).unwrap_or_default();
+    Ok(Pinned::new(cipher.home().clone(), record.counted_days.into_keys().collect()))
+}

@@ -1,7 +1,7 @@
 //! Reads the outbox, and what its messages need of a user.
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_proto::store::{ForwardingAddress, MergedRow, OutboxRow, Sealed};
+use bailiwick_proto::store::{ForwardingAddress, MergedRow, OutboxRow, Sealed, SlicesRow};
 use bytes::Bytes;
 
 use super::{
@@ -40,14 +40,15 @@ pub fn read_user_outbox(
     Ok(rows.iter().filter_map(|(_, value)| decode_row(value).ok()).collect())
 }
 
-/// Reads the sealed id that a merge has stored.
+/// Reads the sealed id that a merge or the note of a slice has stored.
 pub fn read_sealed_name(
     reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Sealed>, UserReadError> {
     let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
-    Ok(rows.read_row::<MergedRow>(UsersRowKind::Merged)?.and_then(|row| row.name))
+    let of_merge = rows.read_row::<MergedRow>(UsersRowKind::Merged)?.and_then(|row| row.name);
+    Ok(of_merge.or(rows.read_row::<SlicesRow>(UsersRowKind::Slices)?.and_then(|row| row.name)))
 }
 
 /// Reads the domain in which an erased user lived, or to which the user moved. Earlier releases did not note it.

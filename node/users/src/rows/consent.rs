@@ -11,28 +11,33 @@ use prost::Message as _;
 
 use super::outcome::{CommandRefusal, RequestTime};
 use super::schema::{FORMAT, ROW_BYTES_MAX};
-use crate::{AnswerMeaning, AnswerTimes, KnownUser, UserAnswer, UserClaim};
+use crate::last_choice::ChoiceHistory;
+use crate::{
+    AnswerMeaning, AnswerTimes, ChoicesInForce, KnownUser, PurposeSwitches, UserAnswer, UserClaim,
+};
 
 /// The current choices of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsentState {
     /// Consent to the use of stored data.
-    pub consent: Consent,
+    pub(crate) consent: Consent,
     /// Consent to the use of sensitive attributes.
-    pub sensitive: SensitiveConsent,
+    pub(crate) sensitive: SensitiveConsent,
     /// The personalization switch.
-    pub toggle: PersonalizationToggle,
+    pub(crate) toggle: PersonalizationToggle,
     /// The log index of the last change, 0 before the first.
-    pub revision: u64,
+    pub(crate) revision: u64,
     /// The time of that change.
-    pub changed_at: UnixMillis,
+    pub(crate) changed_at: UnixMillis,
     /// The time at which the user asked for the current choices, by the clock of the edge that received the
     /// request.
-    pub asked_at: UnixMillis,
+    pub(crate) asked_at: UnixMillis,
     /// The time of each answer.
-    pub answered_at: AnswerTimes,
+    pub(crate) answered_at: AnswerTimes,
     /// The time at which the user moved to another domain. The rows here teach nothing since.
-    pub left_at: Option<UnixMillis>,
+    pub(crate) left_at: Option<UnixMillis>,
+    pub(crate) purposes: PurposeSwitches,
+    pub(crate) earlier: ChoiceHistory,
 }
 
 impl Default for ConsentState {
@@ -47,13 +52,15 @@ impl Default for ConsentState {
             asked_at: UnixMillis(0),
             answered_at: AnswerTimes::default(),
             left_at: None,
+            purposes: PurposeSwitches::default(),
+            earlier: ChoiceHistory::default(),
         }
     }
 }
 
 impl ConsentState {
     /// Reads a row. A value that this version doesn't know is an error, never a guess.
-    pub fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
+    pub(crate) fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
         let consent: Consent = row.consent.parse()?;
         let sensitive: SensitiveConsent = row.sensitive.parse()?;
         let toggle: PersonalizationToggle = row.toggle.parse()?;
@@ -74,6 +81,8 @@ impl ConsentState {
             revision: row.revision,
             changed_at: UnixMillis(row.changed_ms),
             asked_at: UnixMillis(row.asked_ms),
+            purposes: PurposeSwitches::from_rows(&row.purposes)?,
+            earlier: ChoiceHistory::from_rows(&row.earlier)?,
         })
     }
 
@@ -87,17 +96,25 @@ impl ConsentState {
             toggle: self.toggle.as_str().to_owned(),
             revision: self.revision,
             changed_ms: self.changed_at.0,
+            purposes: self.purposes.to_rows(),
+            earlier: self.earlier.to_rows(),
             asked_ms: self.asked_at.0,
         }
     }
 
-    /// Returns the switch by which requests are decided. A former home hears of no refusal, so there it is off.
-    pub fn toggle_in_force(&self) -> PersonalizationToggle {
-        if self.left_at.is_some() { PersonalizationToggle::Off } else { self.toggle }
+    /// Returns the answers by which requests are decided. A former home hears of no refusal, so there the switch is off.
+    pub(crate) fn to_in_force(&self) -> ChoicesInForce {
+        let Self { consent, sensitive, purposes, .. } = *self;
+        let toggle = if self.left_at.is_some() { PersonalizationToggle::Off } else { self.toggle };
+        ChoicesInForce { consent, sensitive, toggle, purposes }
+    }
+
+    pub(crate) fn find_last_answer(&self) -> UnixMillis {
+        self.purposes.iter().map(|(_, switch)| switch.at).fold(self.answered_at.latest(), Ord::max)
     }
 
     /// Returns whether one of the answers permits something.
-    pub fn has_permission(&self) -> bool {
+    pub(crate) fn has_permission(&self) -> bool {
         [self.consent.meaning(), self.sensitive.meaning(), self.toggle.meaning()]
             .contains(&AnswerMeaning::Permits)
     }
@@ -125,16 +142,26 @@ impl ConsentState {
             after.left_at = if patch.consent.is_none() { self.left_at } else { None };
         }
         let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);
-        let is_same = effect(&after) == effect(self);
+        if effect(&after) != effect(self) && version >= LogVersion::ROW_OWNERS {
+            // The times in a merged patch are those of other ids and homes.
+            let until = if patch.merged.is_some() { changed_at } else { asked_at };
+            after
+                .earlier
+                .add_entry(self.to_in_force(), after.left_at.map_or(until, |at| at.max(until)));
+        }
+        let is_same = effect(&after) == effect(self) && after.purposes == self.purposes;
         Ok(if is_same { after } else { Self { revision, changed_at, ..after } })
     }
 
     /// Returns the patch that leads to `merged`, if that differs. The group refuses it after a later choice.
-    pub fn derive_patch(&self, merged: &Self) -> Option<ConsentPatch> {
+    pub(crate) fn derive_patch(&self, merged: &Self) -> Option<ConsentPatch> {
         (merged != self).then(|| ConsentPatch {
             consent: Some(merged.consent).filter(|new| *new != self.consent),
             sensitive: Some(merged.sensitive).filter(|new| *new != self.sensitive),
             toggle: Some(merged.toggle).filter(|new| *new != self.toggle),
+            purposes: merged
+                .purposes
+                .select(|purpose, new| self.purposes.get(purpose) != Some(new)),
             asked_at: merged.asked_at.max(crate::BEFORE_ANY_CHOICE),
             merged: Some((merged.answered_at, merged.left_at)),
         })
@@ -154,6 +181,8 @@ pub struct ConsentPatch {
     pub sensitive: Option<SensitiveConsent>,
     /// The personalization switch.
     pub toggle: Option<PersonalizationToggle>,
+    /// The switches of single purposes.
+    pub purposes: PurposeSwitches,
     /// The time at which the user asked, by the clock of the edge that received the request. If it is 0, the
     /// time at which the change is applied counts.
     pub asked_at: UnixMillis,
@@ -178,6 +207,7 @@ impl ConsentPatch {
             consent: change.consent.as_deref().map(str::parse).transpose().map_err(bad)?,
             sensitive: change.sensitive.as_deref().map(str::parse).transpose().map_err(bad)?,
             toggle: change.toggle.as_deref().map(str::parse).transpose().map_err(bad)?,
+            purposes: PurposeSwitches::from_rows(&change.purposes).map_err(bad)?,
             asked_at: UnixMillis(change.asked_ms),
             merged: AnswerTimes::from_stored(&change.answered_ms)
                 .map(|times| (times, change.left_ms.and_then(parse_optional_time))),
@@ -192,6 +222,7 @@ impl ConsentPatch {
             toggle: self.toggle.map(|choice| choice.as_str().to_owned()),
             asked_ms: self.asked_at.0,
             answered_ms: self.merged.map(|(times, _)| times.to_stored()).unwrap_or_default(),
+            purposes: self.purposes.to_rows(),
             left_ms: self.merged.and_then(|(_, left_at)| Some(left_at?.0)),
         }
     }

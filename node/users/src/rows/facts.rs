@@ -5,12 +5,12 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts,
     Service,
 };
+use bailiwick_proto::peer::ChildAge;
 use bailiwick_proto::store::{DecisionFacts, UserRole};
 use bailiwick_raft::types::LogVersion;
 
-use super::consent::ConsentState;
 use super::outcome::CommandRefusal;
-use crate::{KnownUser, UserClaim};
+use crate::{ChoicesInForce, KnownUser, UserClaim};
 
 /// The facts that a decision was based on, without the choices that the user may have changed since.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,15 +89,38 @@ impl StoredRequestFacts {
         })
     }
 
-    /// Returns the input of a decision at home, with the user's current choices.
-    pub fn to_request_facts(&self, consent: &ConsentState) -> RequestFacts {
+    /// Returns the age for another domain, if it is a child's.
+    pub fn to_child_age(&self) -> Option<ChildAge> {
+        self.is_minor().then(|| ChildAge {
+            band: self.age_band.to_string(),
+            assurance: self.age_assurance.to_string(),
+            stated_ms: self.stated_at.0,
+        })
+    }
+
+    /// Returns these facts with the age that another domain has told.
+    ///
+    /// # Errors
+    /// [`CommandRefusal`] for a value that this release does not know.
+    pub fn with_child_age(&self, child: &ChildAge) -> Result<Self, CommandRefusal> {
+        let unreadable = |_| CommandRefusal::malformed("the age from another domain can't be read");
+        Ok(Self {
+            age_band: child.band.parse().map_err(unreadable)?,
+            age_assurance: child.assurance.parse().map_err(unreadable)?,
+            stated_at: UnixMillis(child.stated_ms),
+            ..self.clone()
+        })
+    }
+
+    /// Returns the input of a decision at home.
+    pub fn to_request_facts(&self, choices: ChoicesInForce) -> RequestFacts {
         RequestFacts {
             age_band: self.age_band,
             age_assurance: self.age_assurance,
-            consent: consent.consent,
-            toggle: consent.toggle_in_force(),
+            consent: choices.consent,
+            toggle: choices.toggle,
             gpc: self.gpc,
-            sensitive_consent: consent.sensitive,
+            sensitive_consent: choices.sensitive,
             ..RequestFacts::anonymous(self.service)
         }
     }

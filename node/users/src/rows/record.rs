@@ -52,6 +52,7 @@ pub(crate) struct StoredUserRecord {
     pub(crate) restated_ms: Option<i64>,
     pub(crate) interests_ms: Option<i64>,
     pub(crate) undone_ms: Option<i64>,
+    pub(crate) expired_undo_ms: Option<i64>,
 }
 
 impl StoredUserRecord {
@@ -99,6 +100,7 @@ impl StoredUserRecord {
             Ok(state) => ConsentRow {
                 consent: state.consent.without_permission().to_string(),
                 sensitive: state.sensitive.without_permission().to_string(),
+                earlier: Vec::new(),
                 ..row.clone()
             },
             Err(_) => row.clone(),
@@ -192,6 +194,7 @@ impl StoredUserRecord {
             restated_ms: self.restated_ms,
             interests_ms: self.interests_ms,
             undone_ms: self.undone_ms,
+            expired_undo_ms: self.expired_undo_ms,
         }
     }
 
@@ -297,6 +300,7 @@ impl StoredUserRecord {
             restated_ms,
             interests_ms,
             undone_ms,
+            expired_undo_ms,
             ..
         } = row;
         Some(Self {
@@ -318,6 +322,7 @@ impl StoredUserRecord {
             restated_ms,
             interests_ms,
             undone_ms,
+            expired_undo_ms,
         })
     }
 }

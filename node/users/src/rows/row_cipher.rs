@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, ItemId};
-use bailiwick_proto::store::{HeadRow, KeptRefusals, KeyRow, Sealed, SealedRow, WrappedKey};
+use bailiwick_proto::store::{
+    ConsentRow, DecisionFacts, HeadRow, KeptRefusals, KeyRow, Sealed, SealedRow, WrappedKey,
+};
 use prost::Message as _;
 
 use super::record::StoredUserRecord;
@@ -27,6 +29,27 @@ impl NotUsersGroupError {
     pub fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }
+}
+
+/// A message that a tombstone keeps sealed.
+pub(crate) trait KeptPart: prost::Message + Default {
+    const PURPOSE: &'static str;
+
+    fn build_context(user: &UserKey) -> SealContext {
+        SealContext::new(&GroupId::Control, Self::PURPOSE, user.as_bytes())
+    }
+}
+
+impl KeptPart for KeptRefusals {
+    const PURPOSE: &'static str = "refusals";
+}
+
+impl KeptPart for DecisionFacts {
+    const PURPOSE: &'static str = "kept facts";
+}
+
+impl KeptPart for ConsentRow {
+    const PURPOSE: &'static str = "earlier answers";
 }
 
 /// Seals and opens the rows of one users group.
@@ -198,29 +221,27 @@ impl RowCipher {
         SealContext::new(&self.group, "counter", &[])
     }
 
-    /// Seals the refusals of an erased user. They outlive each epoch, and open in any group of the domain.
-    pub(crate) fn seal_refusals(
+    /// Seals a part of a tombstone. It outlives each epoch, and opens in any group of the domain.
+    pub(crate) fn seal_kept<M: KeptPart>(
         &self,
         user: &UserKey,
-        refusals: KeptRefusals,
+        part: &M,
         log_index: u64,
     ) -> Result<Sealed, SealError> {
         let nonce = RowNonce { log_index, write_number: 0 };
-        self.counter_key.seal_row(nonce, &Self::refusals_context(user), &refusals.encode_to_vec())
+        self.counter_key.seal_row(nonce, &M::build_context(user), &part.encode_to_vec())
     }
 
-    pub(crate) fn open_refusals(
+    pub(crate) fn open_kept<M: KeptPart>(
         &self,
         user: &UserKey,
-        sealed: &Sealed,
-    ) -> Result<KeptRefusals, SealError> {
-        let plain = self.counter_key.open_row(&Self::refusals_context(user), sealed)?;
-        KeptRefusals::decode(plain.as_slice())
+        sealed: Option<&Sealed>,
+    ) -> Result<Option<M>, SealError> {
+        let Some(sealed) = sealed else { return Ok(None) };
+        let plain = self.counter_key.open_row(&M::build_context(user), sealed)?;
+        M::decode(plain.as_slice())
+            .map(Some)
             .map_err(|_| SealError::Malformed { what: "a tombstone" })
-    }
-
-    fn refusals_context(user: &UserKey) -> SealContext {
-        SealContext::new(&GroupId::Control, "refusals", user.as_bytes())
     }
 
     /// Wraps a key of this group for `child_shard`. `context_of` returns the key's context in either group.

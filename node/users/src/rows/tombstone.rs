@@ -8,7 +8,9 @@
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::policy::{Consent, PersonalizationToggle, SensitiveConsent};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{ChangeOrigin, KeptRefusals, PersonChange, TombstoneRow, WrappedKey};
+use bailiwick_proto::store::{
+    ChangeOrigin, ConsentRow, KeptRefusals, PersonChange, TombstoneRow, WrappedKey,
+};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
@@ -18,7 +20,11 @@ use super::outcome::CommandRefusal;
 use super::row_cipher::RowCipher;
 use super::schema::{FORMAT, UsersRowKind, dedup_hash_key};
 use crate::crypto::{DataKey, SealError, UserKey};
-use crate::{AnswerMeaning, BEFORE_ANY_CHOICE, ConsentState, UserAnswer as _};
+use crate::last_choice::{ChoiceHistory, TombstoneTimes};
+use crate::{
+    AnswerMeaning, BEFORE_ANY_CHOICE, ConsentState, Datum, DatumFate, DatumSource, KnownUser,
+    PurposeSwitches, UserAnswer as _,
+};
 
 /// The age up to which the ids of erased events are remembered. No event waits that long to be sent again.
 const MARKED_EVENT_AGE_MS_MAX: i64 = 2 * DAY_MS;
@@ -40,6 +46,26 @@ pub(crate) fn find_forgotten_at(row: &TombstoneRow) -> Option<UnixMillis> {
     row.wished_ms.max(row.reset_ms).filter(|ms| *ms > 0).map(UnixMillis)
 }
 
+/// Returns the times that a tombstone tells about its user.
+pub(crate) fn tombstone_to_times(row: &TombstoneRow) -> KnownUser {
+    let is_wished = row.wished_ms == Some(row.asked_ms);
+    let is_moved = row.wished_ms.is_some() && !is_wished;
+    let times = TombstoneTimes {
+        asked_ms: row.asked_ms,
+        applied_ms: row.erased_ms,
+        reset_until: row.reset_ms.map(UnixMillis),
+        has_cause: row.wished_ms.is_some(),
+        is_wished,
+        moved_at: is_moved.then_some(UnixMillis(row.asked_ms.max(row.erased_ms))),
+    };
+    KnownUser {
+        erased_at: Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0),
+        forgotten_at: find_forgotten_at(row),
+        tombstone: Some(times),
+        ..KnownUser::default()
+    }
+}
+
 /// Returns the choices of a user without rows. New rows begin with them.
 pub(crate) fn tombstone_to_choices(
     cipher: &RowCipher,
@@ -47,8 +73,11 @@ pub(crate) fn tombstone_to_choices(
     row: &TombstoneRow,
 ) -> Result<ConsentState, SealError> {
     let mut choices = ConsentState { left_at: find_departure(row), ..ConsentState::default() };
-    let refusals = row.refusals.as_ref().map(|sealed| cipher.open_refusals(user, sealed));
-    let refusals = refusals.transpose()?.unwrap_or_default();
+    let malformed = |_| SealError::Malformed { what: "a tombstone" };
+    let refusals: KeptRefusals = cipher.open_kept(user, row.refusals.as_ref())?.unwrap_or_default();
+    let parting: ConsentRow = cipher.open_kept(user, row.earlier.as_ref())?.unwrap_or_default();
+    choices.earlier = ChoiceHistory::from_rows(&parting.earlier).map_err(malformed)?;
+    choices.purposes = PurposeSwitches::from_rows(&refusals.purposes).map_err(malformed)?;
     if let Some(at_ms) = refusals.consent_ms {
         choices.consent = if refusals.is_withdrawn { Consent::Withdrawn } else { Consent::Refused };
         choices.answered_at.consent = UnixMillis(at_ms);
@@ -61,7 +90,7 @@ pub(crate) fn tombstone_to_choices(
         choices.toggle = PersonalizationToggle::Off;
         choices.answered_at.toggle = UnixMillis(at_ms);
     }
-    Ok(ConsentState { asked_at: choices.answered_at.latest(), ..choices })
+    Ok(ConsentState { asked_at: choices.find_last_answer(), ..choices })
 }
 
 /// Returns the part of the choices that outlives an erasure.
@@ -72,6 +101,7 @@ pub(crate) fn choices_to_refusals(choices: &ConsentState) -> Option<KeptRefusals
         is_withdrawn: choices.consent == Consent::Withdrawn,
         sensitive_ms: date(choices.sensitive.meaning(), choices.answered_at.sensitive),
         toggle_ms: date(choices.toggle.meaning(), choices.answered_at.toggle),
+        purposes: choices.purposes.select_off().to_rows(),
     };
     (refusals != KeptRefusals::default() && !is_planted(Mutant::NoChoiceRecord)).then_some(refusals)
 }
@@ -146,8 +176,8 @@ impl ErasureRecord {
         asked_at.0 != 0 && self.row.as_ref().is_some_and(|row| asked_at.0 < row.asked_ms)
     }
 
-    /// Returns whether an event is from before an erasure or a reset. `has` tells whether a row exists.
-    pub(crate) fn covers_event(
+    /// Returns whether a command drops an event: by its request, its time or its id. `has` tells whether a row exists.
+    pub(crate) fn is_past(
         &self,
         event: &UserEvent,
         EventArrival { origin, asked_at, log_version }: EventArrival,
@@ -162,18 +192,17 @@ impl ErasureRecord {
         }
         // A history may return to the home that it has left. Its times are true, and its ids may be another user's.
         let knows_cause = row.wished_ms.is_some() || row.life == 0;
-        if origin == ChangeOrigin::Transfer
+        let is_transfer = origin == ChangeOrigin::Transfer
             && log_version >= LogVersion::CHOICE_RECORD
-            && knows_cause
-        {
-            return Some(event.at) <= self.forgotten_at();
-        }
-        let is_reset = row
-            .reset_ms
-            .is_some_and(|until_ms| event.at.0 <= until_ms || asked_at == BEFORE_ANY_CHOICE);
-        let outlasts_reset = matches!(event.kind, EventKind::Block | EventKind::Unblock);
-        if is_reset && !outlasts_reset || event.at.0 <= row.erased_ms {
-            return true;
+            && knows_cause;
+        let command = DatumSource::Command {
+            lacks_time: asked_at == BEFORE_ANY_CHOICE,
+            outlasts_reset: matches!(event.kind, EventKind::Block | EventKind::Unblock),
+        };
+        let source = if is_transfer { DatumSource::Transfer } else { command };
+        let fate = tombstone_to_times(row).judge(Datum { at: event.at, source }).fate;
+        if is_transfer || fate == DatumFate::Forgotten {
+            return fate == DatumFate::Forgotten;
         }
         let Some((key, day)) = self.dedup_key.as_ref().zip(dedup_day(row)) else { return false };
         // Deduplication hashes of an erasure on the day before still exist, under a day of their own.

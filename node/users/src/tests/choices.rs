@@ -14,7 +14,7 @@ fn past_event(item: &str, kind: &str, days: i64) -> UserEvent {
 
 impl UsersReplica {
     pub(super) fn reset(&mut self, subject: &str, until: Option<UnixMillis>, now: UnixMillis) {
-        let change = self.builder.plan_reset(&test_user_key(subject), until).unwrap();
+        let change = self.builder.plan_reset(&test_user_key(subject), until, None).unwrap();
         while self.apply(self.builder.encode_command(change.clone(), now)).unwrap().is_unfinished {}
     }
 
@@ -120,7 +120,10 @@ fn a_reset_that_arrives_late_spares_what_came_after_it() {
         replica.apply(command.unwrap()).unwrap();
     }
     replica.reset("anna", Some(days_ago(5)), NOW);
-    assert_eq!(replica.read_user("anna"), replica.read_user("twin"));
+    let mut anna = replica.read_user("anna").unwrap();
+    assert_eq!(anna.known.forgotten_at.take(), Some(days_ago(5)));
+    anna.known.tombstone = None;
+    assert_eq!(Some(anna), replica.read_user("twin"));
     assert_eq!(replica.read_events("anna"), later);
 }
 

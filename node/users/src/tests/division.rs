@@ -329,7 +329,11 @@ fn a_forwarding_address_outlasts_all_but_an_erasure_and_another_account() {
     for is_erased in [true, false] {
         let mut parent = UsersReplica::new();
         parent.restore_until(days_ago(3));
-        let address = Some(ForwardingAddress { domain: "us".into(), sealed_key: vec![7] });
+        let address = Some(ForwardingAddress {
+            domain: "us".into(),
+            sealed_key: vec![7],
+            ..Default::default()
+        });
         let change =
             ForwardingChange { row_keys: vec![key.as_bytes().into()], address: address.clone() };
         parent.apply(parent.builder.encode_command(Change::Forwarding(change), NOW)).unwrap();

@@ -71,7 +71,7 @@ fn a_later_erasure_asks_the_domains_of_the_earlier_one() {
     let user = test_user_key("p0");
     let us = "us".parse().unwrap();
     replica
-        .apply(replica.builder.record_slice(&replica.reader(), &user, &us, NOW).unwrap())
+        .apply(replica.builder.record_slice(&replica.reader(), &user, &us, None, NOW).unwrap())
         .unwrap();
     let erase = |replica: &mut UsersReplica, receipt| {
         let command = erasing(replica, receipt, NOW);
@@ -116,7 +116,7 @@ pub(super) fn a_whole_life(replica: &mut UsersReplica, who: &str) {
             CountingPolicy::Counted,
             NOW,
         ),
-        builder.record_slice(&reader, &key, &"us".parse().unwrap(), NOW),
+        builder.record_slice(&reader, &key, &"us".parse().unwrap(), None, NOW),
     ];
     let commands: Vec<Bytes> = commands.into_iter().map(|c| unpin_bytes(c.unwrap())).collect();
     for command in commands {
@@ -207,7 +207,7 @@ fn what_was_made_for_a_life_that_is_over_does_not_bring_its_key_back() {
     assert_eq!(apply(&mut replica, &rebuilt).unwrap().accepted, 1);
     assert_ne!(of_kind(&replica, UsersRowKind::Key), [key_row]);
     let found = replica.read_user("p0").unwrap();
-    assert_eq!((found.consent.consent, found.profile.explicit.len()), (Consent::None, 1));
+    assert_eq!((found.known.choices.consent, found.profile.explicit.len()), (Consent::None, 1));
     assert!(found.blocked_items.is_empty() && found.slices.is_empty());
 }
 

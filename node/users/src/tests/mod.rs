@@ -63,7 +63,7 @@ fn choices_are_kept_and_absent_ones_stay() {
         (Consent::Granted, PersonalizationToggle::Off, 2)
     );
     assert_eq!(put(&mut replica, off).revision, 2, "what changes nothing is no change");
-    assert_eq!(replica.read_user("alice").unwrap().consent, after);
+    assert_eq!(replica.read_user("alice").unwrap().known.choices, after);
     assert_eq!(replica.read_user("bob"), None);
 }
 
@@ -128,13 +128,14 @@ fn interests_and_slices_are_kept() {
     replica.apply(put).unwrap();
     for _ in 0..2 {
         let us = "us".parse().unwrap();
-        let note = replica.builder.record_slice(&reader, &alice, &us, NOW).unwrap();
+        let note = replica.builder.record_slice(&reader, &alice, &us, None, NOW).unwrap();
         replica.apply(note).unwrap();
     }
     let found = replica.read_user("alice").unwrap();
     assert_eq!(found.interests, interests);
     assert_eq!(found.slices, ["us".parse().unwrap()]);
-    let home = replica.builder.record_slice(&reader, &alice, &"eu".parse().unwrap(), NOW).unwrap();
+    let home =
+        replica.builder.record_slice(&reader, &alice, &"eu".parse().unwrap(), None, NOW).unwrap();
     assert_eq!(replica.apply(home).unwrap_err().code, UsersRefusal::Malformed);
 }
 

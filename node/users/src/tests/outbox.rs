@@ -28,7 +28,8 @@ fn answer_row(replica: &mut UsersReplica, row: &OutboxRow, outcome: OutboxOutcom
 /// Erases a user with a slice in `us` and the most guests, who may have lived in `in`.
 pub(super) fn erase_traveler(replica: &mut UsersReplica, subject: &str) {
     let user = test_user_key(subject);
-    let slice = replica.builder.record_slice(&replica.reader(), &user, &"us".parse().unwrap(), NOW);
+    let slice =
+        replica.builder.record_slice(&replica.reader(), &user, &"us".parse().unwrap(), None, NOW);
     replica.apply(slice.unwrap()).unwrap();
     let delivery = ErasureDelivery {
         name: Some(Sealed::default()),

@@ -83,7 +83,7 @@ fn a_block_keeps_neither_a_consent_nor_an_age() {
     expire(&mut replica, &["anna"], KEEP_ALL);
     let anna = replica.read_user("anna").unwrap();
     assert_eq!(
-        (anna.consent.consent, anna.facts.unwrap().age_band),
+        (anna.known.choices.consent, anna.known.facts.unwrap().age_band),
         (Consent::None, AgeBand::Unknown)
     );
     assert_eq!(anna.blocked_items.len(), 1);
@@ -144,7 +144,7 @@ fn a_departure_outlasts_new_rows_and_the_time_of_tombstones() {
     replica.record_events("moved", &[test_event("u", "13", "unblock")]);
     expire(&mut replica, &["moved"], ALL_UNUSED);
     assert_eq!(
-        replica.read_known("moved"),
+        KnownUser { tombstone: None, ..replica.read_known("moved") },
         KnownUser::default(),
         "a user who is back expires as any other"
     );
@@ -204,7 +204,7 @@ fn a_restore_to_an_earlier_time_keeps_only_what_an_import_forbids() {
     assert_eq!(replica.read_user("adult"), None);
     let child = replica.read_user("child").unwrap();
     assert_eq!(
-        (child.consent.consent, child.facts.unwrap().age_band),
+        (child.known.choices.consent, child.known.facts.unwrap().age_band),
         (Consent::Refused, AgeBand::Twelve)
     );
 }

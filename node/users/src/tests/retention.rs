@@ -135,7 +135,10 @@ fn an_unused_profile_goes_but_refusals_switches_and_blocks_stay() {
     assert_eq!(replica.read_user("grants"), None);
     for (who, before) in people.into_iter().zip(before).skip(1) {
         let after = replica.read_user(who).unwrap();
-        assert_eq!((after.consent, after.blocked_items), (before.consent, before.blocked_items));
+        assert_eq!(
+            (after.known.to_consent(), after.blocked_items),
+            (before.known.to_consent(), before.blocked_items)
+        );
         assert!(after.profile.behavior.is_empty() && replica.read_events(who).is_empty(), "{who}");
     }
     assert!(replica.popularity.top_items(1, 99).is_empty());

@@ -17,9 +17,7 @@ use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use crate::training::{
     DepartedUsers, DomainHistories, GroupRows, TrainingPermission, build_matrix, may_train_on,
 };
-use crate::{
-    ConsentPatch, ConsentState, CountingPolicy, StoredRequestFacts, UserErasure, UserEvent,
-};
+use crate::{ConsentPatch, CountingPolicy, StoredRequestFacts, UserErasure, UserEvent};
 
 const PACKS: [&str; 4] = [
     include_str!("../../../../deploy/policies/EU.toml"),
@@ -347,7 +345,7 @@ fn a_pack_bounds_what_popularity_tells() {
         let (packs, _) = PackSet::compile_lenient(texts.map(read));
         let home = "EU-DE".parse().unwrap();
         let law = packs.resolve_law(&home, &home, NOW.utc_date().unwrap());
-        let asking = facts(AgeBand::Adult).to_request_facts(&ConsentState::default());
+        let asking = facts(AgeBand::Adult).to_request_facts(crate::ChoicesInForce::default());
         CountingPolicy::from_decision(&decide_with(&law, &asking))
     };
     assert_eq!(counting(PACKS[0]), CountingPolicy::Counted);

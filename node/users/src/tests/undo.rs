@@ -2,6 +2,7 @@
 
 use bailiwick_proto::validate::UndoTarget;
 
+use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
 
 pub(super) fn undo(kind: &str, event: Option<&str>) -> UserEvent {
@@ -50,4 +51,20 @@ fn an_undo_that_finds_nothing_stores_nothing() {
     replica.record_events("anna", &[test_event("e", "tent", "like")]);
     assert_eq!(replica.record_events("anna", &[undo("purchase", None)]).unmatched, 1);
     assert_eq!(replica.read_events("anna").len(), 1);
+}
+
+#[test]
+fn an_undone_event_does_not_return_once_the_undo_has_expired() {
+    let date = |event: UserEvent, days| [UserEvent { at: days_ago(days), ..event }];
+    for named in [None, Some("e")] {
+        let mut replica = UsersReplica::new();
+        let event = date(test_event("e", "tent", "view"), 201);
+        replica.record_events("anna", &event);
+        assert_eq!(replica.record_events("anna", &date(undo("view", named), 200)).undone, 1);
+        let limits = RetentionLimits { events_before_ms: days_ago(180).0, ..KEEP_ALL };
+        expire(&mut replica, &["anna"], limits);
+        assert_eq!(replica.record_events("anna", &event).duplicates, 1);
+        let later = date(test_event("f", "tent", "view"), 199);
+        assert_eq!(replica.record_events("anna", &later).accepted, 1);
+    }
 }

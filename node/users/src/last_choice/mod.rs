@@ -1,14 +1,25 @@
-//! The rule that merges what is known about a user. Consent, refusal, age, reset and erasure reach a user by an app, a
-//! token, the buffer, an import, another home, or another id of the same person. Each way calls [`KnownUser::merge`].
+//! The record of a user's word. Consent, refusal, age, reset and erasure reach a user by an app, a token, the buffer, an
+//! import, another home, or another id of the same person. Each way calls [`KnownUser::merge`], and each use of a user's
+//! data asks [`KnownUser::judge`].
 //!
 //! The user's last choice holds. Where the order of two choices is unknown, the stricter one does.
 
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{
-    AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle as Toggle,
-};
-use bailiwick_proto::store::UserRole;
+mod in_force;
+mod messages;
+mod purposes;
+mod verdict;
 
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::limits;
+use bailiwick_core::policy::{AgeAssurance, AgeBand, Consent, GlobalPrivacyControl};
+use bailiwick_proto::store::UserRole;
+use bailiwick_raft::mutant::{Mutant, is_planted};
+
+pub(crate) use self::in_force::ChoiceHistory;
+pub use self::in_force::ChoicesInForce;
+use self::purposes::DatedSwitch;
+pub use self::purposes::PurposeSwitches;
+pub use self::verdict::{Datum, DatumFate, DatumSource, DatumVerdict};
 use super::{
     AnswerMeaning, CommandRefusal, ConsentPatch, ConsentState, StoredRequestFacts, UserAnswer,
 };
@@ -17,20 +28,58 @@ use super::{
 pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
 
 /// The choices, facts and erasure of a user, as one domain knows them.
+///
+/// ```
+/// # use bailiwick_node_users::{Datum, KnownUser};
+/// let _ = KnownUser::default().judge(Datum::from_request(None)).choices.consent;
+/// ```
+/// No other crate reads a field, and so none can judge by itself:
+/// ```compile_fail,E0616
+/// let _ = bailiwick_node_users::KnownUser::default().choices;
+/// ```
+/// ```compile_fail,E0616
+/// let _ = bailiwick_node_users::KnownUser::default().erased_at;
+/// ```
+/// ```compile_fail,E0616
+/// let _ = bailiwick_node_users::ConsentState::default().consent;
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KnownUser {
-    /// Whether the domain has any rows of the user.
-    pub has_rows: bool,
-    /// Consent and switches.
-    pub choices: ConsentState,
-    /// The home and the age.
-    pub facts: Option<StoredRequestFacts>,
+    pub(crate) has_rows: bool,
+    pub(crate) choices: ConsentState,
+    pub(crate) facts: Option<StoredRequestFacts>,
     /// The time at which the user last asked for an erasure.
-    pub erased_at: Option<UnixMillis>,
+    pub(crate) erased_at: Option<UnixMillis>,
     /// The time up to which the history is forgotten: that of the last reset or erasure, in any home.
-    pub forgotten_at: Option<UnixMillis>,
-    /// The user's part in merges.
-    pub role: UserRole,
+    pub(crate) forgotten_at: Option<UnixMillis>,
+    pub(crate) role: UserRole,
+    pub(crate) tombstone: Option<TombstoneTimes>,
+    /// The time up to which the user's events belong to an account or a new home.
+    pub(crate) handed_over_at: Option<UnixMillis>,
+    /// The time after which the account sees nothing of this guest.
+    pub(crate) shown_until: Option<UnixMillis>,
+}
+
+/// The times of a user's last erasure and reset in this domain. A login and a move erase too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct TombstoneTimes {
+    /// By the edge's clock; 0 after a reset alone.
+    pub(crate) asked_ms: i64,
+    /// By the leader's clock; 0 after a reset alone.
+    pub(crate) applied_ms: i64,
+    pub(crate) reset_until: Option<UnixMillis>,
+    /// False before log version 9, which did not note why a user was erased.
+    pub(crate) has_cause: bool,
+    pub(crate) is_wished: bool,
+    /// The later of both times, for an erasure by a login or a move.
+    pub(crate) moved_at: Option<UnixMillis>,
+}
+
+/// The commands that store a merge.
+pub struct RecordChange {
+    pub patch: Option<ConsentPatch>,
+    /// The time up to which the history must go.
+    pub reset_until: Option<UnixMillis>,
 }
 
 /// News about a user.
@@ -56,6 +105,14 @@ pub enum UserClaim<'a> {
     Guest(&'a KnownUser),
     /// The knowledge about a guest who joins this account at this time. All its refusals hold.
     NewGuest(&'a KnownUser, UnixMillis),
+    /// The knowledge about the id that an import has renamed to this one. The later answer holds, also a permission.
+    FormerId(&'a KnownUser),
+    /// An erasure from another home. It may be months old.
+    Erasure {
+        asked_at: UnixMillis,
+        /// True if the sender knows of a slice, and these rows are one.
+        is_known_slice: bool,
+    },
 }
 
 impl KnownUser {
@@ -71,7 +128,14 @@ impl KnownUser {
             UserClaim::Token(facts) => merged.take_facts(facts),
             UserClaim::Hint(facts) => merged.take_hint(facts),
             UserClaim::Import(facts, consent) => merged.take_import(facts, consent),
-            UserClaim::Arrival(former) => merged.take_former_home(former),
+            UserClaim::Arrival(former) => {
+                merged.take_all_answers(former, self.has_left());
+                merged.choices.left_at = None;
+            }
+            UserClaim::FormerId(former) => merged.take_all_answers(former, true),
+            UserClaim::Erasure { asked_at, is_known_slice } => {
+                self.check_erasure(asked_at, is_known_slice)?;
+            }
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
             UserClaim::Guest(guest) => merged.take_later_choice(guest),
@@ -96,11 +160,42 @@ impl KnownUser {
         self.has_left() || self.erased_at.is_some() && !self.choices.has_permission()
     }
 
-    /// Returns the switch for an event whose token was issued by that time. An open tab must not begin a new profile of
-    /// a user who was erased.
-    pub fn toggle_for_events(&self, issued_by: Option<UnixMillis>) -> Toggle {
-        let is_from_before = issued_by.is_some() && issued_by < self.erased_at;
-        if is_from_before && self.is_gone() { Toggle::Off } else { self.choices.toggle_in_force() }
+    /// Returns the commands that lead from this record to a merged one.
+    pub fn plan_change(&self, merged: &Self) -> RecordChange {
+        RecordChange {
+            patch: self.choices.derive_patch(&merged.choices),
+            reset_until: merged.forgotten_at.filter(|_| merged.forgotten_at > self.forgotten_at),
+        }
+    }
+
+    /// Returns whether the domain has any rows of the user.
+    pub fn has_rows(&self) -> bool {
+        self.has_rows
+    }
+
+    /// Returns whether the user has answered any question. Only a home stores an answer.
+    pub fn has_chosen(&self) -> bool {
+        self.choices.asked_at.0 != 0
+    }
+
+    /// Returns the home and the age.
+    pub fn facts(&self) -> Option<&StoredRequestFacts> {
+        self.facts.as_ref()
+    }
+
+    /// Returns the user's part in merges.
+    pub fn role(&self) -> UserRole {
+        self.role
+    }
+
+    /// Returns the log index of the last change of an answer.
+    pub fn revision(&self) -> u64 {
+        self.choices.revision
+    }
+
+    /// Returns whether the user has answered since a request. The group would refuse it.
+    pub fn has_chosen_after(&self, asked_at: UnixMillis) -> bool {
+        self.choices.asked_at > asked_at
     }
 
     /// Returns whether no merge may take the user as a guest. Facts without a time are from an import, unless the
@@ -114,6 +209,19 @@ impl KnownUser {
     pub fn child_age(&self) -> Option<(AgeBand, AgeAssurance)> {
         let facts = self.facts.as_ref().filter(|facts| facts.is_minor());
         facts.map(|facts| (facts.age_band, facts.age_assurance))
+    }
+
+    /// Refuses an erasure if the user has chosen, settled or been erased here since.
+    fn check_erasure(&self, asked_at: UnixMillis, is_slice: bool) -> Result<(), CommandRefusal> {
+        let has_settled = !is_slice && self.facts().is_some_and(|it| it.stated_at > asked_at);
+        let is_overtaken = match self.choices.left_at {
+            Some(left_at) => left_at > asked_at.plus_ms(limits::CLOCK_SKEW_MS_MAX),
+            None => has_settled || self.has_chosen_after(asked_at),
+        };
+        if is_overtaken || self.tombstone.is_some_and(|it| it.asked_ms > asked_at.0) {
+            return Err(CommandRefusal::too_late());
+        }
+        Ok(())
     }
 
     fn follow_account(&mut self, account: &Self) {
@@ -167,7 +275,10 @@ impl KnownUser {
             other_at.toggle,
             date_refusal,
         );
-        own.asked_at = own.asked_at.max(own.answered_at.latest());
+        own.merge_purposes(other, |own, other| {
+            take_refusal(&mut own.toggle, &mut own.at, other.toggle, other.at, date_refusal);
+        });
+        own.asked_at = own.asked_at.max(own.find_last_answer());
     }
 
     fn take_child_age(&mut self, other: &Self) {
@@ -213,6 +324,10 @@ impl KnownUser {
             own.toggle = toggle;
             own.answered_at.toggle = patch.asked_at;
         }
+        for (purpose, switch) in patch.purposes.iter() {
+            let at = if patch.merged.is_some() { switch.at } else { patch.asked_at };
+            own.purposes.set(purpose, DatedSwitch { at, ..switch });
+        }
         let left_at = if patch.has_permission() { None } else { left_at };
         (own.answered_at, own.left_at) = patch.merged.unwrap_or((own.answered_at, left_at));
         Ok(())
@@ -252,12 +367,13 @@ impl KnownUser {
             facts.age_assurance = stated.age_assurance;
         }
         let is_new = self.choices == ConsentState::default();
+        let is_erased = self.erased_at.is_some();
         let own = &mut self.choices;
         let answered_at = &mut own.answered_at.consent;
         let is_taken = match consent.meaning() {
-            _ if is_new && self.erased_at.is_some() => false,
+            _ if is_erased && is_planted(Mutant::ErasureBarsRefusal) => false,
             AnswerMeaning::Open => false,
-            AnswerMeaning::Permits => is_new,
+            AnswerMeaning::Permits => is_new && !is_erased,
             AnswerMeaning::Refuses => {
                 own.consent == Consent::None || *answered_at <= BEFORE_ANY_CHOICE
             }
@@ -269,7 +385,7 @@ impl KnownUser {
         }
     }
 
-    fn take_former_home(&mut self, former: &Self) {
+    fn take_all_answers(&mut self, former: &Self, is_return: bool) {
         self.erased_at = self.erased_at.max(former.erased_at);
         self.take_forgetting(former);
         let own = &mut self.choices;
@@ -277,24 +393,42 @@ impl KnownUser {
         let order = AnswerOrder {
             erased_at: self.erased_at.unwrap_or(UnixMillis(0)),
             has_chosen_since: own.asked_at > other.asked_at,
-            is_return: own.left_at.is_some(),
+            is_return,
         };
         let own_at = &mut own.answered_at;
         let other_at = other.answered_at;
         order.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
         order.merge(&mut own.sensitive, &mut own_at.sensitive, other.sensitive, other_at.sensitive);
         order.merge(&mut own.toggle, &mut own_at.toggle, other.toggle, other_at.toggle);
-        own.asked_at = own.asked_at.max(own.answered_at.latest());
-        own.left_at = None;
+        own.merge_purposes(other, |own, other| {
+            order.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
+        });
+        own.asked_at = own.asked_at.max(own.find_last_answer());
     }
 
     /// A withdrawal at the new home does not get here, so no permission may stay.
     fn end_permissions(&mut self, at: UnixMillis) {
-        let own = &mut self.choices;
-        own.consent = own.consent.without_permission();
-        own.sensitive = own.sensitive.without_permission();
-        own.toggle = own.toggle.without_permission();
-        own.left_at.get_or_insert(at);
+        self.choices.end_permissions();
+        self.choices.left_at.get_or_insert(at);
+    }
+}
+
+impl ConsentState {
+    pub(crate) fn end_permissions(&mut self) {
+        self.consent = self.consent.without_permission();
+        self.sensitive = self.sensitive.without_permission();
+        self.toggle = self.toggle.without_permission();
+    }
+
+    /// Lets `merge` change each switch of a purpose that `other` has set.
+    fn merge_purposes(&mut self, other: &Self, merge: impl Fn(&mut DatedSwitch, DatedSwitch)) {
+        for (purpose, switch) in other.purposes.iter() {
+            let mut own = self.purposes.get(purpose).unwrap_or(DatedSwitch::UNSET);
+            merge(&mut own, switch);
+            if own != DatedSwitch::UNSET {
+                self.purposes.set(purpose, own);
+            }
+        }
     }
 }
 
@@ -342,7 +476,8 @@ struct AnswerOrder {
     erased_at: UnixMillis,
     /// Whether the user's last choice of any kind was made at the new home.
     has_chosen_since: bool,
-    /// Whether the user had moved away from the new home. Its refusals went along, so a later permission answers them.
+    /// Whether a later permission answers a refusal here. That holds for a user who had moved away from the new home, since
+    /// its refusals went along, and for a renamed id.
     is_return: bool,
 }
 
@@ -384,7 +519,7 @@ impl AnswerOrder {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::policy::Service;
+    use bailiwick_core::policy::{PersonalizationToggle as Toggle, Service};
 
     use super::*;
 
@@ -501,7 +636,7 @@ mod tests {
     #[test]
     fn only_a_permission_ends_a_departure() {
         let left = KnownUser::default().merge(UserClaim::Departure(UnixMillis(5))).unwrap();
-        assert_eq!(left.choices.toggle_in_force(), Toggle::Off);
+        assert_eq!(left.judge(Datum::from_request(None)).choices.toggle, Toggle::Off);
         assert!(choose(&left, "withdrawn", 6).is_gone());
         assert!(!choose(&left, "granted", 6).is_gone());
     }

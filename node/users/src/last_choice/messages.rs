@@ -1,0 +1,143 @@
+//! A user's record in answers, and in the messages between homes.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{ListPurpose, SensitiveConsent};
+use bailiwick_proto::peer::{Handover, PassedRefusals};
+use bailiwick_proto::store::{ConsentRow, PurposeSwitch};
+use bailiwick_proto::v1;
+use prost::Message as _;
+
+use super::{Datum, KnownUser, PurposeSwitches};
+use crate::consent_receipt::ReceiptFacts;
+use crate::{AnswerMeaning, AnswerTimes, CommandRefusal, ConsentPatch, ConsentState, UserAnswer};
+
+/// The error itself could show a personal value.
+fn hide_unreadable<E>(_: E) -> CommandRefusal {
+    CommandRefusal::malformed("the choices from another home can't be read")
+}
+
+fn refusal_to_text(answer: Option<impl UserAnswer + ToString>) -> Option<String> {
+    answer.filter(|it| it.meaning() == AnswerMeaning::Refuses).map(|it| it.to_string())
+}
+
+fn parse_refusal<T: UserAnswer + std::str::FromStr>(
+    text: Option<&str>,
+) -> Result<T, CommandRefusal> {
+    let answer = text.map(str::parse::<T>).transpose().map_err(hide_unreadable)?;
+    Ok(answer.map_or(T::OPEN, T::without_permission))
+}
+
+impl ConsentPatch {
+    /// Returns the refusals of this change, for another home.
+    pub fn to_refusals(&self) -> PassedRefusals {
+        PassedRefusals {
+            consent: refusal_to_text(self.consent),
+            sensitive: refusal_to_text(self.sensitive),
+            toggle: refusal_to_text(self.toggle),
+            purposes_off: self.purposes.name_off(),
+            ..PassedRefusals::default()
+        }
+    }
+}
+
+impl ConsentState {
+    /// Returns the answers as the user has given them.
+    pub fn to_proto(&self) -> v1::Consent {
+        let sensitive = match self.sensitive {
+            // `na` says that nothing sensitive is known. It is no choice of the user.
+            SensitiveConsent::NotApplicable => SensitiveConsent::Unset,
+            other => other,
+        };
+        let name_switch = |purpose| self.purposes.get(purpose).map(|it| it.toggle.to_string());
+        let purposes = (self.purposes != PurposeSwitches::default()).then(|| v1::PurposeSwitches {
+            advertising: name_switch(ListPurpose::Advertising),
+            notification: name_switch(ListPurpose::Notification),
+        });
+        v1::Consent {
+            consent: self.consent.to_string(),
+            sensitive: sensitive.to_string(),
+            toggle: self.toggle.to_string(),
+            purposes,
+            ..v1::Consent::default()
+        }
+    }
+}
+
+impl KnownUser {
+    /// Returns the answers as the user has given them.
+    pub fn to_consent(&self) -> v1::Consent {
+        self.choices.to_proto()
+    }
+
+    /// Returns what a receipt tells other domains, for a token that was issued by that time.
+    pub fn to_receipt(&self, issued_by: Option<UnixMillis>) -> ReceiptFacts {
+        ReceiptFacts {
+            choices: self.judge(Datum::from_request(issued_by)).choices,
+            revision: self.choices.revision,
+            child_age: self.child_age().map(|(band, _)| band),
+        }
+    }
+
+    /// Returns the time that a notice of a reset names.
+    pub fn to_reset_notice(&self) -> Option<UnixMillis> {
+        self.forgotten_at
+    }
+
+    /// Returns the record for another home. A user with neither rows nor refusals gets the choices of an unknown id.
+    pub fn to_handover(&self, has_rows: bool) -> Handover {
+        // A tombstone from before log version 9 may be that of a move.
+        let erased_at = self.erased_at.filter(|_| self.tombstone.is_some_and(|it| it.has_cause));
+        let handover = Handover {
+            erased_ms: erased_at.map_or(0, |at| at.0),
+            forgotten_ms: self.forgotten_at.map(|at| at.0),
+            ..Handover::default()
+        };
+        if !has_rows && !self.has_chosen() {
+            return handover;
+        }
+        let ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, purposes, .. } =
+            self.choices.to_row();
+        let purposes = purposes.iter().map(PurposeSwitch::encode_to_vec).collect();
+        Handover { consent, sensitive, toggle, asked_ms, answered_ms, purposes, ..handover }
+    }
+
+    /// Reads the record that another home has sent.
+    ///
+    /// # Errors
+    /// [`CommandRefusal`] for a value that this release does not know, here and below.
+    pub fn from_handover(handover: &Handover) -> Result<Self, CommandRefusal> {
+        let erased_at = Some(UnixMillis(handover.erased_ms)).filter(|at| at.0 > 0);
+        let forgotten_at = handover.forgotten_ms.map(UnixMillis).max(erased_at);
+        let known = Self { erased_at, forgotten_at, ..Self::default() };
+        if handover.consent.is_empty() {
+            return Ok(known);
+        }
+        let purposes = handover.purposes.iter().map(|row| PurposeSwitch::decode(row.as_slice()));
+        let row = ConsentRow {
+            consent: handover.consent.clone(),
+            sensitive: handover.sensitive.clone(),
+            toggle: handover.toggle.clone(),
+            asked_ms: handover.asked_ms,
+            answered_ms: handover.answered_ms.clone(),
+            purposes: purposes.collect::<Result<_, _>>().map_err(hide_unreadable)?,
+            ..ConsentRow::default()
+        };
+        Ok(Self { choices: ConsentState::from_row(&row).map_err(hide_unreadable)?, ..known })
+    }
+
+    /// Reads the refusals that another home has passed on. The user made them at this time.
+    pub fn from_refusals(
+        refusals: &PassedRefusals,
+        at: UnixMillis,
+    ) -> Result<Self, CommandRefusal> {
+        let choices = ConsentState {
+            consent: parse_refusal(refusals.consent.as_deref())?,
+            sensitive: parse_refusal(refusals.sensitive.as_deref())?,
+            toggle: parse_refusal(refusals.toggle.as_deref())?,
+            purposes: PurposeSwitches::from_names_off(&refusals.purposes_off, at),
+            answered_at: AnswerTimes { consent: at, sensitive: at, toggle: at },
+            ..ConsentState::default()
+        };
+        Ok(Self { choices, ..Self::default() })
+    }
+}

@@ -1,0 +1,149 @@
+//! The one function that reads a user's record: whether a datum may be stored, linked or shown.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{Consent, PersonalizationToggle as Toggle};
+use bailiwick_raft::mutant::{Mutant, is_planted};
+
+use super::{ChoicesInForce, KnownUser};
+use crate::{AnswerMeaning, UserAnswer as _};
+
+/// Something about a user that is to be stored, linked or shown.
+#[derive(Debug, Clone, Copy)]
+pub struct Datum {
+    /// The time at which it happened.
+    pub at: UnixMillis,
+    pub source: DatumSource,
+}
+
+impl Datum {
+    /// Returns the datum of a request about the present, such as a list, a login or new interests.
+    pub fn from_request(issued_by: Option<UnixMillis>) -> Self {
+        let at = UnixMillis(i64::MAX);
+        Self { at, source: DatumSource::Request { asked_at: at, issued_by, is_buffered: false } }
+    }
+}
+
+/// The way by which a datum comes, or the place where it would be shown.
+#[derive(Debug, Clone, Copy)]
+pub enum DatumSource {
+    /// An app or a backend sends it.
+    Request {
+        /// The time at which the edge got the request; 0 if unknown.
+        asked_at: UnixMillis,
+        /// The latest time at which its token can have been issued.
+        issued_by: Option<UnixMillis>,
+        /// Whether it has waited for its group.
+        is_buffered: bool,
+    },
+    /// A line of an import, with the consent that its file states.
+    Import(Consent),
+    /// A login or a move brings it. Its time is true.
+    Transfer,
+    /// A move brings this block. It outlasts a reset.
+    MovedBlock,
+    /// A command stores it. Erasures by a login or a move count too, since the sender knew nothing of them.
+    Command {
+        /// True for an imported event without a time of its own.
+        lacks_time: bool,
+        /// True for a block and an unblock.
+        outlasts_reset: bool,
+    },
+    /// The user's own export would show this logged decision.
+    OwnDecision,
+    /// The export of the user's account would show it.
+    AccountExport,
+}
+
+/// The fate of a datum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DatumFate {
+    /// It may be stored and shown, as far as the law allows that with the verdict's choices.
+    Kept,
+    /// It is from before a login or a move, and belongs to the account or the new home.
+    Late,
+    /// Its token is from before an erasure. It may be counted, but begins no new profile.
+    Ownerless,
+    /// It is from before an erasure or a reset.
+    Forgotten,
+    /// It is not the account's to see.
+    Hidden,
+}
+
+/// The answer about a datum.
+#[derive(Debug, Clone, Copy)]
+pub struct DatumVerdict {
+    pub fate: DatumFate,
+    /// The choices by which the law decides about it.
+    pub choices: ChoicesInForce,
+}
+
+impl KnownUser {
+    /// Says whether a datum may be stored, linked or shown.
+    pub fn judge(&self, Datum { at, source }: Datum) -> DatumVerdict {
+        let mut choices = self.choices.to_in_force();
+        let tombstone = self.tombstone.unwrap_or_default();
+        let is_forgotten = Some(at) <= self.forgotten_at.max(self.erased_at);
+        let forget_if = |is_due| if is_due { DatumFate::Forgotten } else { DatumFate::Kept };
+        let fate = match source {
+            DatumSource::Request { .. } if is_forgotten => DatumFate::Forgotten,
+            DatumSource::Request { asked_at, issued_by, is_buffered } => {
+                let asked_at = if asked_at.0 == 0 { at } else { asked_at };
+                return self.judge_request(at, asked_at, issued_by, is_buffered);
+            }
+            DatumSource::Import(stated) => {
+                // A refusal that is not stored holds for its own lines.
+                if stated.meaning() == AnswerMeaning::Refuses {
+                    choices.consent = stated;
+                }
+                forget_if(is_forgotten)
+            }
+            DatumSource::Transfer if Some(at) <= self.forgotten_at => DatumFate::Forgotten,
+            DatumSource::Transfer if Some(at) <= self.handed_over_at => DatumFate::Late,
+            DatumSource::Transfer => DatumFate::Kept,
+            DatumSource::MovedBlock => forget_if(Some(at) <= self.erased_at),
+            DatumSource::Command { lacks_time, outlasts_reset } => {
+                let is_reset = tombstone.reset_until.is_some_and(|until| at <= until || lacks_time);
+                forget_if(is_reset && !outlasts_reset || at.0 <= tombstone.applied_ms)
+            }
+            DatumSource::OwnDecision => forget_if(at.0 <= tombstone.applied_ms),
+            DatumSource::AccountExport if self.shown_until.is_some_and(|until| at > until) => {
+                DatumFate::Hidden
+            }
+            DatumSource::AccountExport => forget_if(
+                !is_planted(Mutant::ShowErasedDecisions)
+                    && (Some(at) <= self.erased_at
+                        || tombstone.is_wished && at.0 <= tombstone.applied_ms),
+            ),
+        };
+        DatumVerdict { fate, choices }
+    }
+
+    fn judge_request(
+        &self,
+        at: UnixMillis,
+        asked_at: UnixMillis,
+        issued_by: Option<UnixMillis>,
+        is_buffered: bool,
+    ) -> DatumVerdict {
+        let present = self.choices.to_in_force();
+        let find_choices = |at| self.choices.earlier.find_choices(at).unwrap_or(present);
+        let is_token_old = issued_by.is_some() && issued_by < self.erased_at;
+        if is_token_old && self.is_gone() && !is_planted(Mutant::BelieveOldToken) {
+            let choices = ChoicesInForce { toggle: Toggle::Off, ..present };
+            return DatumVerdict { fate: DatumFate::Ownerless, choices };
+        }
+        // A user who has moved away and back has left a tombstone that would drop what has waited all along.
+        let left_at = self.tombstone.and_then(|it| it.moved_at).filter(|_| is_buffered);
+        match self.handed_over_at.max(left_at) {
+            Some(end) if at.min(asked_at) <= end && !is_planted(Mutant::DropLateEvents) => {
+                let then = find_choices(asked_at.min(end.plus_ms(-1)));
+                DatumVerdict { fate: DatumFate::Late, choices: then.add_refusals(&self.choices) }
+            }
+            _ if is_buffered => DatumVerdict {
+                fate: DatumFate::Kept,
+                choices: present.restrict(find_choices(asked_at)),
+            },
+            _ => DatumVerdict { fate: DatumFate::Kept, choices: present },
+        }
+    }
+}
