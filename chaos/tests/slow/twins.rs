@@ -15,18 +15,18 @@ fn check_seed(seed: &str) -> SimOutcome {
 }
 
 #[test]
-fn a_texan_who_logs_in_moves_and_refuses_keeps_each_promise() {
+fn a_texan_who_undoes_is_renamed_and_moves_keeps_each_promise() {
     check_seed("2");
 }
 
 #[test]
-fn a_traveler_who_is_erased_during_a_cut_keeps_each_promise() {
-    check_seed("7");
+fn a_traveling_child_who_is_erased_during_a_cut_keeps_each_promise() {
+    check_seed("9");
 }
 
 #[test]
 fn the_observers_of_a_german_call_every_route_and_learn_nothing() {
-    let statuses = check_seed("12").statuses;
+    let statuses = check_seed("4").statuses;
     let is_called = |route: &Operation| {
         let expected = match route {
             // No model exists, and the draft is active by then.

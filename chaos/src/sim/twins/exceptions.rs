@@ -40,8 +40,8 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
         routes: &[],
         fields: &["revision", "applied", "last_index", "served_by", "node"],
     },
-    // The moment at which a router hears a far domain again, which lost packets decide.
-    FieldException { routes: &["list_edges", "cluster_status"], fields: &["is_down"] },
+    // The moment at which a router hears a far domain again, which lost packets decide, and the seconds since its last call.
+    FieldException { routes: &["list_edges", "cluster_status"], fields: &["is_down", "routers"] },
     // A new run races with the answer. The next question sees its end.
     FieldException { routes: &["start_learning"], fields: &["run"] },
     // Learned weights, which rest on released counts.

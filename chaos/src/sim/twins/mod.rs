@@ -11,6 +11,8 @@ mod calls;
 mod catalog;
 mod comparison;
 mod exceptions;
+mod fields;
+mod guests;
 mod model;
 mod observers;
 mod person;

@@ -1,6 +1,6 @@
 //! The model of a person: the choices and souvenirs that the exports must have, and those that they must lack.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -30,8 +30,11 @@ pub(super) enum SouvenirFate {
     InAccount,
     /// A guest, a slice, a former home or the account has it.
     Somewhere,
-    /// A reset or an undo has taken it from the account.
+    /// A reset has taken it from the account.
     Forgotten,
+    /// An undo has. It names the item, so it reaches no new home to which the history may not go.
+    Undone,
+    /// An erasure or a child's law has taken it from all ids.
     Erased,
 }
 
@@ -49,6 +52,8 @@ pub(super) struct PersonExports {
     pub(super) abroad: Value,
     /// The export that the last guest gets with its own token.
     pub(super) guest: Value,
+    /// The slices of the guests that have traveled.
+    pub(super) guest_slices: Vec<Value>,
 }
 
 /// The person's own memory.
@@ -59,7 +64,12 @@ pub(super) struct PersonModel {
     pub(super) refusals: BTreeMap<&'static str, &'static str>,
     /// Whether the last choice has permitted everything.
     pub(super) permits_all: bool,
+    /// Whether an app has consented since the last erasure. An import's refusal then counts only for its own lines.
+    pub(super) has_consented: bool,
     pub(super) is_child: bool,
+    /// The ids of the lists that the account has got since its last erasure, and of those from before an erasure.
+    pub(super) lists: BTreeSet<String>,
+    pub(super) erased_lists: BTreeSet<String>,
 }
 
 /// Counts the entries about an item. The record of an undo is none.
@@ -83,12 +93,16 @@ impl PersonModel {
             souvenirs: BTreeMap::new(),
             refusals: BTreeMap::new(),
             permits_all: false,
+            has_consented: false,
             is_child: false,
+            lists: BTreeSet::new(),
+            erased_lists: BTreeSet::new(),
         }
     }
 
     pub(super) fn note_choice(&mut self, choice: PersonChoice, domain: &'static str) {
         self.permits_all = choice == PersonChoice::PermitAll;
+        self.has_consented |= self.permits_all;
         match choice {
             PersonChoice::PermitAll => self.refusals.clear(),
             PersonChoice::Refuse { field, .. } => drop(self.refusals.insert(field, domain)),
@@ -106,10 +120,10 @@ impl PersonModel {
         self.permits_all && !self.is_child
     }
 
-    /// Returns whether neither law links this kind of event. Texas links a like without consent.
+    /// Returns whether neither law links this kind of event. Texas links an opinion without consent.
     pub(super) fn has_refused(&self, kind: &str) -> bool {
         self.refusals.contains_key("toggle")
-            || self.refusals.contains_key("consent") && kind != "like"
+            || self.refusals.contains_key("consent") && !["like", "rate"].contains(&kind)
     }
 
     /// Returns each way in which the exports contradict the model. No news need to cross a cut.
@@ -124,7 +138,17 @@ impl PersonModel {
             let (promise, message) = souvenir.check_exports(item, exports, is_cut)?;
             Some((promise, format!("{item} {message}")))
         });
-        choices.chain(souvenirs).collect()
+        let mut found: Vec<_> = choices.chain(souvenirs).collect();
+        let shown =
+            [&exports.home, &exports.guest].into_iter().chain((!is_cut).then_some(&exports.abroad));
+        let mut decisions = shown.flat_map(|export| list_at(export, "/decisions"));
+        if decisions.any(|decision| self.erased_lists.contains(text_at(decision, "/log_id"))) {
+            found.push((
+                STAYS_FORGOTTEN,
+                "an export has a decision from before an erasure".to_owned(),
+            ));
+        }
+        found
     }
 
     fn check_choices(&self, exports: &PersonExports, is_cut: bool) -> Vec<String> {
@@ -164,8 +188,8 @@ impl SouvenirRecord {
         is_cut: bool,
     ) -> Option<(&'static str, &'static str)> {
         let is_in_account = has_item(&exports.home, item);
-        let mut ids =
-            list_ids(&exports.home).chain(list_ids(&exports.abroad)).chain([&exports.guest]);
+        let of_guests = exports.guest_slices.iter().chain([&exports.guest]);
+        let mut ids = list_ids(&exports.home).chain(list_ids(&exports.abroad)).chain(of_guests);
         let is_anywhere = ids.any(|id| has_item(id, item));
         match self.fate {
             SouvenirFate::InAccount | SouvenirFate::Somewhere if !is_anywhere => {
@@ -174,7 +198,9 @@ impl SouvenirRecord {
             SouvenirFate::InAccount if !is_in_account => {
                 Some((NOTHING_IS_LOST, "has not come along"))
             }
-            SouvenirFate::Forgotten | SouvenirFate::Erased if is_in_account => {
+            SouvenirFate::Forgotten | SouvenirFate::Undone | SouvenirFate::Erased
+                if is_in_account =>
+            {
                 Some((STAYS_FORGOTTEN, "is back in the account"))
             }
             SouvenirFate::Erased if is_anywhere && !is_cut => {

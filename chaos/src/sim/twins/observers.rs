@@ -89,9 +89,10 @@ impl ObserverTeam {
     }
 
     /// Prepares the observers, and checks that they can see a released count.
-    pub(super) async fn take_positions(&self, world: &TwinWorld) -> Result<(), SimError> {
+    pub(super) async fn take_positions(&mut self, world: &TwinWorld) -> Result<(), SimError> {
         if self.is_secret_abroad {
             pinned::watch_user_keys(&world.cluster, &[PERSON_ID], GERMANY.domain)?;
+            self.travel_as_namesake(world).await?;
         }
         world.wait_for_lists().await;
         for home in HOMES {
@@ -221,6 +222,8 @@ impl ObserverTeam {
             guess(),
         )
         .await;
+        self.travel_as_namesake(world).await?;
+        world.wait_for_dead_links().await;
         let routes = self.draw_routes(world, STAFF_SCOPES);
         self.call_routes(world, Observer::OtherDomain, &world.staff(TEXAS)?, &routes, guess())
             .await;
@@ -229,6 +232,19 @@ impl ObserverTeam {
         for leak in leaks {
             self.report_finding(world, Observer::OtherDomain, leak);
         }
+        Ok(())
+    }
+
+    /// Lets the shop abroad mint a token for its own customer with the person's id, and call the person's edge with it.
+    async fn travel_as_namesake(&mut self, world: &TwinWorld) -> Result<(), SimError> {
+        let backend = world.backend(Some(PERSON_ID), TEXAS);
+        world.demand(&backend, Route::PutConsent, json!({"consent": "granted"})).await?;
+        let minted = world.demand(&backend, Route::CreateToken, json!({})).await?;
+        let namesake = token_to_caller(text_at(&minted, "/token"), GERMANY);
+        // The edge passes all other calls on to the token's home.
+        let routes = [Route::Recommend, Route::RecordEvents, Route::ExportLocal];
+        let clues = ObserverClues::new(TEXAS, world.step, "");
+        self.call_routes(world, Observer::Shop, &namesake, &routes, clues).await;
         Ok(())
     }
 

@@ -10,9 +10,11 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::catalog::{COMMON_ITEM, event_to_line, name_order, name_souvenir};
+use super::fields::{DrawnFields, VisitFields, add_fields};
+use super::guests::TravelingGuest;
 use super::model::{
-    ENDS_UNAIDED, LAST_CHOICE_HOLDS, PersonExports, PersonModel, SouvenirFate as Fate,
-    SouvenirRecord,
+    ENDS_UNAIDED, LAST_CHOICE_HOLDS, PersonExports, PersonModel, STAYS_FORGOTTEN,
+    SouvenirFate as Fate, SouvenirRecord,
 };
 use super::script::{ActChannel, ItemChoice, PersonAct, PersonChoice, find_other_home};
 use super::world::TwinWorld;
@@ -24,40 +26,63 @@ use crate::sim::tap::CANARY_PREFIX;
 
 /// The id of the account. The ids of its guests begin with it.
 pub(super) const PERSON_ID: &str = "secret-person";
+/// The same id, as an import spells it.
+const RENAMED_ID: &str = "secret-person@shop";
+/// A token states its time in whole seconds.
+pub(super) const TOKEN_TICK: Duration = Duration::from_millis(1100);
+/// After this time the leader has delivered late events.
+pub(super) const OUTBOX_DELAY: Duration = Duration::from_secs(5);
 /// News get this many pauses to reach another id or domain.
 const DELIVERY_LOOKS_MAX: usize = 8;
 const DELIVERY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The person, with all that their devices remember.
 pub(super) struct SecretPerson {
-    model: PersonModel,
+    pub(super) model: PersonModel,
     /// The guests that have logged in at this home since the last erasure.
-    guests: Vec<String>,
-    last_guest: Option<(String, UserHome)>,
+    pub(super) guests: Vec<String>,
+    pub(super) last_guest: Option<(String, UserHome)>,
+    pub(super) travelers: Vec<TravelingGuest>,
     old_token: Option<ShopCaller>,
+    /// Whether that token is from before an erasure, and the person has permitted nothing since.
+    pub(super) is_token_void: bool,
     has_moved: bool,
-    sent_events: Vec<Value>,
+    pub(super) sent_events: Vec<Value>,
     last_erasure: Option<String>,
     reported: BTreeSet<PromiseViolation>,
 }
 
-fn choice_to_body(choice: PersonChoice) -> Value {
+pub(super) fn choice_to_body(choice: PersonChoice) -> Value {
     match choice {
         PersonChoice::PermitAll => {
-            json!({"consent": "granted", "sensitive": "yes", "toggle": "on"})
+            let purposes = json!({"advertising": "on", "notification": "unset"});
+            json!({"consent": "granted", "sensitive": "yes", "toggle": "on", "purposes": purposes})
         }
-        PersonChoice::Refuse { field, value } => json!({field: value}),
+        PersonChoice::Refuse { field, value } => match field.split_once('/') {
+            Some((group, name)) => json!({group: {name: value}}),
+            None => json!({field: value}),
+        },
+    }
+}
+
+/// Returns where the answer to some events says that they are linked.
+pub(super) fn answer_to_fate(answer: &Value, home: UserHome) -> Fate {
+    match text_at(answer, "/stored").strip_prefix("linked@") {
+        Some(domain) if domain == home.domain => Fate::InAccount,
+        Some(_) => Fate::Somewhere,
+        None => Fate::Optional,
     }
 }
 
 /// Builds the events of one visit in this step.
-fn build_events(world: &TwinWorld, taken: &ItemChoice, visit: usize) -> Vec<Value> {
+pub(super) fn build_events(world: &TwinWorld, taken: &ItemChoice, visit: usize) -> Vec<Value> {
     let souvenir = name_souvenir(world.step);
     let order = (taken.kind == "purchase").then(|| name_order(world.step + 100 * visit));
     let items = taken.items.iter().copied().chain([souvenir.as_str()]).enumerate();
     items.map(|(line, item)| {
         let id = format!("{CANARY_PREFIX}{}-{visit}-{line}", world.step);
-        json!({"id": id, "item": item, "kind": taken.kind, "order": order, "at": world.now().0.to_string()})
+        let event = json!({"id": id, "item": item, "kind": taken.kind, "order": order, "at": world.now().0.to_string()});
+        add_fields(&event, &taken.fields.event)
     }).collect()
 }
 
@@ -67,7 +92,9 @@ impl SecretPerson {
             model: PersonModel::new(home),
             guests: Vec::new(),
             last_guest: None,
+            travelers: Vec::new(),
             old_token: None,
+            is_token_void: false,
             has_moved: false,
             sent_events: Vec::new(),
             last_erasure: None,
@@ -75,12 +102,12 @@ impl SecretPerson {
         }
     }
 
-    fn open_browser(&self, world: &TwinWorld) -> Result<ShopCaller, SimError> {
+    pub(super) fn open_browser(&self, world: &TwinWorld) -> Result<ShopCaller, SimError> {
         let age = if self.model.is_child { AgeBand::Unknown } else { AgeBand::Adult };
         world.log_in_with_age(PERSON_ID, self.model.home, age)
     }
 
-    async fn open_guest(
+    pub(super) async fn open_guest(
         &self,
         world: &TwinWorld,
         name: &str,
@@ -93,7 +120,7 @@ impl SecretPerson {
     }
 
     /// Returns the caller of a channel, or the browser if the person lacks that channel.
-    async fn open_channel(
+    pub(super) async fn open_channel(
         &self,
         world: &TwinWorld,
         channel: ActChannel,
@@ -121,19 +148,29 @@ impl SecretPerson {
         let browser = self.open_browser(world)?;
         if matches!(act, PersonAct::Reset | PersonAct::Erase(_) | PersonAct::Move { .. }) {
             self.old_token = Some(browser.clone());
+            self.is_token_void = false;
+            sleep(TOKEN_TICK).await;
         }
-
         match act {
             PersonAct::Take(channel, taken) => self.take_items(world, *channel, taken).await?,
-            PersonAct::VisitAsGuests { count, choice, taken } => {
-                for visit in 0..*count {
-                    self.visit_as_guest(world, visit, *choice, taken).await?;
+            PersonAct::VisitAsGuests(visit) => {
+                for number in 0..visit.count {
+                    self.visit_as_guest(world, number, visit).await?;
+                }
+            }
+            PersonAct::Rename { is_back, taken } => self.rename_id(world, *is_back, taken).await?,
+            PersonAct::DeclareInterests(channel) => {
+                let caller = self.open_channel(world, *channel).await?;
+                let stored =
+                    world.offer(&caller, Route::PutInterests, json!({"categories": ["tea"]})).await;
+                if stored.is_some() && self.is_void(*channel) {
+                    world.record_violation(STAYS_FORGOTTEN, "an erased token has stored interests");
                 }
             }
             PersonAct::Say(channel, choice) => self.make_choice(world, *channel, *choice).await?,
             PersonAct::TurnOutChild => self.turn_out_child(world).await?,
             PersonAct::Complain => {
-                let complaint = json!({"text": format!("{CANARY_PREFIX}why this?")});
+                let complaint = json!({"text": format!("{CANARY_PREFIX}why this?"), "item": COMMON_ITEM, "log_id": self.model.lists.last()});
                 world.demand(&browser, Route::Complain, complaint).await?;
             }
             PersonAct::Undo => self.undo_souvenir(world, &browser).await?,
@@ -142,7 +179,9 @@ impl SecretPerson {
                 self.model.change_fates(|_| Fate::Forgotten);
             }
             PersonAct::Erase(channel) => self.erase_person(world, *channel).await?,
-            PersonAct::Move { erase_rest } => self.move_home(world, *erase_rest).await?,
+            PersonAct::Move { erase_rest, late } => {
+                self.move_home(world, *erase_rest, late.as_ref()).await?
+            }
             PersonAct::Repeat { channel, erase_rest } => {
                 self.repeat_requests(world, *channel, *erase_rest).await?
             }
@@ -150,37 +189,58 @@ impl SecretPerson {
         Ok(())
     }
 
+    pub(super) fn is_void(&self, channel: ActChannel) -> bool {
+        channel == ActChannel::OldToken && self.is_token_void
+    }
+
+    /// Imports lines, and returns whether any is linked.
+    async fn import_lines(
+        &mut self,
+        world: &TwinWorld,
+        lines: Vec<Value>,
+    ) -> Result<bool, SimError> {
+        let home = self.model.home;
+        let refuses =
+            lines.iter().any(|it| ["refused", "withdrawn"].contains(&text_at(it, "/consent")));
+        let report = world.demand(&world.staff(home)?, Route::ImportEvents, lines.into()).await?;
+        if refuses && !self.model.has_consented {
+            self.model.note_choice(
+                PersonChoice::Refuse { field: "consent", value: "refused" },
+                home.domain,
+            );
+        }
+        Ok(report.get("linked").and_then(Value::as_u64) > Some(0))
+    }
+
     /// Returns where the cluster says that it has stored the events.
     async fn send_events(
-        &self,
+        &mut self,
         world: &TwinWorld,
         channel: ActChannel,
         events: &[Value],
+        fields: Option<&VisitFields>,
     ) -> Result<Fate, SimError> {
         let home = self.model.home;
-        let mut caller = self.open_channel(world, channel).await?;
+        let none = DrawnFields::new();
         if channel == ActChannel::Staff {
             let lines = events.iter().map(|event| event_to_line(event, PERSON_ID, home, "granted"));
-            let report = world.demand(&caller, Route::ImportEvents, lines.collect()).await?;
-            let is_linked = report.get("linked").and_then(Value::as_u64) > Some(0);
+            let lines = lines.map(|line| add_fields(&line, fields.map_or(&none, |it| &it.line)));
+            let is_linked = self.import_lines(world, lines.collect()).await?;
             return Ok(if is_linked { Fate::InAccount } else { Fate::Optional });
         }
-        world.offer(&caller, Route::Recommend, json!({"limit": 1})).await;
-        let body = json!({"events": events});
+        let mut caller = self.open_channel(world, channel).await?;
+        let request = add_fields(&json!({"limit": 1}), fields.map_or(&none, |it| &it.request));
+        if let Some(list) = world.offer(&caller, Route::Recommend, request).await {
+            self.model.lists.insert(text_at(&list, "/decision/log_id").to_owned());
+        }
+        let events = events.iter().map(|it| add_fields(it, fields.map_or(&none, |it| &it.app)));
+        let body = json!({"events": events.collect::<Value>()});
         let mut answer = world.call(&caller, Route::RecordEvents, "", &body).await;
         if answer.status == StatusCode::TEMPORARY_REDIRECT {
             caller.edge = home.domain;
             answer = world.call(&caller, Route::RecordEvents, "", &body).await;
         }
-        Ok(
-            match text_at(&answer.parse_body().unwrap_or_default(), "/stored")
-                .strip_prefix("linked@")
-            {
-                Some(domain) if domain == home.domain => Fate::InAccount,
-                Some(_) => Fate::Somewhere,
-                None => Fate::Optional,
-            },
-        )
+        Ok(answer_to_fate(&answer.parse_body().unwrap_or_default(), home))
     }
 
     async fn take_items(
@@ -190,59 +250,52 @@ impl SecretPerson {
         taken: &ItemChoice,
     ) -> Result<(), SimError> {
         let events = build_events(world, taken, 0);
-        let mut fate = self.send_events(world, channel, &events).await?;
-        if fate != Fate::Optional && self.model.has_refused(taken.kind) {
-            world.record_violation(LAST_CHOICE_HOLDS, "an event is linked after a refusal");
+        let mut fate = self.send_events(world, channel, &events, Some(&taken.fields)).await?;
+        if fate != Fate::Optional && self.is_void(channel) {
+            world.record_violation(STAYS_FORGOTTEN, "an erased token has linked an event");
         }
-        if self.model.is_linked() && channel != ActChannel::Trip {
+        if self.model.is_linked() && matches!(channel, ActChannel::Browser | ActChannel::Backend) {
             fate = Fate::InAccount;
         }
-        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: 1 };
-        self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
+        self.note_souvenir(world, taken, fate);
         self.sent_events.extend(events);
         Ok(())
     }
 
-    async fn visit_as_guest(
+    fn note_souvenir(&mut self, world: &TwinWorld, taken: &ItemChoice, fate: Fate) {
+        if fate != Fate::Optional && self.model.has_refused(taken.kind) {
+            world.record_violation(LAST_CHOICE_HOLDS, "an event is linked after a refusal");
+        }
+        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: 1 };
+        self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
+    }
+
+    async fn rename_id(
         &mut self,
         world: &TwinWorld,
-        visit: usize,
-        choice: Option<PersonChoice>,
+        is_back: bool,
         taken: &ItemChoice,
     ) -> Result<(), SimError> {
-        let home = self.model.home;
-        let name = format!("{PERSON_ID}-{}-{visit}", world.step);
-        let guest = self.open_guest(world, &name, home).await?;
-        if let Some(choice) = choice {
-            world.demand(&guest, Route::PutConsent, choice_to_body(choice)).await?;
-            // A guest's permission stays the guest's.
-            if choice != PersonChoice::PermitAll {
-                self.model.note_choice(choice, home.domain);
+        let [former, new] = if is_back { [RENAMED_ID, PERSON_ID] } else { [PERSON_ID, RENAMED_ID] };
+        // Nothing links an id to one of which nothing is stored. A choice that changes nothing stores the person.
+        let browser = self.open_browser(world)?;
+        let choices = world.demand(&browser, Route::GetConsent, Value::Null).await?;
+        world.demand(&browser, Route::PutConsent, json!({"toggle": choices.get("toggle")})).await?;
+        let mut lines = Vec::new();
+        for event in build_events(world, taken, 0) {
+            let mut line = add_fields(
+                &event_to_line(&event, new, self.model.home, "granted"),
+                &taken.fields.line,
+            );
+            let ids = [format!("{}-former", text_at(&event, "/id"))];
+            let identity = json!({"person": former, "ids": ids, "order": event.get("order")});
+            if let Some(line) = line.as_object_mut() {
+                line.insert("former".to_owned(), identity);
             }
+            lines.push(line);
         }
-        let events = build_events(world, taken, visit);
-        let answer = world.demand(&guest, Route::RecordEvents, json!({"events": events})).await?;
-        // The law may treat this kind of event differently.
-        let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
-        world.demand(&guest, Route::RecordEvents, like).await?;
-        world
-            .demand(&self.open_browser(world)?, Route::Merge, json!({"token": guest.bearer}))
-            .await?;
-        let fate = if self.model.is_child || !text_at(&answer, "/stored").starts_with("linked@") {
-            Fate::Optional
-        } else if self.model.is_linked() {
-            Fate::InAccount
-        } else {
-            Fate::Somewhere
-        };
-        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: visit + 1 };
-        self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
-        // Only an order is the same under another id.
-        if taken.kind == "purchase" {
-            self.sent_events.extend(events);
-        }
-        self.guests.push(name.clone());
-        self.last_guest = Some((name, home));
+        let is_linked = self.import_lines(world, lines).await?;
+        self.note_souvenir(world, taken, if is_linked { Fate::Somewhere } else { Fate::Optional });
         Ok(())
     }
 
@@ -258,6 +311,7 @@ impl SecretPerson {
             world.demand(&caller, Route::PutConsent, choice_to_body(choice)).await?;
         }
         self.model.note_choice(choice, caller.edge);
+        self.is_token_void &= choice != PersonChoice::PermitAll;
         Ok(())
     }
 
@@ -267,7 +321,11 @@ impl SecretPerson {
         let view = json!({"id": name_order(world.step), "item": COMMON_ITEM, "kind": "view"});
         world.demand(&child, Route::RecordEvents, json!({"events": [view]})).await?;
         self.model.is_child = true;
-        self.model.change_fates(|fate| if fate == Fate::Forgotten { fate } else { Fate::Optional });
+        self.model.change_fates(|fate| match fate {
+            Fate::Forgotten | Fate::Undone => fate,
+            _ => Fate::Optional,
+        });
+        self.bar_guest_slices();
         Ok(())
     }
 
@@ -279,7 +337,7 @@ impl SecretPerson {
         let last = self.model.souvenirs.iter_mut().rfind(|(_, it)| it.fate == Fate::InAccount);
         let Some((item, souvenir)) = last else { return Ok(()) };
         let undo = json!({"id": name_order(world.step), "item": item, "kind": "undo", "of": souvenir.kind});
-        souvenir.fate = Fate::Forgotten;
+        souvenir.fate = Fate::Undone;
         world.demand(browser, Route::RecordEvents, json!({"events": [undo]})).await.map(drop)
     }
 
@@ -296,21 +354,45 @@ impl SecretPerson {
             (channel == ActChannel::Browser).then(|| text_at(&receipt, "/id").to_owned());
         self.model.change_fates(|_| Fate::Erased);
         self.model.permits_all = false;
-        self.model.is_child = false;
+        self.model.has_consented = false;
+        self.model.erased_lists.append(&mut self.model.lists);
+        self.is_token_void = true;
         self.guests.clear();
         Ok(())
     }
 
-    async fn move_home(&mut self, world: &TwinWorld, erase_rest: bool) -> Result<(), SimError> {
+    async fn move_home(
+        &mut self,
+        world: &TwinWorld,
+        erase_rest: bool,
+        late: Option<&ItemChoice>,
+    ) -> Result<(), SimError> {
+        let events = late.map(|taken| build_events(world, taken, 0));
+        let was_linked = self.model.is_linked();
         if self.model.home != TEXAS || !self.model.is_linked() {
             self.model
                 .change_fates(|fate| if fate == Fate::InAccount { Fate::Somewhere } else { fate });
+        }
+        if self.model.home != TEXAS {
+            self.model
+                .change_fates(|fate| if fate == Fate::Undone { Fate::Optional } else { fate });
         }
         self.model.home = find_other_home(self.model.home);
         self.has_moved = true;
         self.last_erasure = None;
         self.guests.clear();
-        self.send_move(world, erase_rest).await
+        self.send_move(world, erase_rest).await?;
+        if let Some((taken, events)) = late.zip(events) {
+            self.send_events(world, ActChannel::OldToken, &events, None).await?;
+            let is_kept = was_linked && !erase_rest;
+            self.note_souvenir(
+                world,
+                taken,
+                if is_kept { Fate::Somewhere } else { Fate::Optional },
+            );
+            sleep(OUTBOX_DELAY).await;
+        }
+        Ok(())
     }
 
     async fn send_move(&mut self, world: &TwinWorld, erase_rest: bool) -> Result<(), SimError> {
@@ -329,7 +411,7 @@ impl SecretPerson {
         channel: ActChannel,
         erase_rest: bool,
     ) -> Result<(), SimError> {
-        self.send_events(world, channel, &self.sent_events).await?;
+        self.send_events(world, channel, &self.sent_events.clone(), None).await?;
         for name in &self.guests {
             let guest = self.open_guest(world, name, self.model.home).await?;
             world
@@ -348,6 +430,7 @@ impl SecretPerson {
             home: world.demand(&self.open_browser(world)?, Route::Export, Value::Null).await?,
             abroad: world.demand(&traveler, Route::ExportLocal, Value::Null).await?,
             guest: Value::Null,
+            guest_slices: self.read_guest_slices(world).await?,
         };
         if let Some((name, home)) = &self.last_guest {
             let guest = self.open_guest(world, name, *home).await?;

@@ -5,10 +5,11 @@ use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::catalog::{COMMON_ITEM, SECRET_ITEMS};
+use super::fields::VisitFields;
 use crate::sim::shop::{GERMANY, TEXAS, UserHome};
 
-/// The number of the person's acts after the first two.
-const ACT_COUNT: usize = 10;
+/// The number of the person's acts after the first two, without those that follow an erasure or a child's age.
+const ACT_COUNT: usize = 9;
 /// After this time events have expired, and profiles have not.
 const LONG_ABSENCE_DAYS: u32 = 200;
 /// A script ends before profiles and tombstones expire.
@@ -32,29 +33,47 @@ pub(super) enum TwinStep {
 #[derive(Debug, Clone)]
 pub(super) enum PersonAct {
     Take(ActChannel, ItemChoice),
-    /// Each of several new guests makes a choice, takes the items, and logs in.
-    VisitAsGuests {
-        count: usize,
-        choice: Option<PersonChoice>,
+    VisitAsGuests(GuestVisit),
+    /// The shop imports the items under another spelling of the id, or back under the first one.
+    Rename {
+        is_back: bool,
         taken: ItemChoice,
     },
     Say(ActChannel, PersonChoice),
     /// One token states a child's age. Later ones state no age.
     TurnOutChild,
     Complain,
+    DeclareInterests(ActChannel),
     /// Takes back the last souvenir that is stored at home.
     Undo,
     Reset,
     Erase(ActChannel),
-    /// Moves to the other domain.
+    /// Moves to the other domain. The former home hears of the `late` items only afterwards.
     Move {
         erase_rest: bool,
+        late: Option<ItemChoice>,
     },
     /// Sends all earlier events, logins and the last move again.
     Repeat {
         channel: ActChannel,
         erase_rest: bool,
     },
+}
+
+/// Each of several new guests makes a choice, takes the items, and logs in.
+#[derive(Debug, Clone)]
+pub(super) struct GuestVisit {
+    pub(super) count: usize,
+    pub(super) choice: Option<PersonChoice>,
+    pub(super) taken: ItemChoice,
+    /// Whether the guest asks for a list and has itself erased, before all that.
+    pub(super) is_erased_first: bool,
+    /// Whether it takes the items in the other domain.
+    pub(super) is_abroad: bool,
+    /// Whether their events arrive only after the login.
+    pub(super) is_late: bool,
+    /// The account's way to log in.
+    pub(super) login: ActChannel,
 }
 
 /// The way by which an act reaches the cluster.
@@ -84,11 +103,13 @@ pub(super) enum PersonChoice {
     },
 }
 
-const REFUSALS: [PersonChoice; 4] = [
+const REFUSALS: [PersonChoice; 6] = [
     PersonChoice::Refuse { field: "consent", value: "refused" },
     PersonChoice::Refuse { field: "consent", value: "withdrawn" },
     PersonChoice::Refuse { field: "toggle", value: "off" },
     PersonChoice::Refuse { field: "sensitive", value: "no" },
+    PersonChoice::Refuse { field: "purposes/advertising", value: "off" },
+    PersonChoice::Refuse { field: "purposes/notification", value: "off" },
 ];
 
 /// The items that the person takes beside the step's souvenir, and the kind of the events.
@@ -96,6 +117,7 @@ const REFUSALS: [PersonChoice; 4] = [
 pub(super) struct ItemChoice {
     pub(super) kind: &'static str,
     pub(super) items: Vec<&'static str>,
+    pub(super) fields: VisitFields,
 }
 
 /// All that a seed decides.
@@ -124,7 +146,12 @@ impl TwinScript {
         writer.add_act(first_take);
         for _ in 0..ACT_COUNT {
             let act = writer.draw_act(may_move);
+            let forbids = matches!(act, PersonAct::Erase(_) | PersonAct::TurnOutChild);
             writer.add_act(act);
+            for _ in 0..if forbids { 2 } else { 0 } {
+                let arrival = writer.draw_arrival();
+                writer.add_act(arrival);
+            }
         }
         if writer.dice.random() {
             writer.add_act(PersonAct::Erase(ActChannel::Browser));
@@ -156,38 +183,74 @@ impl ScriptWriter {
     fn draw_choice(&mut self) -> ItemChoice {
         let mut items: Vec<_> = [COMMON_ITEM].into_iter().chain(SECRET_ITEMS).collect();
         items.retain(|_| self.dice.random_ratio(2, 3));
-        ItemChoice { kind: self.pick(["purchase", "purchase", "purchase", "view", "like"]), items }
+        let kind = if self.dice.random() {
+            "purchase"
+        } else {
+            self.pick(["view", "play", "cart", "like", "rate"])
+        };
+        ItemChoice { kind, items, fields: VisitFields::draw(&mut self.dice, kind) }
     }
 
     fn draw_take(&mut self) -> PersonAct {
         use ActChannel as C;
-        PersonAct::Take(self.pick([C::Browser, C::Trip, C::Backend, C::Staff]), self.draw_choice())
+        let channel = self.pick([C::Browser, C::Trip, C::Backend, C::Staff, C::OldToken]);
+        PersonAct::Take(channel, self.draw_choice())
+    }
+
+    fn draw_visit(&mut self) -> PersonAct {
+        let permission = Some(PersonChoice::PermitAll);
+        let refusal = self.pick(REFUSALS);
+        let is_abroad = self.dice.random_ratio(2, 5);
+        PersonAct::VisitAsGuests(GuestVisit {
+            count: if is_abroad { 1 } else { self.pick([1, 1, 2, 5, 6]) },
+            choice: self.pick([permission, permission, permission, Some(refusal), None]),
+            taken: self.draw_choice(),
+            is_erased_first: self.dice.random_ratio(1, 3),
+            is_abroad,
+            is_late: !is_abroad && self.dice.random(),
+            login: self.pick([ActChannel::Browser, ActChannel::OldToken]),
+        })
+    }
+
+    fn draw_rename(&mut self) -> PersonAct {
+        PersonAct::Rename { is_back: self.dice.random_ratio(1, 3), taken: self.draw_choice() }
+    }
+
+    /// Returns an act that brings data. Such acts try what the act before them has forbidden.
+    fn draw_arrival(&mut self) -> PersonAct {
+        match self.dice.random_range(0..6) {
+            0 | 1 => self.draw_visit(),
+            2 => self.draw_rename(),
+            3 => PersonAct::DeclareInterests(ActChannel::OldToken),
+            _ => PersonAct::Take(ActChannel::Staff, self.draw_choice()),
+        }
     }
 
     fn draw_act(&mut self, may_move: bool) -> PersonAct {
         use ActChannel as C;
         let speaker = self.pick([C::Browser, C::Backend, C::OldToken, C::OldToken, C::Guest]);
         let refusal = self.pick(REFUSALS);
-        let permission = Some(PersonChoice::PermitAll);
         let erase_rest = self.dice.random_ratio(1, 4);
-        match self.dice.random_range(0..40) {
-            0..5 => PersonAct::VisitAsGuests {
-                count: self.pick([1, 1, 2, 5, 6]),
-                choice: self.pick([permission, permission, permission, Some(refusal), None]),
-                taken: self.draw_choice(),
-            },
+        match self.dice.random_range(0..44) {
+            0..5 => self.draw_visit(),
             5..8 => PersonAct::Say(self.pick([C::Browser, C::Backend]), PersonChoice::PermitAll),
             8..12 => PersonAct::Say(speaker, refusal),
-            12 => PersonAct::TurnOutChild,
+            12 | 40 => PersonAct::TurnOutChild,
             13 => PersonAct::Complain,
             14..17 => PersonAct::Undo,
             17..19 => PersonAct::Reset,
-            19..21 => PersonAct::Erase(self.pick([C::Browser, C::Backend, C::Staff, C::Guest])),
+            19..21 | 41 => {
+                PersonAct::Erase(self.pick([C::Browser, C::Backend, C::Staff, C::Guest]))
+            }
             21..27 => {
                 let channel = self.pick([C::Browser, C::Backend, C::Staff, C::Staff, C::OldToken]);
                 PersonAct::Repeat { channel, erase_rest }
             }
-            27..33 if may_move => PersonAct::Move { erase_rest },
+            27..33 if may_move => {
+                let late = self.dice.random::<bool>().then(|| self.draw_choice());
+                PersonAct::Move { erase_rest, late }
+            }
+            42.. => self.draw_rename(),
             _ => self.draw_take(),
         }
     }

@@ -159,6 +159,13 @@ impl TwinWorld {
         self.is_cut = true;
     }
 
+    /// Waits until no link crosses a cut. Until then, chance decides which nodes an answer names.
+    pub(super) async fn wait_for_dead_links(&self) {
+        if self.is_cut {
+            sleep(ALONE_DELAY).await;
+        }
+    }
+
     pub(super) async fn heal_links(&mut self) -> Result<(), SimError> {
         self.cluster.links.heal();
         self.is_cut = false;

@@ -1,0 +1,144 @@
+//! The guests of the secret person: their visits, their travels and their logins.
+
+use bailiwick_proto::routes::Operation as Route;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::catalog::{COMMON_ITEM, name_souvenir};
+use super::model::{STAYS_FORGOTTEN, SouvenirFate as Fate, SouvenirRecord};
+use super::person::{
+    OUTBOX_DELAY, PERSON_ID, SecretPerson, TOKEN_TICK, answer_to_fate, build_events, choice_to_body,
+};
+use super::script::{GuestVisit, PersonChoice, find_other_home};
+use super::world::TwinWorld;
+use crate::sim::SimError;
+use crate::sim::shop::UserHome;
+use crate::sim::shop::calls::{ShopCaller, text_at};
+
+/// A guest whose souvenir is in a slice abroad.
+pub(super) struct TravelingGuest {
+    name: String,
+    home: UserHome,
+    souvenir: String,
+}
+
+fn send_abroad(caller: &ShopCaller, home: UserHome) -> ShopCaller {
+    ShopCaller { edge: find_other_home(home).domain, ..caller.clone() }
+}
+
+impl SecretPerson {
+    pub(super) async fn visit_as_guest(
+        &mut self,
+        world: &TwinWorld,
+        number: usize,
+        visit: &GuestVisit,
+    ) -> Result<(), SimError> {
+        let home = self.model.home;
+        let name = format!("{PERSON_ID}-{}-{number}", world.step);
+        if visit.is_erased_first {
+            let guest = self.open_guest(world, &name, home).await?;
+            let list = world.demand(&guest, Route::Recommend, json!({"limit": 1})).await?;
+            self.model.erased_lists.insert(text_at(&list, "/decision/log_id").to_owned());
+            world.demand(&guest, Route::Erase, json!({})).await?;
+            sleep(TOKEN_TICK).await;
+        }
+        let guest = self.open_guest(world, &name, home).await?;
+        if let Some(choice) = visit.choice {
+            world.demand(&guest, Route::PutConsent, choice_to_body(choice)).await?;
+            // A guest's permission stays the guest's.
+            if choice != PersonChoice::PermitAll {
+                self.model.note_choice(choice, home.domain);
+            }
+        }
+        let events = build_events(world, &visit.taken, number);
+        let body = json!({"events": events});
+        let mut answer = None;
+        if visit.is_abroad && !world.is_cut {
+            answer =
+                world.offer(&send_abroad(&guest, home), Route::RecordEvents, body.clone()).await;
+        }
+        if answer.is_none() && !visit.is_late {
+            answer = Some(world.demand(&guest, Route::RecordEvents, body.clone()).await?);
+        }
+        // The law may treat this kind of event differently.
+        let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
+        world.demand(&guest, Route::RecordEvents, like).await?;
+        self.log_in_guest(world, &guest, visit).await?;
+        let answer = match answer {
+            Some(answer) => answer,
+            None => world.demand(&guest, Route::RecordEvents, body).await?,
+        };
+        let souvenir = name_souvenir(world.step);
+        let fate = match answer_to_fate(&answer, home) {
+            Fate::Somewhere => {
+                self.travelers.push(TravelingGuest {
+                    name: name.clone(),
+                    home,
+                    souvenir: souvenir.clone(),
+                });
+                Fate::Somewhere
+            }
+            Fate::InAccount if self.model.is_child => Fate::Optional,
+            Fate::InAccount if !self.model.is_linked() => Fate::Somewhere,
+            fate => fate,
+        };
+        let record = SouvenirRecord { fate, kind: visit.taken.kind, event_count: number + 1 };
+        self.model.souvenirs.insert(souvenir, record);
+        // Only an order is the same under another id.
+        if visit.taken.kind == "purchase" && !visit.is_abroad {
+            self.sent_events.extend(events);
+        }
+        self.guests.push(name.clone());
+        self.last_guest = Some((name, home));
+        if self.model.is_child {
+            self.bar_guest_slices();
+            sleep(OUTBOX_DELAY).await;
+        }
+        Ok(())
+    }
+
+    /// Logs in by the visit's way, or with a new token if the old one has ended.
+    async fn log_in_guest(
+        &self,
+        world: &TwinWorld,
+        guest: &ShopCaller,
+        visit: &GuestVisit,
+    ) -> Result<(), SimError> {
+        let request = json!({"token": guest.bearer});
+        let account = self.open_channel(world, visit.login).await?;
+        match world.offer(&account, Route::Merge, request.clone()).await {
+            Some(merged)
+                if self.is_void(visit.login) && merged.get("events") != Some(&0.into()) =>
+            {
+                world.record_violation(
+                    STAYS_FORGOTTEN,
+                    "an erased token has taken a guest's events",
+                );
+            }
+            Some(_) => {}
+            None => drop(world.demand(&self.open_browser(world)?, Route::Merge, request).await?),
+        }
+        Ok(())
+    }
+
+    /// Notes that a child's law lets no guest of this home keep what it has abroad.
+    pub(super) fn bar_guest_slices(&mut self) {
+        for traveler in self.travelers.iter().filter(|it| self.guests.contains(&it.name)) {
+            if let Some(souvenir) = self.model.souvenirs.get_mut(&traveler.souvenir) {
+                souvenir.fate = Fate::Erased;
+            }
+        }
+    }
+
+    pub(super) async fn read_guest_slices(
+        &self,
+        world: &TwinWorld,
+    ) -> Result<Vec<Value>, SimError> {
+        let mut slices = Vec::new();
+        for TravelingGuest { name, home, .. } in &self.travelers {
+            let guest = send_abroad(&self.open_guest(world, name, *home).await?, *home);
+            slices.push(world.demand(&guest, Route::ExportLocal, Value::Null).await?);
+        }
+        Ok(slices)
+    }
+}
