@@ -11,7 +11,7 @@ import pytest
 import bailiwick
 from bailiwick import Client, Token
 from bailiwick.generated.api.items import get_item
-from bailiwick.models import BatchRequestEntry, Event, Item, RecommendRequest
+from bailiwick.models import BatchRequestEntry, Event, Item, PurposeSwitches, RecommendRequest
 
 KEY = "bwk_eu_secret"
 EDGES = [{"domain": name, "region": name, "url": f"http://{name}"} for name in ("us", "eu", "in")]
@@ -212,6 +212,16 @@ def test_receipt_and_revision_go_along_until_the_revision_is_stale():
     user.recommend()
     assert cluster.bodies[1:] == [{"receipt": "r", "revision": "v"}, {"receipt": "r"}]
     assert user.revision is None
+
+
+def test_the_switch_of_a_purpose_is_set_and_read():
+    cluster = FakeCluster(CONSENT | {"purposes": {"advertising": "off"}})
+    user = cluster.connect().for_user("ann", home="DE")
+    user.put_consent(purposes={"advertising": "off"})
+    user.put_consent(purposes=PurposeSwitches(advertising="off"))
+    assert cluster.bodies == [{"purposes": {"advertising": "off"}}] * 2
+    purposes = user.get_consent().purposes
+    assert purposes.advertising == "off" and not purposes.notification
 
 
 def test_a_slow_list_does_not_replace_the_receipt_of_a_later_choice():

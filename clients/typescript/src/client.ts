@@ -116,7 +116,7 @@ export class Bailiwick extends EventTarget {
     return this.#outbox.flush();
   }
 
-  /** Changes the user's consent or switch. An opt-out clears the device at once, even without a connection. */
+  /** Changes the user's consent or switches. An opt-out clears the device at once, even without a connection. */
   async setConsent(choice: Schemas["PutConsentRequest"]): Promise<void> {
     const isOptOut = choice.toggle === "off" || choice.consent === "withdrawn" || choice.consent === "refused";
     if (isOptOut) {
@@ -125,6 +125,7 @@ export class Bailiwick extends EventTarget {
       this.#outbox.discard((event) => !isBlock(event) && !isUnblock(event));
       if (choice.consent === "withdrawn") this.setStorageConsent(false);
     } else {
+      if (Object.values(choice.purposes ?? {}).includes("off")) this.#forgetLists();
       // Events from before a consent must not arrive under it.
       await this.flush();
     }
@@ -210,7 +211,11 @@ export class Bailiwick extends EventTarget {
     await this.#transport.edges.adoptHome(list.home_edge);
     if (epoch !== this.#epoch) return list;
     // The user may have chosen on another device.
-    if (!this.isGuest) this.#setOptedOut(OPT_OUT_CODES.some((code) => list.decision?.reason_codes.includes(code)));
+    const codes = OPT_OUT_CODES.filter((code) => list.decision?.reason_codes.includes(code));
+    // In advertising or a notification, `USER_OFF` may mean the switch of that purpose alone.
+    const isAmbiguous = (request.purpose || "feed") !== "feed" && codes.join() === "USER_OFF";
+    if (isAmbiguous) this.#lists.removePurpose(request.purpose);
+    else if (!this.isGuest) this.#setOptedOut(codes.length > 0);
     this.#noteWrite(list);
     this.#lists.keep(request, list);
     return list;
@@ -265,15 +270,18 @@ export class Bailiwick extends EventTarget {
     this.#history.clear();
   }
 
-  #forgetPersonalData(): void {
+  #forgetLists(): void {
     this.#epoch++;
     this.#lists.clear();
+  }
+
+  #forgetPersonalData(): void {
+    this.#forgetLists();
     this.#history.clear();
   }
 
   #announceChange(): void {
-    this.#epoch++;
-    this.#lists.clear();
+    this.#forgetLists();
     this.dispatchEvent(new Event("change"));
   }
 

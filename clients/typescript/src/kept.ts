@@ -34,6 +34,12 @@ export class KeptLists {
     }
   }
 
+  removePurpose(purpose: Schemas["RecommendRequest"]["purpose"]): void {
+    for (const [key] of this.#store.list<List>(PREFIX)) {
+      if (key.includes(`"purpose":${JSON.stringify(purpose)}`)) this.#store.delete(key);
+    }
+  }
+
   clear(): void {
     this.#store.clear(PREFIX);
   }

@@ -10,6 +10,12 @@ const client = new Bailiwick({ edges: ["https://eu.test"], key: "key", fetch });
 const list: List = await client.recommend({ limit: 1 });
 if (list.items[0]?.item !== "tent") throw new Error("the list is not the edge's");
 
+export async function checkPurposes(): Promise<string | null | undefined> {
+  // @ts-expect-error Feeds have no switch of their own.
+  await client.setConsent({ purposes: { feed: "off" } });
+  return (await client.api.GET("/v1/me/consent")).data?.purposes?.advertising;
+}
+
 export async function checkTypes(row: BailiwickRow): Promise<number | undefined> {
   // @ts-expect-error The route does not exist.
   await row.client.api.GET("/v1/nothing");

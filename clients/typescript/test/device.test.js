@@ -84,6 +84,33 @@ test("a switch on another device clears the lists", async (t) => {
   await assert.rejects(cluster.settle(client.recommend()));
 });
 
+test("the switch of a purpose is set and read, and opts out of nothing else", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = await browse(cluster);
+  const purposes = { advertising: "off" };
+  await client.setConsent({ purposes });
+  assert.deepEqual(cluster.listCalls("/v1/me/consent")[0].body, { purposes });
+  assert.equal(cluster.listCalls("/v1/events").length, 1);
+  cluster.script = [Response.json({ purposes })];
+  assert.deepEqual((await client.api.GET("/v1/me/consent")).data.purposes, purposes);
+  cluster.codes = ["USER_OFF"];
+  await client.recommend({ purpose: "advertising" });
+  assert.equal(client.isOptedOut, false);
+});
+
+test("the switch of a purpose ends its kept lists, from another device or offline", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = await browse(cluster);
+  for (const purpose of ["advertising", "notification"]) await client.recommend({ purpose });
+  cluster.codes = ["USER_OFF"];
+  await client.recommend({ purpose: "advertising", row: "new" });
+  cluster.goOffline();
+  await assert.rejects(cluster.settle(client.recommend({ purpose: "advertising" })));
+  assert.ok((await cluster.settle(client.recommend({ purpose: "notification" }))).is_kept);
+  await assert.rejects(cluster.settle(client.setConsent({ purposes: { notification: "off" } })));
+  await assert.rejects(cluster.settle(client.recommend({ purpose: "notification" })));
+});
+
 test("a list that was asked for before the switch is not kept", async (t) => {
   const cluster = new FakeCluster(t);
   const client = cluster.connect({ storageConsent: true });

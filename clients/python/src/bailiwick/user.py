@@ -26,6 +26,7 @@ from .models import (
     MergeResponse,
     MoveRequest,
     MoveResponse,
+    PurposeSwitches,
     PutConsentRequest,
     RecommendRequest,
     RecommendResponse,
@@ -112,9 +113,12 @@ class User:
         *,
         sensitive: str | Unset = UNSET,
         toggle: str | Unset = UNSET,
+        purposes: PurposeSwitches | Json | Unset = UNSET,
     ) -> Consent:
         """Changes the choices that are named, as in `put_consent("granted")`."""
         body = PutConsentRequest(consent=consent, sensitive=sensitive, toggle=toggle)
+        if not isinstance(purposes, Unset):
+            body.purposes = parse_message(PurposeSwitches, purposes)
         answer = unwrap(put_consent.sync(client=self.api, body=body))
         self._note_write(answer.revision, answer.receipt)
         return answer

@@ -345,7 +345,10 @@ export class BailiwickRow extends BaseElement {
     if (this.#controls.ariaBusy) return;
     [this.#controls.ariaBusy, this.#status.textContent] = ["true", ""];
     try {
-      await client.setConsent(choice);
+      // The row shows one switch, and that of its purpose may be the one that is off.
+      const purpose = readRequest(this).purpose || "feed";
+      const purposes = choice.toggle === "on" && purpose !== "feed" ? { [purpose]: "on" } : undefined;
+      await client.setConsent({ ...choice, purposes });
       this.#status.textContent = this.#texts.get("row.saved");
     } catch (error) {
       this.#status.textContent = this.#note.textContent = this.#texts.get("row.unsaved");
