@@ -5,6 +5,7 @@ import { build, buildAction, find } from "./elements.js";
 
 const LISTED_MAX = 20;
 const DEEDS = ["view", "like", "rate", "purchase", "play", "cart", "follow"];
+const PURPOSES = ["advertising", "notification"];
 
 const language = document.documentElement.lang;
 const texts = JSON.parse(find("#my-data").dataset.texts);
@@ -123,7 +124,7 @@ function countRest(selector, count) {
   if (rest > 0) find(selector).append(build("li", "muted", fillIn(text, { count: rest.toLocaleString(language) })));
 }
 
-function showChoices({ consent: { consent, sensitive, toggle, refusals_only }, blocked, guests }) {
+function showChoices({ consent: { consent, sensitive, toggle, purposes, refusals_only }, blocked, decisions, guests }) {
   const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => texts["row.saved"]);
   const isGiven = (answer) => ["granted", "parental"].includes(answer);
   const withdraw = buildButton(formatText("withdraw"), formatText("consent"), choose({ consent: "withdrawn" }));
@@ -139,12 +140,21 @@ function showChoices({ consent: { consent, sensitive, toggle, refusals_only }, b
     }
     return buildRow(formatText("undecided"), question, grant, buildButton(formatText("refuse"), formatText("consent"), choose({ consent: "refused" })));
   };
+  // A switch for advertising would only puzzle the customers of a shop that has none.
+  const hasSwitch = (purpose) => ["on", "off"].includes(purposes?.[purpose]) || decisions.some((decision) => decision.purpose === purpose);
+  const buildPurposeRow = (purpose) => {
+    const setSwitch = (value) => choose({ purposes: { [purpose]: value } });
+    return purposes?.[purpose] === "off"
+      ? buildRow(formatText(`${purpose}_is_off`), "", offerPermission(formatText("switch_on"), formatText(purpose), setSwitch("on")))
+      : buildRow(formatText(`${purpose}_is_on`), "", buildButton(formatText("switch_off"), formatText(purpose), setSwitch("off")));
+  };
   fill("#choices", [
     buildConsentRow(),
     ...([sensitive, ...guests.map((guest) => guest.consent.sensitive)].includes("yes") ? [buildRow(formatText("sensitive"), "", buildButton(formatText("withdraw"), formatText("sensitive"), choose({ sensitive: "no" })))] : []),
     toggle === "off"
       ? buildRow(formatText("is_off"), "", offerPermission(formatText("switch_on"), texts["row.personalize"], choose({ toggle: "on" })))
       : buildRow(formatText("is_on"), "", buildButton(formatText("switch_off"), texts["row.personalize"], choose({ toggle: "off" }))),
+    ...PURPOSES.filter(hasSwitch).map(buildPurposeRow),
     ...blocked.slice(0, LISTED_MAX).map((item) =>
       buildRow(titleOf(item), formatText("hidden"), buildButton(formatText("show_again"), titleOf(item), () => send([{ item, kind: "unblock" }], texts["row.saved"])))),
   ]);
@@ -157,7 +167,8 @@ async function showPlace({ found, consent, visitor_slices, guests }) {
   const slices = new Set([...visitor_slices, ...guests.flatMap((guest) => guest.visitor_slices)]);
   const abroad = [...slices].map((domain) => formatText("stored_abroad", { place: nameDomain(domain) }));
   const devices = guests.length ? [formatText("stored_as_guest")] : [];
-  const refuses = consent.consent !== "none" || consent.toggle === "off" || consent.sensitive === "no";
+  const switches = [consent.toggle, ...Object.values(consent.purposes ?? {})];
+  const refuses = consent.consent !== "none" || switches.includes("off") || consent.sensitive === "no";
   const nothing = refuses ? formatText("only_refusals") : formatText("nothing");
   find("#where").textContent = found ? [home, ...devices, ...abroad].join(" ") : nothing;
 }

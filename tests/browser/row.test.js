@@ -503,8 +503,34 @@ test("a person whose consent can't be stored is not asked, and a malformed langu
   assert.equal(await page.getByRole("button").count(), 0);
 });
 
+test("My data offers a switch for advertising once the shop has asked for such a list", async (t) => {
+  const user = { ...ANNA, "X-User": "paula" };
+  await call("PUT", "/v1/me/consent", { consent: "granted" }, user);
+  const isOff = async (purpose) =>
+    (await call("POST", "/v1/recommendations", { purpose }, user)).decision.reason_codes.includes("USER_OFF");
+  const page = await createPage(t, { locale: "en-GB" });
+  await page.goto((await call("POST", "/v1/tokens", {}, user)).data_page);
+  await page.locator("#choices li").first().waitFor();
+  const switches = page.getByRole("button", { name: /advertising|notifications/ });
+  assert.equal(await switches.count(), 0);
+
+  assert.equal(await isOff("advertising"), false);
+  await waitUntil(
+    () => call("GET", "/v1/me/export", undefined, user),
+    ({ decisions }) => decisions.some(({ purpose }) => purpose === "advertising"),
+  );
+  await page.reload();
+  await page.getByRole("button", { name: "Switch off: Personalized advertising" }).click();
+  await page.getByText("Personalized advertising is off.").waitFor();
+  assert.equal(await switches.count(), 1);
+  assert.deepEqual([await isOff("advertising"), await isOff("feed")], [true, false]);
+  await page.getByRole("button", { name: "Switch on: Personalized advertising" }).click();
+  await page.getByText("You have not switched personalized advertising off.").waitFor();
+  assert.equal(await isOff("advertising"), false);
+});
+
 test("My data offers only refusals to a person whose home has lost its domain", async (t) => {
-  const consent = { consent: "none", toggle: "off", refusals_only: true };
+  const consent = { consent: "none", toggle: "off", purposes: { notification: "off" }, refusals_only: true };
   const json = { ...(await exportAnna()), consent, guests: [], blocked: [] };
   const page = await createPage(t, { locale: "en-GB" });
   await page.route("**/v1/me/export", (route) => route.fulfill({ json }));
@@ -512,6 +538,7 @@ test("My data offers only refusals to a person whose home has lost its domain", 
   await page.locator("#choices li").first().waitFor();
   assert.deepEqual(await page.locator("#choices button").allTextContents(), [readTexts("en")["data.refuse"]]);
   assert.equal(await page.getByText(readTexts("en")["row.ask"]).count(), 0);
+  assert.equal(await page.getByText(readTexts("en")["data.notification_is_off"]).count(), 1);
 });
 
 test("a row whose texts don't load shows its cards, and asks nothing in another language", async (t) => {

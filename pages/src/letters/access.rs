@@ -145,6 +145,7 @@ impl AccessLetter {
                 @if has_purpose("notification") { (texts.find_text("letter.notification")) " " }
                 @if has_purpose("advertising") { (texts.find_text("letter.advertising")) " " }
                 (texts.find_text(if facts.needs_consent { "letter.opt_in" } else { "letter.opt_out" }))
+                @for key in self.list_switch_keys() { " " (texts.find_text(key)) }
             }
         }
     }
@@ -158,6 +159,18 @@ impl AccessLetter {
             Some("granted" | "parental") => "letter.consent_given",
             Some(_) => "letter.consent_refused",
         }
+    }
+
+    /// Returns the keys of the sentences about the switches that the person has turned off.
+    fn list_switch_keys(&self) -> Vec<&'static str> {
+        let choices = self.export.consent.clone().unwrap_or_default();
+        let purposes = choices.purposes.unwrap_or_default();
+        let switches = [
+            (choices.toggle.as_str(), "data.is_off"),
+            (purposes.advertising(), "data.advertising_is_off"),
+            (purposes.notification(), "data.notification_is_off"),
+        ];
+        switches.into_iter().filter(|(switch, _)| *switch == "off").map(|(_, key)| key).collect()
     }
 
     fn render_kinds(&self, head: &LetterHead) -> Markup {

@@ -46,6 +46,7 @@ fn render_both(language: Language, text: &str) -> String {
     let export = json!({
         "events": events, "decisions": decisions, "blocked": vec![text; 101], "visitor_slices": ["in"],
         "interests": {"categories": [text]}, "facts": {"home": text, "age_band": "unknown"}, "missing_nodes": ["a"],
+        "consent": {"consent": "none", "toggle": "off", "purposes": {"advertising": "off", "notification": "off"}},
     });
     let head = build_head(language, text);
     render_letter(&head, &export, text) + &render_certificate(&head, &build_summary(text)).unwrap()
@@ -85,6 +86,14 @@ fn a_long_history_gives_a_short_letter_with_the_whole_export() {
     for part in ["no longer offered (gone)Bought", "4901", "180 days", "European Union", "Japan"] {
         assert!(text.contains(part), "{part}");
     }
+}
+
+#[test]
+fn the_letter_names_only_the_switches_that_are_off() {
+    let export = json!({"consent": {"purposes": {"advertising": "off", "notification": "on"}}});
+    let letter = render_letter(&build_head(Language::ENGLISH, "7"), &export, "");
+    assert!(letter.contains("Personalized advertising is off."));
+    assert!(!letter.contains("notifications are off") && !letter.contains("lists are off"));
 }
 
 #[test]

@@ -29,8 +29,18 @@ fn describe_choices(choices: &v1::Consent) -> String {
         "withdrawn" => "The person has withdrawn their consent to a profile.",
         _ => "The person refuses a profile.",
     };
-    let switch = if choices.toggle == "off" { " Personal lists are switched off." } else { "" };
-    format!("{consent}{switch}")
+    let purposes = choices.purposes.clone().unwrap_or_default();
+    let mut sentences = vec![consent];
+    if choices.toggle == "off" {
+        sentences.push("Personal lists are switched off.");
+    }
+    if purposes.advertising() == "off" {
+        sentences.push("Personalized advertising is switched off.");
+    }
+    if purposes.notification() == "off" {
+        sentences.push("Personalized notifications are switched off.");
+    }
+    sentences.join(" ")
 }
 
 fn describe_other_ids(summary: &v1::UserSummary) -> Option<String> {
