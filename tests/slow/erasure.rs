@@ -64,8 +64,7 @@ fn list_snapshot_files(cluster: &Cluster, backup: &Path, subject: &str) -> Vec<P
 }
 
 /// Finds a user's wrapped key in the log. In a command, it follows the key of the user's rows.
-fn find_wrapped_key(cluster: &Cluster, subject: &str) -> Vec<u8> {
-    let user = derive_key(&read_secret(cluster), subject);
+fn find_wrapped_key(cluster: &Cluster, user: &UserKey) -> Vec<u8> {
     let found =
         search_files(&cluster.state_dir(), &[&[0x0a, 32], &user.as_bytes()[..], &[0x12]].concat());
     WrappedKey::decode_length_delimited(&found[0].1[..]).unwrap().sealed
@@ -108,7 +107,8 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
         user.set_consent(json!({"consent": "granted"})).await;
         user.send_event("1", "like", "a").await;
     }
-    let [erased, kept] = ["anna", "bert"].map(|name| find_wrapped_key(&cluster, name));
+    let [erased, kept] = ["anna", "bert"]
+        .map(|name| find_wrapped_key(&cluster, &derive_key(&read_secret(&cluster), name)));
     let run = async |arguments| {
         eventually(arguments, LONG, || async { operate(&cluster, arguments) }).await.0
     };
@@ -186,7 +186,9 @@ async fn an_erasure_waits_for_the_files_of_the_domain_that_had_a_slice() {
         String::from_utf8_lossy(&answer.body).find("linked@eu").ok_or(format!("{answer:?}"))
     })
     .await;
-    let key = find_wrapped_key(&cluster, "joe");
+    let secret = read_secret(&cluster);
+    let slice = secret.slice_key(&derive_key(&secret, "joe"), &"us".parse().unwrap());
+    let key = find_wrapped_key(&cluster, &slice);
     let client = joe.client_at("us");
     let receipt = client.send(http::Method::DELETE, "/v1/me", bytes::Bytes::new()).await.unwrap();
     let report_with = async |is_wanted: fn(&v1::Erasure) -> bool| {

@@ -60,16 +60,28 @@ impl SecretPerson {
         if answer.is_none() && !visit.is_late {
             answer = Some(world.demand(&guest, Route::RecordEvents, body.clone()).await?);
         }
+        let waiting = match answer {
+            Some(_) => None,
+            None => world.hold_back_events(&name, home, self.model.state_age(), &events)?,
+        };
         // The law may treat this kind of event differently.
         let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
         world.demand(&guest, Route::RecordEvents, like).await?;
         self.log_in_guest(world, &guest, visit).await?;
-        let answer = match answer {
-            Some(answer) => answer,
-            None => world.demand(&guest, Route::RecordEvents, body).await?,
+        let sent_fate = match (answer, &waiting) {
+            (Some(answer), _) => answer_to_fate(&answer, home),
+            (None, None) => {
+                answer_to_fate(&world.demand(&guest, Route::RecordEvents, body).await?, home)
+            }
+            (None, Some(waiting)) => {
+                world.return_events(waiting)?;
+                sleep(OUTBOX_DELAY).await;
+                let is_linked = visit.choice == Some(PersonChoice::PermitAll);
+                if is_linked && self.model.is_linked() { Fate::InAccount } else { Fate::Optional }
+            }
         };
         let souvenir = name_souvenir(world.step);
-        let fate = match answer_to_fate(&answer, home) {
+        let fate = match sent_fate {
             Fate::Somewhere => {
                 self.travelers.push(TravelingGuest {
                     name: name.clone(),
@@ -85,7 +97,7 @@ impl SecretPerson {
         let record = SouvenirRecord { fate, kind: visit.taken.kind, event_count: number + 1 };
         self.model.souvenirs.insert(souvenir, record);
         // Only an order is the same under another id.
-        if visit.taken.kind == "purchase" && !visit.is_abroad {
+        if visit.taken.kind == "purchase" && !visit.is_abroad && waiting.is_none() {
             self.sent_events.extend(events);
         }
         self.guests.push(name.clone());

@@ -7,6 +7,7 @@
 //!                        └────────────────> the person's exports ─> must fit the model
 //! ```
 
+mod buffer;
 mod calls;
 mod catalog;
 mod comparison;
@@ -37,7 +38,7 @@ pub use self::model::{ENDS_UNAIDED, LAST_CHOICE_HOLDS, NOTHING_IS_LOST, STAYS_FO
 pub use self::observers::Observer;
 use self::observers::ObserverTeam;
 use self::person::SecretPerson;
-use self::script::{ActChannel, PersonAct, TwinScript, TwinStep};
+use self::script::{ActChannel, PersonAct, TwinScript, TwinStep, find_other_home};
 use self::world::TwinWorld;
 use super::SimError;
 use super::observe::PromiseViolation;
@@ -145,6 +146,12 @@ async fn play_steps(
             }
             TwinStep::Heal => world.heal_links().await?,
             TwinStep::Restart(home) => world.restart_leader(*home).await?,
+            TwinStep::NarrowPack => {
+                statements::narrow_texan_pack(world).await?;
+                if let Some(person) = &mut person {
+                    person.model.has_narrow_pack = true;
+                }
+            }
             TwinStep::PassDays(days) => world.pass_days(*days).await?,
         }
         world.wait_for_lists().await;
@@ -153,10 +160,16 @@ async fn play_steps(
         }
         observers.observe_step(world, step).await?;
     }
-    match person {
-        Some(person) => person.check_erasure_report(world).await,
-        None => Ok(()),
+    let Some(mut person) = person else { return Ok(()) };
+    person.check_erasure_report(world).await?;
+    if script.closes_other_domain {
+        world.close_domain(find_other_home(person.model.home)).await?;
+        person.perform_act(world, &PersonAct::Erase(ActChannel::Browser)).await?;
+        world.pass_days(1).await?;
+        world.wait_for_lists().await;
+        person.check_erasure_report(world).await?;
     }
+    Ok(())
 }
 
 /// During a cut, the visited domain serves a traveler itself. It knows that it has, and must not learn whom.

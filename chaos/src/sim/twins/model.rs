@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_core::policy::AgeBand;
 use serde_json::Value;
 
 use super::script::PersonChoice;
@@ -67,6 +68,8 @@ pub(super) struct PersonModel {
     /// Whether an app has consented since the last erasure. An import's refusal then counts only for its own lines.
     pub(super) has_consented: bool,
     pub(super) is_child: bool,
+    /// Whether the pack of Texas has lost its reach.
+    pub(super) has_narrow_pack: bool,
     /// The ids of the lists that the account has got since its last erasure, and of those from before an erasure.
     pub(super) lists: BTreeSet<String>,
     pub(super) erased_lists: BTreeSet<String>,
@@ -95,6 +98,7 @@ impl PersonModel {
             permits_all: false,
             has_consented: false,
             is_child: false,
+            has_narrow_pack: false,
             lists: BTreeSet::new(),
             erased_lists: BTreeSet::new(),
         }
@@ -118,6 +122,11 @@ impl PersonModel {
     /// Returns whether both laws link each kind of event.
     pub(super) fn is_linked(&self) -> bool {
         self.permits_all && !self.is_child
+    }
+
+    /// Returns the age that the person's tokens state.
+    pub(super) fn state_age(&self) -> AgeBand {
+        if self.is_child { AgeBand::Unknown } else { AgeBand::Adult }
     }
 
     /// Returns whether neither law links this kind of event. Texas links an opinion without consent.

@@ -103,8 +103,7 @@ impl SecretPerson {
     }
 
     pub(super) fn open_browser(&self, world: &TwinWorld) -> Result<ShopCaller, SimError> {
-        let age = if self.model.is_child { AgeBand::Unknown } else { AgeBand::Adult };
-        world.log_in_with_age(PERSON_ID, self.model.home, age)
+        world.log_in_with_age(PERSON_ID, self.model.home, self.model.state_age())
     }
 
     pub(super) async fn open_guest(
@@ -369,11 +368,17 @@ impl SecretPerson {
     ) -> Result<(), SimError> {
         let events = late.map(|taken| build_events(world, taken, 0));
         let was_linked = self.model.is_linked();
-        if self.model.home != TEXAS || !self.model.is_linked() {
+        let age = self.model.state_age();
+        let waiting = match &events {
+            Some(events) => world.hold_back_events(PERSON_ID, self.model.home, age, events)?,
+            None => None,
+        };
+        let is_in_reach = self.model.home == TEXAS && !self.model.has_narrow_pack;
+        if !is_in_reach || !self.model.is_linked() {
             self.model
                 .change_fates(|fate| if fate == Fate::InAccount { Fate::Somewhere } else { fate });
         }
-        if self.model.home != TEXAS {
+        if !is_in_reach {
             self.model
                 .change_fates(|fate| if fate == Fate::Undone { Fate::Optional } else { fate });
         }
@@ -383,7 +388,10 @@ impl SecretPerson {
         self.guests.clear();
         self.send_move(world, erase_rest).await?;
         if let Some((taken, events)) = late.zip(events) {
-            self.send_events(world, ActChannel::OldToken, &events, None).await?;
+            match waiting {
+                Some(waiting) => world.return_events(&waiting)?,
+                None => drop(self.send_events(world, ActChannel::OldToken, &events, None).await?),
+            }
             let is_kept = was_linked && !erase_rest;
             self.note_souvenir(
                 world,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::catalog::{COMMON_ITEM, SECRET_ITEMS, event_to_line, name_order, name_souvenir};
 use super::person::PERSON_ID;
 use super::script::find_other_home;
-use super::statements::sign_statement;
+use super::statements::{PACK_SOURCE, sign_statement};
 use crate::sim::shop::UserHome;
 
 /// The item and the row that observers write and delete.
@@ -163,7 +163,7 @@ impl ObserverClues {
             Route::CreateServerKey => json!({"name": SCRATCH_NAME, "client": APP}),
             Route::StartLearning => json!({"rounds": 1, "dimensions": 8, "seed": 1}),
             Route::ReleaseModel => json!({"model": "0".repeat(64), "by": "staff"}),
-            _ => sign_statement(route, &self.audience, &self.draft, signed_at)
+            _ => sign_statement(route, &self.audience, (&self.draft, PACK_SOURCE), signed_at)
                 .unwrap_or_else(|| json!({})),
         }
     }

@@ -27,6 +27,8 @@ pub(super) enum TwinStep {
     /// The node that leads a domain's users stops or loses its power, and starts again.
     Restart(UserHome),
     PassDays(u32),
+    /// The staff of `us` let no data of Texans leave any more.
+    NarrowPack,
 }
 
 /// One act of the person.
@@ -126,6 +128,8 @@ pub(super) struct TwinScript {
     /// Whether the other buyers of the sensitive item have consented.
     pub(super) do_neighbors_consent: bool,
     pub(super) steps: Vec<TwinStep>,
+    /// Whether the domain in which the person does not live closes after the last step.
+    pub(super) closes_other_domain: bool,
 }
 
 /// Returns the home in the other domain.
@@ -157,7 +161,9 @@ impl TwinScript {
             writer.add_act(PersonAct::Erase(ActChannel::Browser));
         }
         writer.steps.push(TwinStep::PassDays(1));
-        Self { first_home, do_neighbors_consent: writer.dice.random(), steps: writer.steps }
+        let do_neighbors_consent = writer.dice.random();
+        let closes_other_domain = writer.dice.random_ratio(1, 3);
+        Self { first_home, do_neighbors_consent, steps: writer.steps, closes_other_domain }
     }
 
     /// Returns whether the person's pack bars `us` from the first step to the last.
@@ -276,6 +282,10 @@ impl ScriptWriter {
             0 if !self.has_child => self.steps.push(TwinStep::LoseLink),
             1 => self.add_interruption(4),
             2..5 => self.add_interruption(LONG_ABSENCE_DAYS),
+            5 if !self.steps.iter().any(|step| matches!(step, TwinStep::NarrowPack)) => {
+                // Its statements bear the time of the morning, which both worlds share.
+                self.steps.extend([TwinStep::PassDays(1), TwinStep::NarrowPack]);
+            }
             _ => {}
         }
     }

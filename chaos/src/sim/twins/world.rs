@@ -7,9 +7,15 @@ use std::time::Duration;
 use bailiwick_auth::generate_server_key;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node::start::NodeCore;
+use bailiwick_proto::edge::CloseOrder;
 use bailiwick_proto::edge::operation::Action;
+use bailiwick_proto::store::MachineChange;
+use bailiwick_proto::store::machine_change::Change;
+use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::v1::ServerKey;
 use bailiwick_testnode::APP;
+use prost::Message as _;
 use tokio::time::{advance, sleep};
 
 use super::calls::SHOP_SCOPES;
@@ -35,6 +41,8 @@ const RUN_TIME_MAX: Duration = Duration::from_secs(15);
 const ALONE_DELAY: Duration = Duration::from_secs(22);
 /// After this time no link leads to the former life of a node. Until then, chance decides which call fails on it.
 const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
+/// After this time a closed domain has no member in a shared group.
+const HANDOVER_DELAY: Duration = Duration::from_secs(30);
 const LINK_LOOKS_MAX: usize = 150;
 const LINK_PAUSE: Duration = Duration::from_millis(100);
 
@@ -94,6 +102,32 @@ impl TwinWorld {
     async fn give_order(&self, node: &SimNode, action: Action) -> Result<(), SimError> {
         let core = node.core().ok_or_else(|| SimError::from_error("a node is down"))?;
         core.services().operator.apply_action(action).await.map(drop).map_err(SimError::from_error)
+    }
+
+    /// Returns a running node of a domain.
+    pub(super) fn find_core(&self, home: UserHome) -> Result<&NodeCore, SimError> {
+        let core = self.cluster.nodes_in(home.domain).find_map(|node| node.core());
+        core.map(|core| &**core).ok_or_else(|| SimError::from_error("no node runs"))
+    }
+
+    /// Closes a domain as its operator does, and stops its nodes.
+    pub(super) async fn close_domain(&mut self, home: UserHome) -> Result<(), SimError> {
+        self.cluster.routers.remove(home.domain);
+        self.count_outboxes().await;
+        let signer = &self.find_core(home)?.components().control_client.signer;
+        let content = Content::Machine(MachineChange { change: Some(Change::Close(true)) });
+        let statements = vec![signer.sign_statement(content, self.now()).encode_to_vec()];
+        let order = CloseOrder { domain: home.domain.to_owned(), statements };
+        self.give_order(self.find_leader(home)?, Action::CloseDomain(order)).await?;
+        sleep(HANDOVER_DELAY).await;
+        let closed: Vec<_> =
+            self.cluster.nodes_in(home.domain).map(|it| it.name().clone()).collect();
+        for name in closed {
+            if let Some(mut node) = self.cluster.nodes.remove(&name) {
+                node.stop().await;
+            }
+        }
+        Ok(())
     }
 
     fn find_leader(&self, home: UserHome) -> Result<&SimNode, SimError> {
