@@ -57,6 +57,10 @@ impl UserAccess {
         user: &LocalUser,
         name: Option<Sealed>,
     ) -> Result<(), Failure> {
+        // The reset has queued its own row. A request that it is only a part of must not wait for a domain that is cut off.
+        if name.is_none() && user.has_owner() {
+            return Ok(());
+        }
         let asked_at = self.read_known(user)?.to_reset_notice().unwrap_or(self.context.now());
         let source = match name {
             Some(name) => Some(NoticeSource { user, name, asked_at }),

@@ -418,6 +418,10 @@ impl ConsentState {
         self.consent = self.consent.without_permission();
         self.sensitive = self.sensitive.without_permission();
         self.toggle = self.toggle.without_permission();
+        for (purpose, switch) in self.purposes.iter() {
+            let toggle = switch.toggle.without_permission();
+            self.purposes.set(purpose, DatedSwitch { toggle, ..switch });
+        }
     }
 
     /// Lets `merge` change each switch of a purpose that `other` has set.
