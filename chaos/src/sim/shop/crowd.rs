@@ -1,4 +1,4 @@
-//! The users of the pool. One name may live in several domains, and be a guest, an account and erased in any order.
+//! The users of the pool. One name may live in several domains, and be a guest, an account, renamed and erased in any order.
 
 use bailiwick_proto::routes::Operation as Route;
 use rand::Rng as _;
@@ -15,7 +15,8 @@ const EVENT_KINDS: [&str; 9] =
     ["view", "cart", "like", "dislike", "purchase", "play", "follow", "block", "unblock"];
 
 /// The route that a step of the crowd is about.
-const STEPS: [Route; 11] = [
+const STEPS: [Route; 12] = [
+    Route::ImportEvents,
     Route::PutConsent,
     Route::PutInterests,
     Route::RecordEvents,
@@ -67,6 +68,14 @@ impl<H: ShopHost> Shop<H> {
     ) -> Option<Value> {
         let user = self.user(name, home);
         let body = match route {
+            Route::ImportEvents => {
+                let line = json!({"person": name, "former": {"person": pick_from(&USER_NAMES, dice)},
+                    "home": home.place, "id": pick_name(dice), "item": pick_name(dice), "kind": "view"});
+                return self.offer(&self.staff(home), route, "", json!([line])).await;
+            }
+            Route::PutConsent if dice.random_ratio(1, 4) => {
+                json!({"purposes": {"advertising": pick_from(&["on", "off"], dice)}})
+            }
             Route::PutConsent => {
                 json!({"consent": pick_from(&["granted", "granted", "withdrawn"], dice)})
             }

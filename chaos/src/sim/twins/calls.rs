@@ -82,8 +82,10 @@ impl TwinWorld {
             let line =
                 format!("{}@{} {body}: {} {text}", route.name(), caller.edge, status.as_u16());
             self.cluster.trace.add_line(line);
-            if self.is_cut || !(status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS)
-            {
+            // Lost packets can make a status miss a far node.
+            let has_missed = route == Route::ClusterStatus && text.contains("it does not answer");
+            let is_late = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+            if self.is_cut || !(is_late || has_missed) {
                 break;
             }
             sleep(RETRY_PAUSE).await;

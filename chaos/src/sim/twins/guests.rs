@@ -64,9 +64,11 @@ impl SecretPerson {
             Some(_) => None,
             None => world.hold_back_events(&name, home, self.model.state_age(), &events)?,
         };
-        // The law may treat this kind of event differently.
-        let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
-        world.demand(&guest, Route::RecordEvents, like).await?;
+        // The law may treat this kind of event differently. A traveler has nothing at home.
+        if !visit.is_abroad {
+            let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
+            world.demand(&guest, Route::RecordEvents, like).await?;
+        }
         self.log_in_guest(world, &guest, visit).await?;
         let sent_fate = match (answer, &waiting) {
             (Some(answer), _) => answer_to_fate(&answer, home),

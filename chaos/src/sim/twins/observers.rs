@@ -273,8 +273,8 @@ impl ObserverTeam {
     ) {
         world.cluster.trace.add_line(format_args!("OBSERVER {observer:?}"));
         for &route in routes {
-            if route == Route::ClusterStatus && world.is_cut {
-                world.count_outboxes().await;
+            if matches!(route, Route::ClusterStatus | Route::FindUser) {
+                world.run_upkeep().await;
             }
             let answer = world
                 .call(

@@ -113,7 +113,7 @@ impl TwinWorld {
     /// Closes a domain as its operator does, and stops its nodes.
     pub(super) async fn close_domain(&mut self, home: UserHome) -> Result<(), SimError> {
         self.cluster.routers.remove(home.domain);
-        self.count_outboxes().await;
+        self.run_upkeep().await;
         let signer = &self.find_core(home)?.components().control_client.signer;
         let content = Content::Machine(MachineChange { change: Some(Change::Close(true)) });
         let statements = vec![signer.sign_statement(content, self.now()).encode_to_vec()];
@@ -181,10 +181,12 @@ impl TwinWorld {
         sleep(RUN_TIME_MAX).await;
     }
 
-    /// Lets each node count its outbox. The status has the count of the last round, and chance sets its time.
-    pub(super) async fn count_outboxes(&self) {
+    /// Lets each node send its outbox and renew its alerts. Answers tell of the last round, and chance sets its time.
+    pub(super) async fn run_upkeep(&self) {
         for core in self.cluster.nodes.values().filter_map(|node| node.core()) {
             core.services().operator.upkeep.flush_outbox().await;
+            // A node that is not confirmed keeps its alerts, in both worlds.
+            let _ = core.services().audit.raise_alerts().await;
         }
     }
 
