@@ -21,10 +21,12 @@ from harness import (
     Process,
     StaffRecords,
     call,
+    erase_user,
     eventually,
     put_items,
     require,
     run_to_end,
+    send_event,
     start_dev,
 )
 
@@ -108,8 +110,8 @@ class Upgrade(unittest.TestCase):
         leads = re.findall(r'(raft_leads{group="users-.*?"}) (\d)', self.metrics(name))
         return all(own == "0" and f"{metric} 1" in others for metric, own in leads)
 
-    def token(self, subject, scope="recommend events person"):
-        words = ["dev", "token", "--dir", self.state, "--sub", subject, "--scope", scope]
+    def token(self, subject, scope="recommend events person", *flags):
+        words = ["dev", "token", "--dir", self.state, "--sub", subject, "--scope", scope, *flags]
         return subprocess.check_output([RELEASED, *words], text=True).split()[-1]
 
     def operate(self, domain, *words):
@@ -225,6 +227,45 @@ class Upgrade(unittest.TestCase):
         eventually(lambda: self.log_versions() == {NEWEST})
         self.assertIn("receipt key 1", self.operate("eu", "new-keys").stdout)
         load.finish(late_answers_max=math.inf)
+        eventually(self.check_replicas)
+
+    def test_a_slice_a_link_and_an_open_erasure_outlast_the_upgrade(self):
+        if self.released_version < RELEASE_0_5:
+            self.skipTest("only the outbox of 0.5 keeps an erasure open")
+        eu, us = "http://127.0.0.1:8080", "http://127.0.0.1:8081"
+        names = ["visitor", "leaver", "guest", "account"]
+        tokens = {name: self.token(name, "events person", "--home", "US-CA") for name in names}
+        like = {"id": "1", "item": "i1", "kind": "like"}
+        for token in tokens.values():
+            eventually(lambda: require(f"{us}/v1/me/consent", "PUT", {"consent": "granted"}, token))  # noqa: B023
+            eventually(lambda: send_event(eu, token, like)["stored"] == "linked@eu")  # noqa: B023
+        require(f"{us}/v1/me/merge", "POST", {"token": tokens["guest"]}, tokens["account"])
+
+        def count_events(token):
+            return len(require(f"{eu}/v1/me/export/local", token=token)["events"])
+
+        # The erasure waits in the outbox of `us`, since `eu` is down.
+        for name in self.nodes:
+            if name.startswith("eu"):
+                self.processes[name].stop()
+        erase_user(us, tokens["leaver"])
+        for process in self.processes.values():
+            process.kill()
+        for name in self.files:
+            self.start(name, PROGRAM)
+        self.wait_until_ready()
+        for domain in ["eu", "us", "in"]:
+            eventually(lambda: self.operate(domain, "finalize-upgrade").returncode == 0)  # noqa: B023
+        eventually(lambda: self.log_versions() == {NEWEST})
+
+        german = self.token("visitor", "events person", "--home", "DE")
+        self.assertEqual(eventually(lambda: [count_events(german)]), [0])
+        self.assertEqual(eventually(lambda: [count_events(tokens["visitor"])]), [1])
+        eventually(lambda: count_events(tokens["leaver"]) == 0)
+        self.assertEqual(len(require(f"{us}/v1/me/export", token=tokens["account"])["guests"]), 1)
+        erase_user(us, tokens["account"])
+        eventually(lambda: count_events(tokens["guest"]) + count_events(tokens["account"]) == 0)
+        self.assertEqual(count_events(tokens["visitor"]), 1)
         eventually(self.check_replicas)
 
     def import_orders(self, program):
