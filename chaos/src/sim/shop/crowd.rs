@@ -79,7 +79,7 @@ impl<H: ShopHost> Shop<H> {
             Route::PutConsent => {
                 json!({"consent": pick_from(&["granted", "granted", "withdrawn"], dice)})
             }
-            Route::PutInterests => json!({"categories": [pick_name(dice)]}),
+            Route::PutInterests => return self.declare_interests(&user, pick_name(dice)).await,
             Route::RecordEvents => {
                 json!({"events": (0..4).map(|_| draw_event(dice)).collect::<Value>()})
             }
@@ -100,6 +100,16 @@ impl<H: ShopHost> Shop<H> {
             _ => json!({}),
         };
         self.offer(&user, route, "", body).await
+    }
+
+    /// After an erasure, an earlier token stores interests only once its user has permitted something again.
+    async fn declare_interests(&self, user: &ShopCaller, category: &str) -> Option<Value> {
+        let interests = json!({"categories": [category]});
+        if let Some(stored) = self.offer(user, Route::PutInterests, "", interests.clone()).await {
+            return Some(stored);
+        }
+        self.offer(user, Route::PutConsent, "", json!({"consent": "granted"})).await?;
+        self.offer(user, Route::PutInterests, "", interests).await
     }
 
     /// Asks for a named row, which has an experiment. Then the user clicks and buys its first item.
