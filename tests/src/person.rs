@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bailiwick_cli_client::dev::TokenArgs;
-use bailiwick_cli_client::{ApiClient, RawResponse};
+use bailiwick_cli_client::{ApiClient, ClientError, RawResponse};
 use bailiwick_core::ids::Subject;
 use bailiwick_core::policy::{AgeAssurance, AgeBand};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::recommendations_client::RecommendationsClient;
 use bytes::Bytes;
-use http::{HeaderName, HeaderValue, Method};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
 use serde_json::{Value, json};
 use tonic::Request;
 
@@ -152,7 +152,7 @@ impl<'a> TestUser<'a> {
     /// # Panics
     /// If the change is refused.
     pub async fn set_consent(&self, change: Value) -> v1::Consent {
-        self.client_at(&self.home_domain()).put("/v1/me/consent", &change).await.unwrap()
+        put_consent(&self.client_at(&self.home_domain()), &change).await
     }
 
     /// Lets a guardian consent for the user, at home.
@@ -170,7 +170,7 @@ impl<'a> TestUser<'a> {
         };
         let client = self.cluster.anonymous_client(&self.home_domain());
         let client = client.with_token(&self.cluster.mint_token(&args)).unwrap();
-        client.put("/v1/me/consent", &change).await.unwrap()
+        put_consent(&client, &change).await
     }
 
     /// Sends events to the router in domain `at`. The answer may have any status.
@@ -272,4 +272,17 @@ pub fn item_ids(answer: &v1::RecommendResponse) -> Vec<&str> {
 /// Creates a request for `limit` items.
 pub fn recommend_request(limit: u32) -> v1::RecommendRequest {
     v1::RecommendRequest { limit: Some(limit), ..v1::RecommendRequest::default() }
+}
+
+/// Sends a choice again after a 503, which says that nothing was stored. On a busy machine a group can lose its leader.
+async fn put_consent(client: &ApiClient, change: &Value) -> v1::Consent {
+    let look = || async {
+        match client.put("/v1/me/consent", change).await {
+            Err(error @ ClientError::Failed { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => {
+                Err(error.to_string())
+            }
+            answer => Ok(answer.unwrap()),
+        }
+    };
+    eventually("the choice is stored", Duration::from_secs(60), look).await.0
 }
