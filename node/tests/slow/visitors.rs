@@ -1,4 +1,4 @@
-//! A visitor's slice is nobody's but the visitor's, also for those who speak for a resident of the same id.
+//! A slice belongs to its visitor alone, also if a resident has the same id.
 
 use std::time::{Duration, Instant};
 

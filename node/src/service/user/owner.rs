@@ -139,7 +139,7 @@ impl UserAccess {
         }
     }
 
-    /// Returns the rows of the resident with an id, whoever asks. It is for messages that show nothing of them.
+    /// Returns the rows of the resident with an id, for any caller. It is for messages that show nothing of them.
     pub(in crate::service) async fn locate_resident(
         &self,
         issuer: &Issuer,

@@ -17,7 +17,7 @@ impl DatedSwitch {
     pub(crate) const UNSET: Self = Self { toggle: Toggle::Unset, at: UnixMillis(0) };
 }
 
-/// The switches that a user has set, or that a change sets. Feeds have none of their own.
+/// The switches that a user has set, or that a change sets. Feeds have no switch here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PurposeSwitches {
     advertising: Option<DatedSwitch>,
