@@ -46,8 +46,8 @@ pub use lists::together::{NeighborOptions, build_neighbors};
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
     CountedItem, DomainLists, DomainOrders, DomainSales, ItemSales, OrderCounts, OrderPair,
-    PartnerSums, Purchase, RoughCounts, count_proven_users, fade_purchase, split_orders,
-    weigh_order_size,
+    PartnerSums, Purchase, RoughCounts, count_proven_users,
+    fade_purchase, split_orders, weigh_order_size,
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;
@@ -61,7 +61,9 @@ pub use review::{
 pub use scoring::catalog::{CatalogScorer, UserItems};
 pub use scoring::model::{EmbeddingModel, SpectralScale, bf16_to_f32, f32_to_bf16};
 pub use scoring::similarity::{PooledHistory, SimilarityScorer};
-pub use texts::{AlternativeScores, ItemKinds, TextIndex, TextScores, TextSums};
+pub use texts::{
+    AlternativeScores, ItemKinds, QueryScores, TextIndex, TextScores, TextSums, TitleLikeness,
+};
 pub use training::holdout::HoldoutSplit;
 pub use training::options::TrainingOptions;
 pub use training::round::{ContrastiveParams, ExampleGroup, RoundTask, TrainingRound};

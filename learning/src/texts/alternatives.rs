@@ -62,6 +62,12 @@ impl TextIndex {
         AlternativeScores { best, ..scores }
     }
 
+    /// Returns the comparison of titles with that of a seed.
+    pub fn compare_titles(&self, seed: u32) -> Option<TitleLikeness<'_>> {
+        let parts = PartWeights::new(&self.titles, [(seed, 1.0)]);
+        Some(TitleLikeness { unit: parts.measure(seed)?, parts })
+    }
+
     /// Returns whether an item shares a feature or a part of a title word with another one.
     pub fn has_alternatives(&self, item: u32) -> bool {
         !self.score_alternatives([(item, 1.0)], 1, |other| other != item).best.is_empty()
@@ -114,6 +120,19 @@ impl AlternativeScores<'_> {
     /// Returns the seed that has most in common with an item.
     pub fn explanation_item(&self, item: u32) -> Option<u32> {
         self.features.explanation_item(item).or(self.titles.as_ref().map(|titles| titles.seed))
+    }
+}
+
+/// The likeness of titles to one seed's, whatever other titles the catalog has.
+pub struct TitleLikeness<'a> {
+    parts: PartWeights<'a>,
+    unit: f32,
+}
+
+impl TitleLikeness<'_> {
+    /// Returns the likeness of an item's title. The seed's own has 1.
+    pub fn measure(&self, item: u32) -> f32 {
+        self.parts.measure(item).map_or(0.0, |similarity| similarity / self.unit)
     }
 }
 

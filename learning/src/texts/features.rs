@@ -7,7 +7,7 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_core::rng::{CounterRng, hash_text};
 
-use super::words::{find_head_word, fold_text, fold_word, is_long, list_terms};
+use super::words::{find_head_word, fold_text, fold_word, is_long, list_short_terms, list_terms};
 
 pub(super) const TYPE: &str = "type";
 pub(super) const TAGS: &str = "tags";
@@ -101,6 +101,9 @@ impl ItemFeatures {
         }
         for word in list_terms(folded_title) {
             add(if is_long(word) { Kind::TitleWord } else { Kind::ShortTitleWord }, word);
+        }
+        for pair in list_short_terms(folded_title) {
+            add(Kind::ShortTitleWord, pair);
         }
         let head = find_head_word(&item.title);
         if let Some(word) = &head {

@@ -16,8 +16,9 @@ mod script_tests;
 mod titles;
 mod words;
 
-pub use alternatives::AlternativeScores;
+pub use alternatives::{AlternativeScores, TitleLikeness};
 pub use kinds::ItemKinds;
+pub use query::QueryScores;
 pub use scores::{TextScores, TextSums};
 
 use std::collections::HashMap;
@@ -232,10 +233,7 @@ mod tests {
     #[test]
     fn a_query_finds_plurals_and_short_words_and_prefers_all_its_words() {
         let index = outdoor_shop(|_| "camping".to_owned());
-        let find = |query| {
-            let found = index.score_query(query, |_| true, |_| true).top_items(5, |_| true);
-            found.into_iter().map(|(item, _)| item).collect::<Vec<_>>()
-        };
+        let find = |query| index.score_query(query).find_best(5, |_| true, |_| true);
         assert_eq!((find("light TENTS")[0], find("gas"), find("kayak")), (4, vec![3], vec![]));
     }
 

@@ -70,7 +70,7 @@ impl TextIndex {
     }
 
     #[inline]
-    fn scale_of(&self, item: u32) -> f32 {
+    pub(super) fn scale_of(&self, item: u32) -> f32 {
         self.scales.get(item as usize).copied().unwrap_or_default()
     }
 

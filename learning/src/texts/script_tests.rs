@@ -20,8 +20,7 @@ fn find_like_first(titles: &[&str]) -> Vec<u32> {
 }
 
 fn search(titles: &[&str], query: &str) -> Vec<u32> {
-    let found = shop(titles).score_query(query, |_| true, |_| true).top_items(10, |_| true);
-    found.into_iter().map(|(item, _)| item).collect()
+    shop(titles).score_query(query).find_best(10, |_| true, |_| true)
 }
 
 #[test]
@@ -54,6 +53,15 @@ fn a_query_needs_no_accent_case_or_blank() {
         ("包丁", "三徳包丁セット"),
         ("伞", "折叠雨伞"),
         ("чайники", "Чайник"),
+        ("شاي", "الشاي الأخضر"),
+        ("الحقيبة", "حقيبة جلدية"),
+        ("ألعاب", "صندوق للألعاب"),
+        ("ชา", "ชาเขียวญี่ปุ่น"),
+        ("นม", "ชานมเย็น"),
+        ("りんご", "青森のリンゴジュース"),
+        ("ﾘﾝｺﾞ", "りんご飴"),
+        ("2024", "تقويم ٢٠٢٤"),
+        ("๒๕๖๗", "ปฏิทิน 2567"),
         ("कुर्ता", "सूती कुर्ता"),
     ] {
         assert_eq!(search(&["लकड़ी की कुर्सी", title], query), [1], "{query}");

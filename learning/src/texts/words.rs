@@ -5,6 +5,12 @@ use unicode_normalization::char::is_combining_mark;
 
 /// The number of letters of the shortest word that counts for similarity.
 const WORD_LETTERS_MIN: usize = 4;
+/// The distance from a katakana to the hiragana of its sound.
+const KATAKANA_OFFSET: u32 = 0x60;
+/// The zero of each script with decimal digits of its own: Arabic, Persian, and those of South and Southeast Asia.
+const DIGIT_ZEROS: &str = "٠۰०০੦૦୦௦౦೦൦๐໐༠၀០";
+/// The article, alone and after "and", "with", "like", "then" and "for".
+const ARABIC_ARTICLES: [&str; 6] = ["ال", "وال", "بال", "كال", "فال", "لل"];
 
 /// The way in which a script sets its words apart.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +60,7 @@ fn is_optional(letter: char) -> bool {
     }
 }
 
-/// Returns a word without case, accents and ligatures.
+/// Returns a word without case, accents, ligatures and the Arabic article. It has hiragana for katakana, and ASCII digits.
 pub(super) fn fold_word(word: &str) -> String {
     if word.is_ascii() {
         return word.to_ascii_lowercase();
@@ -72,10 +78,30 @@ pub(super) fn fold_word(word: &str) -> String {
             'ى' | 'ی' => folded.push('ي'),
             'ک' => folded.push('ك'),
             'ة' => folded.push('ه'),
-            _ => folded.push(letter),
+            'ァ'..='ヶ' => folded.extend(char::from_u32(u32::from(letter) - KATAKANA_OFFSET)),
+            _ => folded.push(fold_digit(letter)),
         }
     }
-    folded
+    strip_article(&folded).to_owned()
+}
+
+fn fold_digit(letter: char) -> char {
+    if !letter.is_numeric() {
+        return letter;
+    }
+    let mut values = DIGIT_ZEROS.chars().map(|zero| u32::from(letter).wrapping_sub(zero.into()));
+    values.find_map(|value| char::from_digit(value, 10)).unwrap_or(letter)
+}
+
+/// Takes Arabic articles from a word, while two letters remain. A word that only looks as if it had one loses it too,
+/// so `ألعاب` and `الألعاب` still match.
+fn strip_article(mut word: &str) -> &str {
+    while let Some(rest) = ARABIC_ARTICLES.iter().find_map(|article| word.strip_prefix(article))
+        && rest.chars().count() >= 2
+    {
+        word = rest;
+    }
+    word
 }
 
 /// Returns the folded words of a text, each followed by a blank. Another kind of script starts another word.
@@ -103,10 +129,22 @@ pub(super) fn list_terms(folded: &str) -> impl Iterator<Item = &str> {
             ScriptKind::Syllabic => 2,
             ScriptKind::Unspaced => 3,
         };
-        let starts = word.char_indices().map(|(start, _)| start);
-        let ends = starts.clone().skip(letters).chain([word.len()]);
-        starts.zip(ends).filter_map(|(start, end)| word.get(start..end))
+        list_runs(word, letters)
     })
+}
+
+/// Returns the pairs of letters in those words of a folded text whose terms are triples. A query can be that short.
+pub(super) fn list_short_terms(folded: &str) -> impl Iterator<Item = &str> {
+    let words = folded.split_ascii_whitespace();
+    let unspaced = words.filter(|word| ScriptKind::from_word(word) == ScriptKind::Unspaced);
+    unspaced.flat_map(|word| list_runs(word, 2))
+}
+
+/// Returns all runs of so many letters in a word, or the word if it is shorter.
+fn list_runs(word: &str, letters: usize) -> impl Iterator<Item = &str> {
+    let starts = word.char_indices().map(|(start, _)| start);
+    let ends = starts.clone().skip(letters).chain([word.len()]);
+    starts.zip(ends).filter_map(|(start, end)| word.get(start..end))
 }
 
 /// Returns whether a term says enough to join two items.

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
-use bailiwick_learning::{NeighborScores, TextIndex};
+use bailiwick_learning::{QueryScores, TextIndex};
 
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::catalog::PassingRows;
@@ -15,7 +15,7 @@ pub(in crate::recommend) struct QuerySource<'a> {
     texts: &'a TextIndex,
     words: &'a str,
     passing: Option<&'a PassingRows>,
-    scores: OnceCell<NeighborScores>,
+    scores: OnceCell<QueryScores<'a>>,
 }
 
 impl<'a> QuerySource<'a> {
@@ -40,9 +40,13 @@ impl CandidateSource for QuerySource<'_> {
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         let shown = |row| filter.allows(row);
         let may_pass = |row| self.passing.is_none_or(|rows| rows.contains(row));
-        let scores =
-            self.scores.get_or_init(|| self.texts.score_query(self.words, may_pass, shown));
-        score_rows(self, scores.top_items(wanted, shown).into_iter().map(|(row, _)| row))
+        let scores = self.texts.score_query(self.words);
+        let rows = scores.find_best(wanted, may_pass, shown);
+        // A second search, for items from one place, keeps the scale of the first.
+        if let Some(&best) = rows.first() {
+            self.scores.get_or_init(|| scores.scaled_to(best));
+        }
+        score_rows(self, rows.into_iter())
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {
