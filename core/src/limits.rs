@@ -79,7 +79,9 @@ pub const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
 /// SKUs of one item.
 pub const SKUS_MAX: usize = 2048;
 /// Dimensions of an item vector.
-pub const VECTOR_DIMENSIONS_MAX: usize = 2048;
+pub const VECTOR_DIMENSIONS_MAX: usize = 4096;
+/// Popular items that follow the counters within seconds. The others follow the domain's lists.
+pub const LEADING_POPULAR_ITEMS_MAX: usize = 1000;
 /// Items that one user may block.
 pub const BLOCKED_ITEMS_MAX: usize = 10_000;
 /// Bytes of one value in the applied state. Larger values are split or refused.

@@ -58,7 +58,7 @@ checked_requests! {
     GetErasureRequest: |r| validate::parse_erasure_id(&r.id).map(drop);
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     DeleteItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
-    ListItemsRequest: |_| Ok(());
+    ListItemsRequest: |request| request.includes_vectors().map(drop);
     RecommendBatchRequest: validate::check_batch_size;
     CreateTokenRequest: |r| validate::validate_token_request(r).map(drop);
     MergeRequest: |r| if r.token.is_empty() {

@@ -68,6 +68,26 @@ async fn only_items_that_may_be_shown_come_however_that_was_written() {
 }
 
 #[tokio::test]
+async fn a_listed_item_can_be_put_back_whole_and_a_lost_vector_is_named() {
+    let ann = log_in("ann", "de", "eu").await;
+    let vector = catalog::item_vector(0, 0);
+    let item = json!({"item": "listed-1", "available": false, "vector": vector, "attributes": {"poles": 3}});
+    call(&ann, "PUT /v1/items", &[item]).await;
+    let read = async |query: &str| {
+        call(&ann, &format!("GET /v1/items?after_item=listed-0{query}"), &[]).await["items"][0]
+            .take()
+    };
+    let whole = read("&include=vector").await;
+    assert_eq!(whole["vector"], json!(vector));
+    let put = call(&ann, "PUT /v1/items", std::slice::from_ref(&whole)).await;
+    assert_eq!((&put["warnings"], &read("&include=vector").await), (&json!([]), &whole));
+    let put = call(&ann, "PUT /v1/items", &[read("").await]).await;
+    assert!(put["warnings"][0]["error"].as_str().unwrap().contains("include=vector"), "{put}");
+    let (status, refusal) = send(&ann, "GET /v1/items?include=vectors", "").await;
+    assert_eq!((status, &refusal["error"]["field"]), (400, &json!("include")));
+}
+
+#[tokio::test]
 async fn instructions_hold_with_any_consent_until_they_are_taken_back() {
     let items = ["i1", "i2", "i3"].map(|item| json!({"item": item, "category": ["i"]}));
     catalog::add_items(cluster().await, &items.map(|item| serde_json::from_value(item).unwrap()))

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::input::{InputFile, is_remark};
 use super::json_splitter::split_json;
 use super::nested::{DEPTH_MAX, NestedValue, RecordSource, RecordVisitor};
-use super::{continue_if, list_names};
+use super::{LISTING_COLUMN, continue_if, list_names};
 use crate::ReadError;
 use crate::columns::FileContent;
 use crate::text::{LINE_BYTES_MAX, TextLine, TextReader};
@@ -17,6 +17,8 @@ use crate::values::text::has_word;
 /// Keys of lists that are parts of one record.
 const PART_LISTS: [&str; 6] =
     ["variants", "images", "options", "line_items", "event_params", "user_properties"];
+/// Fields that `GET /v1/items` writes for every item, and that no other program has together.
+const LISTING_FIELDS: [&str; 6] = ["item", "title", "category", "barred_in", "skus", "sku_details"];
 /// The most lists of a document that are compared.
 const LISTS_MAX: usize = 100;
 
@@ -206,8 +208,17 @@ fn parse_fields(bytes: &[u8]) -> Result<JsonFields, &'static str> {
     if bytes.len() > LINE_BYTES_MAX {
         return Err("longer than 1 MiB; write one record a line");
     }
-    match parse_value(String::from_utf8_lossy(bytes).trim().trim_end_matches(','), 0) {
-        Ok(NestedValue::Object(fields)) => Ok(fields),
+    let text = String::from_utf8_lossy(bytes);
+    let text = text.trim().trim_end_matches(',');
+    match parse_value(text, 0) {
+        Ok(NestedValue::Object(mut fields)) => {
+            if LISTING_FIELDS.iter().all(|name| find_field(&fields, name).is_some()) {
+                // Each SKU would be several columns.
+                fields.retain(|(name, _)| !has_word("attributes skus sku_details", name));
+                fields.push((LISTING_COLUMN.to_owned(), NestedValue::Text(text.to_owned())));
+            }
+            Ok(fields)
+        }
         _ => Err("no valid JSON object; check its quotes, commas and brackets"),
     }
 }

@@ -11,7 +11,7 @@ use super::prices::{DecimalSigns, list_sale_times};
 use super::stock::StockLayout;
 use crate::ColumnRole::{self, *};
 use crate::columns::{ColumnMap, FileContent, translate_item_name};
-use crate::formats::{ColumnNaming, Table};
+use crate::formats::{ColumnNaming, LISTING_COLUMN, Table};
 use crate::values::date_survey::{DateSurvey, TimeRules};
 use crate::values::id::IdParser;
 use crate::values::text::{fold_text, has_word};
@@ -39,6 +39,8 @@ pub(super) struct ItemLayout {
     pub(super) post_type: Option<usize>,
     /// The column by which Etsy's prices must be divided.
     pub(super) price_divisor: Option<usize>,
+    /// The column with the whole record of an item that a cluster has listed.
+    pub(super) listing: Option<usize>,
     /// Whether commas divide the categories under any name, as in WooCommerce's files.
     pub(super) has_category_lists: bool,
     pub(super) decimal_signs: DecimalSigns,
@@ -100,6 +102,7 @@ impl ItemLayout {
         let options = find_option_columns(&table);
         Ok(Self {
             post_type: locate("posttype"),
+            listing: table.names.iter().position(|name| name == LISTING_COLUMN),
             price_divisor: locate("pricedivisor"),
             has_category_lists: locate("visibilityincatalog").is_some(),
             decimal_signs: DecimalSigns::new(&table, &columns),

@@ -5,6 +5,7 @@ mod categories;
 mod children;
 mod fields;
 mod layout;
+mod listing;
 mod offers;
 mod options;
 mod prices;
@@ -18,13 +19,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 use self::layout::ItemLayout;
 use self::options::OptionColumns;
 use self::variants::{ProductGroups, RowFacts};
 use crate::ColumnRole::{self, *};
-use crate::formats::{ColumnNaming, RowCells};
+use crate::formats::{ColumnNaming, LISTING_COLUMN, RowCells};
 use crate::{Interpretation, ReadError, ReadOptions, ReadSummary, RowReport};
 
 /// One item, with the fields of `PUT /v1/items`.
@@ -74,7 +75,7 @@ pub struct ItemRow {
 }
 
 /// The value of an attribute.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ItemValue {
     Text(String),
@@ -186,7 +187,9 @@ impl ItemFile {
         let options = options.iter().flat_map(OptionColumns::list_columns);
         let options: Vec<_> = options.map(|column| table.column_name(column)).collect();
         columns.to_interpretation(table, self.notes.clone(), |name| {
-            name.starts_with(fields::ATTRIBUTE_PREFIX) || options.contains(&name)
+            name.starts_with(fields::ATTRIBUTE_PREFIX)
+                || name == LISTING_COLUMN
+                || options.contains(&name)
         })
     }
 
@@ -304,6 +307,9 @@ impl ItemFile {
         if !item.available {
             remarks.add_row(line, "a draft, hidden or sold out, so it is not recommended");
         }
-        Ok(Some(item))
+        match self.layout.listing.and_then(|column| cells.get(column)) {
+            Some(record) if !record.is_empty() => listing::restore_fields(item, record).map(Some),
+            _ => Ok(Some(item)),
+        }
     }
 }

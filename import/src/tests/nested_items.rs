@@ -94,3 +94,20 @@ fn a_shopify_product_without_a_time_of_publication_is_hidden() {
     assert_eq!(list_available(format!("[{hidden}]")), [false]);
     assert_eq!(list_available(r#"{"id":"a","title":"Lamp","published_at":null}"#.into()), [true]);
 }
+
+#[test]
+fn what_a_cluster_lists_is_read_back_whole() {
+    let listed = r#"{"item":"tent","title":"Tent <2 kg>","category":["A > B"],"min_age":0,"barred_in":[],"available":true,
+        "vector":[0.5,1.0],"attributes":{"poles":3,"zip":"01067","colors":["red"]},"sensitive":[],"skus":["s","m"],
+        "sku_details":{"s":{"available":false,"attributes":{"price":9.5}},"m":{"available":true,"attributes":{}}}}"#;
+    for file in [listed.to_owned(), format!(r#"{{"items":[{listed}],"next":"tent"}}"#)] {
+        let (items, summary) = with_file(&file, read_items).unwrap();
+        let [item] = &items[..] else { panic!("{summary:?}") };
+        assert_eq!(item.title, "Tent <2 kg>");
+        assert_eq!((&item.category, &item.vector), (&vec!["A > B".to_owned()], &vec![0.5, 1.0]));
+        let attributes = serde_json::json!({"poles": 3.0, "zip": "01067", "colors": ["red"]});
+        assert_eq!(serde_json::json!(item.attributes), attributes);
+        assert_eq!([item.skus["s"].available, item.skus["m"].available], [Some(false), Some(true)]);
+        assert_eq!(item.skus["s"].attributes["price"], Some(ItemValue::Number(9.5)));
+    }
+}

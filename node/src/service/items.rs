@@ -31,6 +31,9 @@ use crate::service::latest_read::LatestRead;
 
 const LOST_LIMIT: &str =
     "the item lost an age limit, a bar, an end or a sensitive mark that it had";
+const LOST_VECTOR: &str = "the item lost its vector; list items with `include=vector` to put them back whole, or use PATCH";
+/// The longest vector that a replica applies before log version 15.
+const FORMER_VECTOR_VALUES_MAX: usize = 2048;
 
 /// Reads and changes the items of the catalog.
 pub struct CatalogService {
@@ -72,8 +75,9 @@ grpc_service!(
             let (caller, request) = self.context.accept(request)?;
             caller.require_scope(TokenScope::CatalogWrite)?;
             let after = request.after_item();
-            let LatestRead { value, is_unconfirmed } =
-                self.read_latest(&caller, |reader| read::list_items(reader, after)).await?;
+            let has_vectors = request.includes_vectors()?;
+            let read = self.read_latest(&caller, |rows| read::list_items(rows, after, has_vectors));
+            let LatestRead { value, is_unconfirmed } = read.await?;
             Ok(Response::new(v1::ListItemsResponse { is_unconfirmed, ..value }))
         }
 
@@ -153,6 +157,9 @@ impl CatalogService {
         allowed_by: &str,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
         let group = self.catalog_group()?;
+        if count_vector_values(&change) > FORMER_VECTOR_VALUES_MAX {
+            group.require_log_version(LogVersion::LONG_VECTORS)?;
+        }
         let has_shared_keys = group.reader().log_version() < LogVersion::DOMAIN_KEY_ROWS;
         if has_shared_keys {
             self.check_sku_names(&change)?;
@@ -188,11 +195,7 @@ impl CatalogService {
 
     /// Refuses a SKU with the name of a domain. Before log version 13, it would overwrite that domain's key.
     fn check_sku_names(&self, change: &Change) -> Result<(), Failure> {
-        let items = match change {
-            Change::PutItems(put) => put.items.iter().collect::<Vec<_>>(),
-            Change::PatchItems(change) => change.patches.iter().flat_map(|it| &it.values).collect(),
-            _ => Vec::new(),
-        };
+        let items = list_changed_rows(change);
         let mut names = items.iter().flat_map(|item| &item.skus).flat_map(|own| own.sku.parse());
         match names.find(|name| self.context.policy.has_domain(name)) {
             None => Ok(()),
@@ -273,6 +276,9 @@ impl CatalogService {
         answer
             .warnings
             .extend(outcome.lost_limits.into_iter().map(|at| at_line(at, LOST_LIMIT.into())));
+        answer
+            .warnings
+            .extend(outcome.lost_vectors.into_iter().map(|at| at_line(at, LOST_VECTOR.into())));
         answer.revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
         Ok(answer)
     }
@@ -342,6 +348,22 @@ impl CheckedUpload {
             }
         }
         rows
+    }
+}
+
+fn list_changed_rows(change: &Change) -> Vec<&ItemRow> {
+    match change {
+        Change::PutItems(put) => put.items.iter().collect(),
+        Change::PatchItems(change) => change.patches.iter().flat_map(|it| &it.values).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the length of the longest vector that a change brings or allows.
+fn count_vector_values(change: &Change) -> usize {
+    match change {
+        Change::ResizeVectors(dimensions) => *dimensions as usize,
+        _ => list_changed_rows(change).iter().map(|row| row.vector.len()).max().unwrap_or(0),
     }
 }
 

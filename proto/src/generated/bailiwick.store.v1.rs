@@ -2635,6 +2635,9 @@ pub struct CounterRow {
     /// and has no `joint_people` of its own. From log version 14 on.
     #[prost(message, optional, boxed, tag = "13")]
     pub confirmed: ::core::option::Option<::prost::alloc::boxed::Box<CounterRow>>,
+    /// The weight halves in 30 days until this day, and in 10 days after it. From log version 15 on.
+    #[prost(int64, optional, tag = "14")]
+    pub slow_until_day: ::core::option::Option<i64>,
 }
 /// The descent of a users group that a restore has divided. From log version 13 on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2711,6 +2714,9 @@ pub struct CatalogOutcome {
     pub lost_limits: ::prost::alloc::vec::Vec<u32>,
     #[prost(enumeration = "FailureCode", tag = "5")]
     pub code: i32,
+    /// The positions of the items without a vector that replaced one with a vector.
+    #[prost(uint32, repeated, tag = "6")]
+    pub lost_vectors: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemRefusal {

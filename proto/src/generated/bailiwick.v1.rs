@@ -2081,12 +2081,15 @@ pub struct ListItemsRequest {
     /// The `next` of the last answer.
     #[prost(string, optional, tag = "1")]
     pub after_item: ::core::option::Option<::prost::alloc::string::String>,
+    /// `vector` adds the items' vectors.
+    #[prost(string, optional, tag = "2")]
+    pub include: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListItemsResponse {
-    /// Items in the order of their ids, without their vectors.
+    /// Items in the order of their ids. They have their vectors only with `include`.
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub items: ::prost::alloc::vec::Vec<Item>,

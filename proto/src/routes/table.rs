@@ -351,7 +351,7 @@ routes! {
 
     /// Listing the catalog.
     ListItems, "list_items", GET "/v1/items",
-        "Items/List"(ListItemsRequest, query: [after_item]) -> ListItemsResponse,
+        "Items/List"(ListItemsRequest, query: [after_item, include]) -> ListItemsResponse,
         RouteRules { timeout_seconds_min: 10, ..CATALOG };
 
     /// Changing some fields of many items.

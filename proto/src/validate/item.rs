@@ -131,6 +131,20 @@ fn parse_barred_jurisdictions(list: &[String]) -> ValidationResult<Vec<Jurisdict
     list.iter().enumerate().map(|(at, text)| parse_id(&format!("barred_in[{at}]"), text)).collect()
 }
 
+impl v1::ListItemsRequest {
+    /// Returns whether the request asks for the vectors.
+    ///
+    /// # Errors
+    /// A failure that names `include`, if it has another value.
+    pub fn includes_vectors(&self) -> ValidationResult<bool> {
+        match self.include() {
+            "" => Ok(false),
+            "vector" => Ok(true),
+            _ => Err(Failure::invalid_field("include", "include must be `vector`, or absent")),
+        }
+    }
+}
+
 fn validate_vector(components: Vec<f32>) -> ValidationResult<Vec<f32>> {
     let len = components.len();
     let max = limits::VECTOR_DIMENSIONS_MAX;

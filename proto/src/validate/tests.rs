@@ -96,8 +96,8 @@ fn numbers_that_json_cannot_say_are_refused_too() {
     let with = |vector| validate_item(v1::Item { item: "1".into(), vector, ..v1::Item::default() });
     assert_eq!(with(vec![0.5, f32::NAN]).unwrap_err().field.unwrap(), "vector[1]");
     assert_eq!(with(vec![f32::INFINITY]).unwrap_err().field.unwrap(), "vector[0]");
-    assert_eq!(with(vec![0.0; 2049]).unwrap_err().field.unwrap(), "vector");
-    assert!(with(vec![0.0; 2048]).is_ok());
+    assert_eq!(with(vec![0.0; 4097]).unwrap_err().field.unwrap(), "vector");
+    assert!(with(vec![0.0; 4096]).is_ok());
 }
 
 #[test]

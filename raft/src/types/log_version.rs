@@ -143,6 +143,10 @@ impl LogVersion {
     /// A visitor's slice has a key of its own. Renamed ids are linked, late events follow their person, and a purpose has a
     /// switch.
     pub const ROW_OWNERS: Self = Self(15);
+    /// An event counts for popularity on its own day, and half after 10 days.
+    pub const EVENT_DAYS: Self = Self(15);
+    /// An item's vector has more than 2,048 values.
+    pub const LONG_VECTORS: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

@@ -147,6 +147,10 @@ pub(super) fn put_items(
         let added_ms = added_ms.map_or(0, |now| old.as_ref().map_or(now, |old| old.added_ms));
         let item = ItemRow { added_ms, ..item };
         let result = store_item(&item, old.as_ref(), true, view).map_err(refuse_item);
+        if result.is_ok() && item.vector.is_empty() && old.is_some_and(|old| !old.vector.is_empty())
+        {
+            outcome.lost_vectors.push(position);
+        }
         add_result(&mut outcome, position, result);
     }
     outcome

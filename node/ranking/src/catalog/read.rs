@@ -3,7 +3,7 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::BODY_BYTES_MAX;
 use bailiwick_core::ranking::ExpiryFilter;
-use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow};
+use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow, SpaceRow};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::StoreError;
@@ -52,8 +52,15 @@ pub fn read_private_attributes(reader: &StateReader) -> Result<Vec<String>, Stor
     Ok(row.unwrap_or_default().names)
 }
 
-/// Reads the next items in the order of their ids, with their private attributes and without their vectors.
-pub fn list_items(reader: &StateReader, after: &str) -> Result<v1::ListItemsResponse, StoreError> {
+/// Reads the next items in the order of their ids, with their private attributes. `PUT` takes each of them back, so a
+/// vector of an earlier length is left out.
+pub fn list_items(
+    reader: &StateReader,
+    after: &str,
+    has_vectors: bool,
+) -> Result<v1::ListItemsResponse, StoreError> {
+    let space = read_row::<SpaceRow>(reader, &CatalogKey::Space.to_bytes())?;
+    let vector_len = space.filter(|_| has_vectors).map(|space| space.dimensions as usize);
     let rows = reader.scan_prefix(
         &CatalogKey::Item("").to_bytes(),
         Some(&CatalogKey::Item(after).to_bytes()),
@@ -62,7 +69,10 @@ pub fn list_items(reader: &StateReader, after: &str) -> Result<v1::ListItemsResp
     let mut items = Vec::new();
     let mut bytes = 0;
     for row in rows.iter().filter_map(|row| ItemRow::decode(row.value.clone()).ok()) {
-        let item = v1::Item { vector: Vec::new(), ..row_to_item(row) };
+        let mut item = row_to_item(row);
+        if Some(item.vector.len()) != vector_len {
+            item.vector = Vec::new();
+        }
         bytes += item.encoded_len();
         items.push(item);
         if bytes > BODY_BYTES_MAX {
