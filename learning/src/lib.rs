@@ -46,7 +46,7 @@ pub use lists::together::{NeighborOptions, build_neighbors};
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
     CountedItem, DomainLists, DomainOrders, DomainSales, ItemSales, OrderCounts, OrderPair,
-    PartnerSums, Purchase, RoughCounts, count_proven_users,
+    PartnerSums, PopularItem, PopularList, Purchase, RoughCounts, count_proven_users,
     fade_purchase, split_orders, weigh_order_size,
 };
 pub use math::fixed_point::FixedPointMatrix;

@@ -10,6 +10,7 @@ pub(crate) mod history;
 pub(crate) mod home_neighbors;
 mod orders;
 mod partner_sums;
+mod popular;
 mod purchases;
 mod rough;
 mod sales;
@@ -21,6 +22,7 @@ pub(crate) mod trends;
 
 pub use orders::{OrderCounts, OrderPair, count_proven_users};
 pub use partner_sums::PartnerSums;
+pub use popular::{PopularItem, PopularList};
 pub use purchases::{Purchase, fade_purchase, split_orders, weigh_order_size};
 pub use rough::{CountedItem, RoughCounts};
 pub use sales::{DomainSales, ItemSales};
@@ -54,6 +56,10 @@ pub struct DomainLists {
     pub sales: DomainSales,
     /// The counts below `k_min`.
     pub rough: RoughCounts,
+    /// The popularity.
+    pub popular: PopularList,
+    /// The share of views that return to one of the user's last items. `None` if too few users tell it.
+    pub return_rate: Option<f32>,
 }
 
 /// The orders of a domain, without their sensitive items.

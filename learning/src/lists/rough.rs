@@ -1,12 +1,13 @@
 //! Rough counts, which let a small shop rank before any item has `k_min` users.
 //!
-//! INVARIANT: each count is rounded down to a multiple of its support, and nothing here depends on a finer number.
+//! INVARIANT: each count is rounded down to a multiple of its support, and the age of its events to whole half-lives.
 //! Sensitive items are in no count.
 
 use std::cmp::Reverse;
 
 use bailiwick_core::policy::SupportFloor;
 
+use super::PopularItem;
 use super::orders::SupportedPairs;
 use crate::neighbors::{ItemNeighbors, Neighbor, keep_heaviest};
 
@@ -29,14 +30,28 @@ pub struct CountedItem {
     pub kind: Option<u32>,
 }
 
+impl CountedItem {
+    fn round_users(&self, floor: SupportFloor) -> u32 {
+        let count = round_count(self.users.max(self.weight as u32), floor.item_min);
+        if self.users >= floor.item_min { count } else { 0 }
+    }
+
+    /// Returns the rough popularity: the rounded count, halved as often as the events' mean age asks for.
+    pub fn round_popularity(&self, item: u32, floor: SupportFloor) -> Option<PopularItem> {
+        let count = self.round_users(floor);
+        let freshness = f64::from(self.weight / self.users as f32).clamp(f64::MIN_POSITIVE, 1.0);
+        let weight = f64::from(count) * freshness.log2().round().exp2();
+        let users = round_count(self.users, floor.item_min);
+        (count > 0).then_some(PopularItem { item, users, weight })
+    }
+}
+
 /// The rough counts of a domain.
 #[derive(Debug, Clone, Default)]
 pub struct RoughCounts {
     item_users: Vec<u32>,
     kinds: Vec<Option<u32>>,
     kind_pairs: ItemNeighbors,
-    /// The items with a count, the highest first.
-    popular: Vec<u32>,
     /// The items of each kind, the highest count first.
     members: Vec<Vec<u32>>,
 }
@@ -48,10 +63,6 @@ impl RoughCounts {
         kinds: &SupportedPairs,
         floor: SupportFloor,
     ) -> Self {
-        let round_item = |item: &CountedItem| {
-            let count = round_count(item.users.max(item.weight as u32), floor.item_min);
-            if item.users >= floor.item_min { count } else { 0 }
-        };
         let mut lists = vec![Vec::new(); kinds.item_weights.len()];
         for pair in &kinds.pairs {
             let [one, other] = pair.items;
@@ -69,7 +80,7 @@ impl RoughCounts {
             list.extend(with_itself);
         }
         Self::from_parts(
-            items.iter().map(round_item).collect(),
+            items.iter().map(|item| item.round_users(floor)).collect(),
             items.iter().map(|item| item.kind).collect(),
             ItemNeighbors::from_lists(lists, usize::MAX),
         )
@@ -91,8 +102,6 @@ impl RoughCounts {
                 own.push(item);
             }
         }
-        ranked.retain(|item| counts.count_users(*item) > 0);
-        counts.popular = ranked;
         counts.members = members;
         counts
     }
@@ -105,11 +114,6 @@ impl RoughCounts {
     /// Returns the rounded count of an item. It is 0 below the floor.
     pub fn count_users(&self, item: u32) -> u32 {
         self.item_users.get(item as usize).copied().unwrap_or_default()
-    }
-
-    /// Returns the items with a count, the highest first.
-    pub fn popular_items(&self) -> &[u32] {
-        &self.popular
     }
 
     /// Returns the kind of an item.
@@ -144,8 +148,19 @@ mod tests {
         let kinds = kinds.find_supported(&[], SupportFloor::default());
         let rough = RoughCounts::build(&items, &kinds, SupportFloor::default());
         assert_eq!([0, 1, 2, 3].map(|item| rough.count_users(item)), [5, 5, 10, 0]);
-        assert_eq!(rough.popular_items(), [2, 0, 1]);
         assert_eq!(rough.complements_of(0), [(1, 6.0), (0, 3.0)]);
+    }
+
+    #[test]
+    fn a_rough_count_fades_but_does_not_tell_nine_buyers_from_five() {
+        let weigh = |users: u32, each: f32| {
+            let item = CountedItem { users, weight: users as f32 * each, kind: None };
+            item.round_popularity(0, SupportFloor::default()).map(|it| (it.users, it.weight))
+        };
+        for (each, weight) in [(1.0, 5.0), (0.8, 5.0), (0.6, 2.5), (0.13, 0.625)] {
+            assert_eq!([weigh(5, each), weigh(9, each)], [Some((5, weight)); 2]);
+        }
+        assert_eq!(weigh(4, 9.0), None);
     }
 
     #[test]

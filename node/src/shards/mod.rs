@@ -135,7 +135,7 @@ impl UserShards {
     }
 
     /// Returns the counters of a group, if this node serves it.
-    pub(crate) fn popularity_of(&self, group: &GroupId) -> Option<Arc<ItemPopularity>> {
+    fn popularity_of(&self, group: &GroupId) -> Option<Arc<ItemPopularity>> {
         let parts = self.parts.iter().find(|parts| parts.cipher.group() == group)?;
         self.groups.get_served(group).map(|_| Arc::clone(&parts.popularity))
     }

@@ -61,10 +61,7 @@ pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,
 };
-pub use release::{
-    CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, append_rough_items,
-    release_popular_items, release_shared_counts, share_counts,
-};
+pub use release::{CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, release_popular_items};
 pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
 pub use rows::counters::CountingPolicy;
 pub use rows::event::{EventKind, UserEvent, check_events};

@@ -14,11 +14,15 @@ use bailiwick_learning::{
 use bailiwick_proto::store::{ErasedLearning, UserRole};
 
 use crate::crypto::UserKey;
-use crate::read::{ErasureCounts, RowReader, ScannedUser, UserReadError, UserScan};
-use crate::{RowCipher, TrainingProfile, UserProfile, read};
+use crate::read::{ErasureCounts, EventReader, RowReader, ScannedUser, UserReadError, UserScan};
+use crate::{EventKind, RowCipher, TrainingProfile, UserProfile, read};
 
 /// The most interactions that lists and training hold in memory. A larger domain learns from a sample of its users.
 const INTERACTIONS_MAX: usize = 4_000_000;
+/// The number of users whose events are read, since a profile does not tell a second view.
+const RETURN_SAMPLE_USERS: usize = 480;
+/// An event returns to an item if one of this many events before it has that item.
+const RETURN_EVENTS_MAX: usize = 10;
 
 /// The reason why users could not be read. An error never counts as a domain without users.
 #[derive(Debug, thiserror::Error)]
@@ -140,6 +144,8 @@ pub struct UserHistory {
     pub times: Vec<UnixMillis>,
     /// The user's purchases, oldest first.
     pub purchases: Vec<Purchase>,
+    /// The share of the user's views and plays that return to a recent item. Only a sample of users has it.
+    pub return_share: Option<f32>,
 }
 
 impl UserHistory {
@@ -202,7 +208,13 @@ impl DomainHistories {
                     liked_items(&person.profile, user_tag(&key), find_number).into_iter().unzip();
                 let purchases = list_purchases(&person.profile, find_number);
                 interactions += items.len().max(purchases.len()).max(1);
+                let is_sampled = found.kept.len() * group_count < RETURN_SAMPLE_USERS;
                 found.kept.push(UserHistory {
+                    return_share: if is_sampled {
+                        read_return_share(reader, cipher, &key, local_domain)?
+                    } else {
+                        None
+                    },
                     purchases,
                     tag: user_tag(&key),
                     home: person.facts.home.clone(),
@@ -232,6 +244,35 @@ impl DomainHistories {
         }
         self.kept
     }
+}
+
+/// Returns the share of a user's views and plays that return to a recent item. It reads one page of events, which has all
+/// of most users. Blocks on the disk.
+fn read_return_share(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+    local_domain: &LocalDomain,
+) -> Result<Option<f32>, TrainingDataError> {
+    let page = match EventReader::open(reader, cipher, user).and_then(|it| it.read_by_row(&[])) {
+        Ok(page) => page,
+        Err(error @ UserReadError::Store(_)) => return Err(error.into()),
+        Err(_) => return Ok(None),
+    };
+    let events = page.get_local(local_domain)?.events.iter();
+    let mut taken: Vec<_> = events
+        .filter(|it| it.undo.is_none() && matches!(it.kind, EventKind::View | EventKind::Play))
+        .map(|event| (event.at, &event.item, event.kind == EventKind::Play))
+        .collect();
+    taken.sort_unstable();
+    taken.dedup();
+    let mut return_count = 0;
+    for (place, (_, item, is_play)) in taken.iter().enumerate() {
+        let mut recent = taken.iter().take(place).rev().take(RETURN_EVENTS_MAX);
+        // A play after a view of the same film is no return.
+        return_count += usize::from(recent.any(|(_, own, kind)| own == item && kind == is_play));
+    }
+    Ok((taken.len() > 1).then(|| return_count as f32 / (taken.len() - 1) as f32))
 }
 
 /// Leaves out `others` users, chosen by the run's draws. The rest keep their order.

@@ -935,7 +935,7 @@ pub struct SharedLists {
     pub trends: ::prost::alloc::vec::Vec<SharedTrend>,
     #[prost(message, repeated, tag = "12")]
     pub blends: ::prost::alloc::vec::Vec<SharedBlend>,
-    /// The domain's most popular items, heaviest first.
+    /// The domain's popular items, heaviest first.
     #[prost(message, repeated, tag = "13")]
     pub popular: ::prost::alloc::vec::Vec<PopularCount>,
     /// For each item: its users, rounded down, and the number of its kind.
@@ -952,6 +952,9 @@ pub struct SharedLists {
     /// The sales of each item. Empty if the domain has none.
     #[prost(message, repeated, tag = "18")]
     pub sales: ::prost::alloc::vec::Vec<SharedSales>,
+    /// The share of views that return to one of the user's last items.
+    #[prost(float, optional, tag = "19")]
+    pub return_rate: ::core::option::Option<f32>,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct SharedSales {
@@ -962,7 +965,7 @@ pub struct SharedSales {
     #[prost(float, tag = "3")]
     pub repeat_rate: f32,
 }
-/// The sum of an item's counters in all groups of a domain. It may rest on fewer users than a pack releases.
+/// The sum of an item's counters in all groups of a domain. Below the domain's `k_min`, both numbers are rounded.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PopularCount {
     #[prost(string, tag = "1")]

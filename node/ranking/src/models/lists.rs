@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ranking::Blends;
 use bailiwick_learning::{DomainLists, ItemNumbering, ItemTrends};
-use bailiwick_proto::peer::{ListsStamp, PopularCount};
+use bailiwick_proto::peer::ListsStamp;
 
 use crate::models::NumberedItems;
 
@@ -20,8 +20,6 @@ pub struct ServedLists {
     pub blends: Blends,
     /// The state that all this was built from.
     pub stamp: ListsStamp,
-    /// The counts of popular items, for the nodes that lack some users groups.
-    pub popular: Vec<PopularCount>,
 }
 
 impl NumberedItems for ServedLists {

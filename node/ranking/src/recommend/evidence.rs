@@ -181,6 +181,11 @@ impl<'a> Evidence<'a> {
         self.repeat_rate(row) >= REPEAT_RATE_MIN
     }
 
+    /// Returns the share of views that return to a recent item, if this request may use it.
+    pub(super) fn return_rate(&self) -> Option<f32> {
+        self.find_counts()?.return_rate
+    }
+
     /// Returns the number of the kind under which orders count an item.
     pub(super) fn kind_of(&self, row: RowId) -> Option<u32> {
         let lists = self.lists?;

@@ -77,7 +77,7 @@ pub(super) fn build_filters(
     let mut named = items_to_rows(catalog, &query.exclude);
     if query.candidates.is_none() {
         named.extend(items_to_rows(catalog, query.item.iter().chain(&query.items)));
-        if row.kind != RowKind::Again {
+        if row.kind != RowKind::Again && !row.is_hiding_nothing(request) {
             named.extend(items_to_rows(catalog, &query.session));
         }
     }

@@ -1,7 +1,7 @@
 //! The faults of a request that only the catalog shows. One that would make the list meaningless is an error. Any other
 //! is a notice in the answer.
 
-use bailiwick_core::policy::Signal;
+use bailiwick_core::policy::{Signal, SupportFloor};
 use bailiwick_core::ranking::{ItemMetadata, RankingResult};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
@@ -42,11 +42,19 @@ pub fn check_against_catalog(
 
 /// Returns whether a row that rests on other people has no item from them. A filter may be the cause, so `for_you` says
 /// so only without one.
-fn lacks_users(request: &RecommendationInput<'_>, kind: RowKind, ranking: &RankingResult) -> bool {
+fn lacks_users(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    kind: RowKind,
+    ranking: &RankingResult,
+) -> bool {
     let query = request.query;
     let rests_on_users = match kind {
         RowKind::Popular | RowKind::Trending | RowKind::Together | RowKind::Cart => true,
-        RowKind::ForYou => query.filter.conditions().next().is_none() && request.popular.is_empty(),
+        RowKind::ForYou => {
+            query.filter.conditions().next().is_none()
+                && request.popular.find_rows(catalog).is_empty()
+        }
         RowKind::Similar | RowKind::Related | RowKind::New | RowKind::Again => false,
     };
     let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
@@ -54,6 +62,27 @@ fn lacks_users(request: &RecommendationInput<'_>, kind: RowKind, ranking: &Ranki
         && request.decision.variant.required_signals().contains(Signal::Aggregate)
         && (query.candidates.is_none() && query.words.is_none() && query.page.is_none())
         && !scores.any(|(score, _)| is_evidence(kind, score))
+}
+
+/// Says why a row has only filler.
+fn describe_lack(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    kind: RowKind,
+) -> String {
+    let SupportFloor { item_min, pair_min } = request.floors.for_ordinary_items();
+    let has_counts = !request.popular.find_rows(catalog).is_empty();
+    match kind {
+        RowKind::Popular if has_counts => format!(
+            "the items with {item_min} users or more are all filtered out, hidden or unavailable"
+        ),
+        RowKind::Trending if has_counts => {
+            format!("no item that this request allows had {item_min} users in the last three days")
+        }
+        _ => format!(
+            "this row has no data yet: an item needs {item_min} users, and a pair {pair_min}"
+        ),
+    }
 }
 
 /// Returns whether a row about orders begins with nothing but guesses.
@@ -105,14 +134,8 @@ pub fn list_notices(
             "no item of this list has a word of context.query".into(),
         ));
     }
-    if row.kind == row.definition.kind && lacks_users(request, row.kind, ranking) {
-        let floor = request.floors.for_ordinary_items();
-        let items = floor.item_min;
-        let pairs = floor.pair_min;
-        notices.push(build_notice(
-            "too_few_users",
-            format!("this row has no data yet: an item needs {items} users, and a pair {pairs}"),
-        ));
+    if row.kind == row.definition.kind && lacks_users(request, catalog, row.kind, ranking) {
+        notices.push(build_notice("too_few_users", describe_lack(request, catalog, row.kind)));
     } else if lacks_pairs(query, row.kind, ranking) {
         notices.push(build_notice(
             "no_pairs",

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AlgorithmVariant, Signal, SignalSet};
 use bailiwick_core::ranking::{
-    BlendPart, Blends, CandidateSource, CategoryDistribution, FitScale, FitScales, Occasion, RowId,
-    RowSet,
+    BlendPart, Blends, CandidateSource, CategoryDistribution, FitScale, FitScales, ItemLookup as _,
+    Occasion, RowId, RowSet,
 };
 use bailiwick_proto::validate::{RowBoost, RowKind};
 
@@ -18,8 +18,8 @@ use super::row::RequestedRow;
 use super::seeds::SeedItems;
 use super::sources::{
     AgainSource, BoostSource, CategorySource, EditorialSource, InterestSource, KindSource,
-    LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, RowKinship, SalesSource,
-    TrendSource,
+    LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, ReturnSource, RowKinship,
+    SalesSource, TrendSource,
 };
 use super::{PastInteraction, RecommendationInput, items_to_rows};
 use crate::catalog::PassingRows;
@@ -37,6 +37,8 @@ pub(super) struct RankingPlan<'a> {
     seed_sets: Vec<Arc<SeedItems>>,
     /// All rows of the history, if the request hides them.
     seen: Option<RowSet>,
+    /// The rows of the session, if it leads and the request keeps them.
+    returning: Option<RowSet>,
     /// The only rows that can pass the filters.
     pub(super) passing: Option<PassingRows>,
     pub(super) row_kind: RowKind,
@@ -58,6 +60,7 @@ impl<'a> RankingPlan<'a> {
             evidence,
             seed_sets,
             seen: None,
+            returning: None,
             passing: None,
             row_kind: RowKind::ForYou,
             kinship: None,
@@ -83,7 +86,10 @@ impl<'a> RankingPlan<'a> {
         if row.kind == RowKind::ForYou && seed_sets.len() > 1 {
             seed_sets.retain(|seeds| seeds.occasion != Occasion::InView);
         }
+        let session = seed_sets.first().filter(|seeds| seeds.occasion == Occasion::Session);
+        let returning = session.filter(|_| row.is_hiding_nothing(request));
         let plan = Self {
+            returning: returning.map(|seeds| seeds.items.iter().map(|seed| seed.row).collect()),
             passing: find_passing_rows(request, row, evidence.catalog),
             seen: find_seen_rows(request, row, evidence.catalog),
             boosts: &row.boosts,
@@ -178,6 +184,12 @@ impl<'a> RankingPlan<'a> {
         !seeds.any(|seed| self.evidence.has_lists(seed.row))
     }
 
+    /// Returns whether one of the leading seeds has an uploaded vector.
+    pub(super) fn has_leading_vector(&self) -> bool {
+        let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
+        seeds.any(|seed| self.evidence.catalog.vector(seed.row).is_some())
+    }
+
     /// Returns the mix of categories in the user's history, or else in the session.
     pub(super) fn preferred_categories(&self) -> CategoryDistribution {
         let personal =
@@ -218,7 +230,8 @@ impl<'a> RankingPlan<'a> {
             sources.push(Box::new(KindSource::new(kinship, self.passing.as_ref())));
         }
         if has_weight(BlendPart::Popular) {
-            sources.push(Box::new(PopularSource(popular)));
+            let catalog = self.evidence.catalog;
+            sources.push(Box::new(PopularSource::new(catalog, popular, self.passing.as_ref())));
         }
         if has_weight(BlendPart::Rising) {
             sources.push(Box::new(TrendSource::for_rising(self.evidence, self.trend_share)));
@@ -239,6 +252,10 @@ impl<'a> RankingPlan<'a> {
                 }));
             }
         }
+        if let Some(session) = self.seed_sets.first().filter(|_| self.returning.is_some()) {
+            sources.push(Box::new(ReturnSource(session)));
+        }
+        let mut fits = Vec::new();
         for (kind, seeds) in self.list_fits().filter(|(kind, _)| self.weigh_fit(kind, blends) > 0.0)
         {
             let only_reorders =
@@ -246,11 +263,16 @@ impl<'a> RankingPlan<'a> {
             let bounds = SearchBounds {
                 passing: self.passing.as_ref(),
                 seen: if kind.occasion == Occasion::Profile { self.seen.as_ref() } else { None },
+                returning: self.returning.as_ref(),
             };
             let source = FitSource::new(kind, self.evidence, seeds, bounds, only_reorders)
                 .with_word_parts(
                     self.row_kind == RowKind::Similar && kind.occasion == Occasion::InView,
                 );
+            fits.push(source);
+        }
+        FitSource::let_texts_stand_in(&mut fits);
+        for source in fits {
             sources.push(Box::new(source));
         }
         sources

@@ -120,6 +120,11 @@ impl<'a> RequestedRow<'a> {
         }
     }
 
+    /// Returns whether the request or its row has `hide: []`, which keeps the session's items too.
+    pub(super) fn is_hiding_nothing(&self, request: &RecommendationInput<'_>) -> bool {
+        request.query.hide.or(self.definition.hide) == Some(EventKindSet::default())
+    }
+
     /// Returns whether the user's own purchases may raise items.
     pub(super) fn ranks_by_purchases(&self, request: &RecommendationInput<'_>) -> bool {
         let are_shown = match self.hidden_events(request) {
@@ -191,7 +196,7 @@ impl<'a> RequestedRow<'a> {
         let weights = match (self.kind, leading) {
             (RowKind::Similar, Occasion::InView) => BlendPart::list_weights(&[
                 (Model, 0.1),
-                (Vectors, 0.3),
+                (Vectors, 1.0),
                 (RecentTexts, 0.1),
                 (Adjacent, 0.08),
                 (Popular, 0.002),
@@ -217,12 +222,14 @@ impl<'a> RequestedRow<'a> {
     }
 }
 
-/// Returns the weights for an item without events. It has only its texts, whatever they weigh for other items.
+/// Returns the weights for an item without events. Its texts take the weight of all parts that know nothing of it.
 fn raise_texts(blend: &Blend) -> [f32; BlendPart::ALL.len()] {
-    let impersonal = [BlendPart::Popular, BlendPart::Rising, BlendPart::New];
-    let texts_min = impersonal.map(|part| blend.weight(part)).into_iter().fold(0.0, f32::max);
+    use BlendPart::*;
+    let blind = [Model, Next, Adjacent, Orders, Baskets].map(|part| blend.weight(part));
+    let impersonal = [Popular, Rising, New].map(|part| blend.weight(part));
+    let texts_min = impersonal.into_iter().fold(blind.iter().sum(), f32::max);
     BlendPart::ALL.map(|part| match part {
-        BlendPart::RecentTexts => blend.weight(part).max(texts_min),
+        RecentTexts => blend.weight(part).max(texts_min),
         _ => blend.weight(part),
     })
 }

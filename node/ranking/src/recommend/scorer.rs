@@ -7,16 +7,19 @@ use bailiwick_core::ranking::{
     Blend, Blends, Candidate, CandidateScorer, CandidateTable, FitScale, ItemLookup as _,
     LinearScorer, Occasion, RankingParameter, RowId, SourceScore,
 };
+use bailiwick_proto::validate::RowKind;
 
 use super::RecommendationInput;
 use super::backing::is_backing;
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
 use super::source_table::{self, NO_SEEDS_SHARE, SOURCE_KINDS, SourceKind, SourceWeight};
-use super::sources::{BoostSource, share_with_itself};
+use super::sources::{BoostSource, ReturnSource, share_with_itself};
 
 /// The weight below which a source is minor, beside seeds whose stale items count in full.
 const MINOR_WEIGHT_MAX: f32 = 0.25;
+/// The weight of the seed's kind in `similar`, if the seed has an uploaded vector.
+const KIND_BESIDE_VECTORS: f32 = 0.15;
 const MOMENTUM_LIFT: f32 = 4.0;
 /// The least score of its kind with which an item takes turns. Weaker kinds come with the seeds by chance.
 const COMPLEMENT_SCORE_MIN: f32 = 0.12;
@@ -70,11 +73,14 @@ impl RankingPlan<'_> {
             SourceWeight::Learned(part) => self.weigh_part(part, blends) * NO_SEEDS_SHARE,
             SourceWeight::Kinship => {
                 let asked = self.kinship.as_ref().map(|kinship| kinship.source_name());
-                f32::from(asked == Some(kind.name))
+                let weight = if self.has_leading_vector() { KIND_BESIDE_VECTORS } else { 1.0 };
+                if asked == Some(kind.name) { weight } else { 0.0 }
             }
             SourceWeight::Editors if RequestedRow::is_plain(self.row_kind) => 2e-6,
             SourceWeight::Editors if has_seeds => 0.001,
             SourceWeight::Editors => 0.02,
+            SourceWeight::Returns if self.row_kind == RowKind::Again => NO_SEEDS_SHARE,
+            SourceWeight::Returns => ReturnSource::find_weight(self.evidence),
             SourceWeight::Boosts => BoostSource::sum_weights(self.boosts),
         }
     }

@@ -13,12 +13,14 @@ pub(super) enum SourceWeight {
     Fixed(f32),
     /// The domain learns it.
     Learned(BlendPart),
-    /// It is 1 in the rows that ask the source, and shrinks with the item's fits.
+    /// It leads `similar`, unless the shop's own vectors do.
     Kinship,
     /// It is just enough to order the items that no other source scores.
     Editors,
     /// It is the sum of the row's boosts.
     Boosts,
+    /// It follows how often the domain's users return to an item. In the row `again` it is fixed.
+    Returns,
 }
 
 /// A source that fits no seeds.
@@ -61,7 +63,7 @@ source_kinds! {
     /// An item with one of three words still beats the best fit to a profile.
     QUERY "query" Fixed(6.0), "query";
     BOOST "boost" Boosts, "boosted";
-    SEEN_BEFORE "seen_before" Fixed(NO_SEEDS_SHARE), "seen_before";
+    SEEN_BEFORE "seen_before" Returns, "seen_before";
     BOUGHT_OFTEN "bought_often" Fixed(NO_SEEDS_SHARE), "bought_often";
     BOUGHT_BEFORE "bought_before" Fixed(NO_SEEDS_SHARE), "bought_before";
     LEFT_IN_CART "left_in_cart" Fixed(NO_SEEDS_SHARE), "left_in_cart";

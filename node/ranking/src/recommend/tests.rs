@@ -41,6 +41,7 @@ mod filters;
 mod kept;
 mod next_item;
 mod orders;
+mod popular;
 mod private_attributes;
 mod rare_items;
 mod rows;
@@ -293,7 +294,7 @@ fn a_category_of_few_is_gone_through_and_the_same_are_found() {
     let evidence = evidence(&catalog);
     let keep = |row: RowId| rows.contains(row) && !row.is_multiple_of(3);
     let found = |passing| {
-        let among = SearchBounds { passing, seen: None };
+        let among = SearchBounds { passing, ..SearchBounds::default() };
         let source =
             FitSource::new(FitKind::from_name("profile").unwrap(), &evidence, &seeds, among, false);
         source.find_candidates(100, &RowFilter::new(&keep)).unwrap()

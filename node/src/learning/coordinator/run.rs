@@ -134,7 +134,6 @@ impl RunCoordinator {
             self.learning.collect_counts(&self.learning.shards.list()).await.unwrap_or_default();
         let has_unlinked_events = groups
             .into_iter()
-            .map(|(counts, _)| counts)
             .flat_map(|group| group.items)
             .any(|(_, count)| count.unlinked_users + count.former_users > 0);
         let floor = self.learning.domain_floors().support.item_min;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::CountFloors;
 use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_learning::{ItemNumbering, TimedHistory, count_test_items};
@@ -10,9 +11,7 @@ use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
 use bailiwick_node_users::read::{GroupCounts, RowReader, read_counts};
 use bailiwick_node_users::training::UserHistory;
-use bailiwick_node_users::{
-    CountRelease, ItemPopularity, ListedItem, release_popular_items, share_counts,
-};
+use bailiwick_node_users::{CountRelease, ListedItem};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
@@ -28,7 +27,6 @@ pub(super) struct ListsDraft {
     pub(super) users: Vec<UserHistory>,
     pub(super) counts: Vec<GroupCounts>,
     pub(super) release: CountRelease,
-    popularity: Vec<Arc<ItemPopularity>>,
 }
 
 /// All that a build has read.
@@ -38,7 +36,6 @@ struct ListSources {
     numbering: Arc<ItemNumbering>,
     users: Vec<UserHistory>,
     counts: Vec<GroupCounts>,
-    popularity: Vec<Arc<ItemPopularity>>,
 }
 
 impl FederatedLearning {
@@ -46,19 +43,12 @@ impl FederatedLearning {
     pub(in crate::learning) async fn collect_counts(
         self: &Arc<Self>,
         shards: &[UserShard],
-    ) -> Result<Vec<(GroupCounts, Arc<ItemPopularity>)>, Failure> {
+    ) -> Result<Vec<GroupCounts>, Failure> {
         let mut all = Vec::new();
         for UserShard { group, cipher, .. } in shards {
             let read = |rows: RowReader| {
-                let kept = self.shards.popularity_of(group.id());
                 let cipher = Arc::clone(cipher);
-                self.run_blocking(move |_| {
-                    let counts = read_counts(&rows, &cipher)?;
-                    Ok((
-                        counts,
-                        kept.unwrap_or_else(|| ItemPopularity::from_rows(&rows, &cipher).into()),
-                    ))
-                })
+                self.run_blocking(move |_| Ok(read_counts(&rows, &cipher)?))
             };
             all.push(group.scan(read).await?);
         }
@@ -78,9 +68,9 @@ impl FederatedLearning {
             Ok((items, blends, Arc::new(numbering)))
         };
         let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
-        let (counts, popularity) = self.collect_counts(&shards).await?.into_iter().unzip();
+        let counts = self.collect_counts(&shards).await?;
         let users = self.collect_histories(shards, &numbering, None).await?;
-        let sources = ListSources { items, blends, numbering, users, counts, popularity };
+        let sources = ListSources { items, blends, numbering, users, counts };
         self.run_blocking(move |learning| learning.build_lists(sources, floors, stamp)).await
     }
 
@@ -91,7 +81,7 @@ impl FederatedLearning {
         floors: CountFloors,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
-        let ListSources { items, blends, numbering, mut users, counts, popularity } = sources;
+        let ListSources { items, blends, numbering, mut users, counts } = sources;
         let release = self.block_on_background(|| {
             CountRelease::new(&items, &numbering, &counts, &mut users, floors)
         })?;
@@ -108,9 +98,8 @@ impl FederatedLearning {
             interactions: users.iter().map(|user| user.items.len() as u64).sum(),
             ..stamp
         };
-        let popular = share_counts(popularity.iter().map(Arc::as_ref), floors.k_min);
-        let lists = ServedLists { numbering, lists, trends, blends, stamp, popular };
-        Ok(ListsDraft { lists, items, users, counts, release, popularity })
+        let lists = ServedLists { numbering, lists, trends, blends, stamp };
+        Ok(ListsDraft { lists, items, users, counts, release })
     }
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
@@ -171,14 +160,17 @@ impl FederatedLearning {
             .collect();
         let lists =
             self.block_on_background(|| draft.release.build_lists(&known, &customers))??;
-        let groups = draft.popularity.iter().map(Arc::as_ref);
+        let leading = lists.popular.as_slice().iter().take(LEADING_POPULAR_ITEMS_MAX);
+        let popular: Vec<_> = leading
+            .filter_map(|it| Some((numbering.item_ids().get(it.item as usize)?.clone(), it.weight)))
+            .collect();
         let lesson = BlendLesson {
             timeline: &draft.release.build_timeline(&histories),
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             cases: tested()
                 .flat_map(|(user, count)| (0..count).map(move |later| user.without_last(later)))
                 .collect(),
-            popular: release_popular_items(groups, draft.release.floors().k_min).into(),
+            popular: popular.into(),
             floors: draft.release.floors(),
         };
         Ok(lesson.learn_blends(&self.catalog))

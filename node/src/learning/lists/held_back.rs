@@ -91,7 +91,7 @@ pub(super) fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory
     events
         .sort_unstable_by_key(|&(at, item)| (at, CounterRng::new(user.tag).draw_u64(item.into())));
     let (times, items) = events.into_iter().unzip();
-    UserHistory { tag: user.tag, home: user.home.clone(), items, times, purchases }
+    UserHistory { home: user.home.clone(), items, times, purchases, ..*user }
 }
 
 fn list_interactions(user: &UserHistory, numbering: &ItemNumbering) -> Vec<PastInteraction> {
@@ -123,6 +123,7 @@ mod tests {
             .map(|(at, item)| Purchase { at: day(at), item });
         let to_user = |tag| UserHistory {
             tag,
+            return_share: None,
             home: "US".parse().unwrap(),
             items: vec![0, 1],
             times: vec![day(3); 2],

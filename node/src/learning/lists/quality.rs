@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, Consent, Decision, HomeStatus, PersonalizationToggle, RequestFacts,
     Service, decide_with,
@@ -24,7 +25,6 @@ use crate::learning::FederatedLearning;
 
 /// The test runs again when the number of orders has changed by this share.
 const CHANGE_SHARE_MAX: f64 = 0.1;
-const POPULAR_ITEMS_MAX: usize = 1000;
 
 impl FederatedLearning {
     /// Returns the lists of a draft with a recent result of the test. Computes for long.
@@ -107,7 +107,7 @@ fn prepare_test(
     let mut popular: Vec<_> = numbering.item_ids().iter().cloned().zip(sales).collect();
     popular.retain(|(_, sales)| *sales > 0.0);
     popular.sort_by(|a, b| b.1.total_cmp(&a.1));
-    popular.truncate(POPULAR_ITEMS_MAX);
+    popular.truncate(LEADING_POPULAR_ITEMS_MAX);
     let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
     let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
     let lists = Arc::new(ServedLists {

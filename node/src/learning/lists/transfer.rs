@@ -8,12 +8,14 @@ use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::{Blend, Blends, FitScales};
 use bailiwick_learning::{
     DomainLists, DomainSales, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend,
-    ItemTrends, RoughCounts,
+    ItemTrends, PopularItem, PopularList, RoughCounts,
 };
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedSales, SharedTrend};
+use bailiwick_proto::peer::{
+    ListsRequest, PopularCount, SharedBlend, SharedLists, SharedSales, SharedTrend,
+};
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -110,8 +112,19 @@ impl FederatedLearning {
 }
 
 fn lists_to_proto(served: &ServedLists) -> SharedLists {
-    let DomainLists { floor, user_counts, taste, next, adjacent, orders, baskets, sales, rough } =
-        &served.lists;
+    let DomainLists {
+        floor,
+        user_counts,
+        taste,
+        next,
+        adjacent,
+        orders,
+        baskets,
+        sales,
+        rough,
+        popular,
+        return_rate,
+    } = &served.lists;
     let (rough_users, kinds, kind_pairs) = rough.to_parts();
     let to_trend = |&ItemTrend { item, users, rate, liveliness, novelty }| SharedTrend {
         item,
@@ -124,7 +137,8 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         |&ItemSales { buyers, recent, repeat_rate }| SharedSales { buyers, recent, repeat_rate };
     SharedLists {
         stamp: Some(served.stamp.clone()),
-        popular: served.popular.clone(),
+        popular: popular_to_proto(popular, &served.numbering),
+        return_rate: *return_rate,
         items: served.numbering.item_ids().iter().map(ToString::to_string).collect(),
         item_support_min: floor.item_min,
         pair_support_min: floor.pair_min,
@@ -150,6 +164,23 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
             })
             .into(),
     }
+}
+
+fn popular_to_proto(popular: &PopularList, numbering: &ItemNumbering) -> Vec<PopularCount> {
+    let counts = popular.as_slice().iter().filter_map(|&PopularItem { item, users, weight }| {
+        let item = numbering.item_ids().get(item as usize)?.to_string();
+        Some(PopularCount { item, users: users.into(), weight })
+    });
+    counts.collect()
+}
+
+/// A builder of release 0.5 also counts items that have left the catalog.
+fn popular_from_proto(counts: Vec<PopularCount>, numbering: &ItemNumbering) -> PopularList {
+    let items = counts.into_iter().filter_map(|PopularCount { item, users, weight }| {
+        let item = numbering.number_of(&item.parse().ok()?)?;
+        Some(PopularItem { item, users: u32::try_from(users).unwrap_or(u32::MAX), weight })
+    });
+    PopularList::new(items.collect())
 }
 
 fn decode_lists(bytes: &[u8]) -> Result<ServedLists, Failure> {
@@ -185,9 +216,11 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
     let kinds = shared.kinds.into_iter().map(|kind| (kind != NO_KIND).then_some(kind));
     let blends: Vec<Blend> =
         shared.blends.into_iter().map(blend_from_proto).collect::<Option<_>>()?;
+    let numbering = Arc::new(ItemNumbering::new(items.collect::<Option<_>>()?));
     Some(ServedLists {
-        numbering: Arc::new(ItemNumbering::new(items.collect::<Option<_>>()?)),
         lists: DomainLists {
+            popular: popular_from_proto(shared.popular, &numbering),
+            return_rate: shared.return_rate,
             floor: SupportFloor {
                 item_min: shared.item_support_min,
                 pair_min: shared.pair_support_min,
@@ -213,6 +246,6 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
         trends: ItemTrends::new(shared.trends.into_iter().map(trend_from_proto).collect()),
         blends: Blends(blends.try_into().ok()?),
         stamp: shared.stamp?,
-        popular: shared.popular,
+        numbering,
     })
 }

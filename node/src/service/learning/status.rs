@@ -96,7 +96,7 @@ impl TrainingService {
 fn lists_to_proto(lists: &DomainLists) -> v1::LearnedLists {
     let (_, _, kind_pairs) = lists.rough.to_parts();
     v1::LearnedLists {
-        popular_items: lists.rough.popular_items().len() as u32,
+        popular_items: lists.popular.as_slice().len() as u32,
         item_pairs: lists.orders.count_pairs() as u32,
         kind_pairs: kind_pairs.count_pairs() as u32,
     }

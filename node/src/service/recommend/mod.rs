@@ -18,7 +18,6 @@ use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_languages::{Language, TextCatalog};
-use bailiwick_learning::RoughCounts;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
@@ -26,7 +25,7 @@ use bailiwick_node_ranking::recommend::{
     check_against_catalog, explored_to_proto, find_row_kind, items_to_proto, list_notices,
     main_parameters, recommend_items, unmet_constraints_to_proto,
 };
-use bailiwick_node_users::{append_rough_items, release_popular_items, release_shared_counts};
+use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::PublicRequest as _;
@@ -388,35 +387,10 @@ impl RecommendService {
             return Arc::default();
         }
         let floors = self.find_floors(decision);
-        let k_min = floors.k_min;
-        let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
-        let rough = lists.as_ref().filter(|it| it.lists.has_floor(floors.for_ordinary_items()));
-        let rough = rough.map(|it| (&it.lists.rough, it.numbering.item_ids()));
-        let built_ms = lists.as_ref().map_or(0, |lists| lists.stamp.built_ms);
-        self.popularity_cache.get_or_compute(k_min, rough.is_some(), built_ms, || {
-            let mut released = match self.users.shards.list_popularity() {
-                Some(groups) => release_popular_items(groups.iter().map(Arc::as_ref), k_min),
-                None => release_shared_counts(lists.as_ref().map_or(&[], |it| &it.popular), k_min),
-            };
-            if let Some((rough, ids)) = rough {
-                append_rough_items(&mut released, self.iter_rough_items(rough, ids), k_min);
-            }
-            released
-        })
-    }
-
-    /// Returns the popular items of the rough counts, with their users.
-    fn iter_rough_items<'a>(
-        &'a self,
-        rough: &'a RoughCounts,
-        ids: &'a [ItemId],
-    ) -> impl Iterator<Item = (&'a ItemId, u32)> {
-        let catalog = self.catalog.view();
-        rough.popular_items().iter().filter_map(move |&item| {
-            let id = ids.get(item as usize)?;
-            // An item may have become sensitive since the lists were built.
-            let is_plain = !catalog.is_sensitive(catalog.find_row(id)?);
-            is_plain.then(|| (id, rough.count_users(item)))
+        let built_ms = self.catalog.view().served_lists().map_or(0, |lists| lists.stamp.built_ms);
+        self.popularity_cache.get_or_compute(floors, built_ms, || {
+            let groups = self.users.shards.list_popularity()?;
+            Some(release_popular_items(groups.iter().map(Arc::as_ref), floors.k_min))
         })
     }
 

@@ -3,6 +3,7 @@
 
 use bailiwick_core::ids::{EventId, ItemId, UnixMillis};
 use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
     AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, EventWitness,
     OrderLine, OrderRow, RevenueChange, SaltRow, TallyChange, UsersRefusal,
@@ -60,21 +61,10 @@ pub(crate) fn apply(
         }
         let Some(witness) = news else { continue };
         let has_orders = batch.log_version() >= LogVersion::ORDER_PAIRS;
-        if event.weight > 0.0
-            && let Some(witness) =
-                witness_hash(batch, dedup_hash_key(day, &event.person_mark), witness)?
-        {
-            let user = if baskets.as_ref().is_some_and(|change| change.lacks_customer) {
-                CountedUser::Unknown
-            } else {
-                CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) }
-            };
-            let key = locate_counter(batch, item.as_str())?;
-            count_user(
-                batch,
-                key,
-                &CounterChange { user, witness, weight: event.weight, at: now },
-            )?;
+        if event.weight > 0.0 {
+            let has_customer = !baskets.as_ref().is_some_and(|change| change.lacks_customer);
+            EventCounter { day, salt: &salt, witness, has_customer }
+                .count_event(batch, event, item)?;
         }
         if event.weight > 0.0 && has_orders && event.order_mark.len() == DEDUP_HASH_BYTES {
             purchases.push(event);
@@ -103,6 +93,47 @@ pub(crate) fn apply(
     }
     add_to_census(batch, &census)?;
     Ok(outcome)
+}
+
+/// Counts the events of one command for their items.
+struct EventCounter<'a> {
+    /// The day of the command.
+    day: u32,
+    salt: &'a DataKey,
+    witness: EventWitness,
+    has_customer: bool,
+}
+
+impl EventCounter<'_> {
+    /// Counts a person once a day. The shop's events of earlier days add weight once for each day, as they would have live.
+    fn count_event(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        event: &AggregateEvent,
+        item: &ItemId,
+    ) -> Result<(), ApplyError> {
+        let day = self.day;
+        let event_day = event.day.min(day);
+        let counted_day =
+            if batch.log_version() >= LogVersion::EVENT_DAYS { event_day } else { day };
+        let day_hash = self.salt.keyed_hash("day", &[&event.person_mark, &event_day.to_be_bytes()]);
+        let is_new_day = counted_day < day
+            && self.witness == EventWitness::Shop
+            && insert_dedup_hash(batch, day, &day_hash)?;
+        let news = witness_hash(batch, dedup_hash_key(day, &event.person_mark), self.witness)?;
+        let user = match news {
+            Some(_) if self.has_customer => {
+                let has_days = batch.log_version() >= LogVersion::ORDER_PAIRS;
+                CountedUser::Anonymous { day, event_day: has_days.then_some(event_day) }
+            }
+            None if !is_new_day => return Ok(()),
+            _ => CountedUser::Unknown,
+        };
+        let witness = news.unwrap_or(self.witness);
+        let at = UnixMillis(i64::from(counted_day) * DAY_MS);
+        let key = locate_counter(batch, item.as_str())?;
+        count_user(batch, key, &CounterChange { user, witness, weight: event.weight, at })
+    }
 }
 
 /// Marks a reaction. Returns false for a repeated one, and once the list has as many of its kind as it had items.

@@ -40,7 +40,7 @@ pub(super) fn add_profile(
             && entry.weight > 0.0
             && counted_items.contains(&entry.item)
         {
-            record.counted_days.entry(entry.item.clone()).or_insert(day);
+            record.count_item(&entry.item, day, batch.log_version());
         }
         writer.date_item(&entry);
         let kind = check_entry(&entry)?;

@@ -139,7 +139,8 @@ pub(super) fn apply(
             continue;
         }
         undoable.add_event(event);
-        writer.add_event(batch, event, (!command.uncounted).then_some(now))?;
+        let counted_at = if batch.log_version() >= LogVersion::EVENT_DAYS { event.at } else { now };
+        writer.add_event(batch, event, (!command.uncounted).then_some(counted_at))?;
         let is_model_2 = batch.log_version() >= LogVersion::POLICY_MODEL_2;
         if !(command.instructions_only || is_model_2 && event.kind == EventKind::Block) {
             profile.add_event(event);

@@ -404,7 +404,7 @@ impl UserWriter {
             return event_rows::put_event(batch, self, event, counted_at);
         };
         if let Some(day) = counted_at.and_then(day_of) {
-            record.counted_days.entry(event.item.to_string()).or_insert(day);
+            record.count_item(event.item.as_str(), day, batch.log_version());
         }
         record.oldest_ms = record.oldest_ms.into_iter().chain([event.at.0]).min();
         if record.expired_upto.is_some() {
@@ -447,6 +447,9 @@ impl UserWriter {
             }
         }
         record.drop_unlisted_counts();
+        if batch.log_version() >= LogVersion::EVENT_DAYS {
+            record.backdate_counts();
+        }
         // A person counts under the account alone, however many guests it has.
         if record.role == UserRole::Guest && batch.log_version() >= LogVersion::COUNT_RELEASE {
             record.counted_days.clear();

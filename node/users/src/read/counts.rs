@@ -23,8 +23,10 @@ pub struct GroupCount {
     pub unlinked_users: u32,
     /// The same for the time before the group was divided. They may be the same people.
     pub former_users: u32,
-    /// The number of events, halved every 30 days.
+    /// The number of events, faded until `day`.
     pub weight: f32,
+    /// The day of the newest event, counted from 1970.
+    pub day: i64,
     /// The number of aggregate events, halved for each day before `recent_day`.
     pub recent: f32,
     /// The start of the day of the newest aggregate event.
@@ -55,6 +57,7 @@ impl GroupCount {
             unlinked_users: row.day_best,
             former_users: row.former_best,
             weight: row.weight as f32,
+            day: row.at_ms.div_euclid(DAY_MS),
             recent: row.recent as f32,
             recent_day: UnixMillis(i64::from(row.recent_day) * DAY_MS),
         }

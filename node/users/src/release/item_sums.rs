@@ -5,6 +5,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{DailyCount, ItemNumbering, count_proven_users};
 
 use crate::read::GroupCount;
+use crate::rows::counters::fade_count;
 
 /// The sum of one item's counters.
 #[derive(Clone, Copy, Default)]
@@ -14,17 +15,19 @@ pub(super) struct ItemSum {
     daily: Option<DailyCount>,
 }
 
-/// Returns the sum of each item, by its number.
+/// Returns the sum of each item, by its number. The weights fade until the day `today`.
 pub(super) fn sum_items<'a>(
     counters: impl Iterator<Item = &'a (ItemId, GroupCount)>,
     numbering: &ItemNumbering,
+    today: i64,
 ) -> Vec<ItemSum> {
     let mut sums = vec![ItemSum::default(); numbering.len()];
     for (item, count) in counters {
         if let Some(item) = numbering.number_of(item)
             && let Some(sum) = sums.get_mut(item as usize)
         {
-            sum.add_count(item, count);
+            let weight = count.weight * fade_count(today - count.day) as f32;
+            sum.add_count(item, &GroupCount { weight, ..*count });
         }
     }
     sums

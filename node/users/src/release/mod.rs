@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! counters, baskets, histories ── CountRelease ──> DomainLists, ItemTrends    at each build
-//! counters ── release_popular_items ──> the items of k_min people             each second
+//! counters ── release_popular_items ──> the leading items of k_min people     each second
 //! ```
 //! INVARIANT: a count of fewer than `k_min` people has no sensitive item, and no aggregate event that only a browser has
 //! stated. If a pack of the domain raises `k_min`, there is no such count.
@@ -18,14 +18,12 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::CountFloors;
 use bailiwick_learning::{
     CountedItem, DailyCount, DomainLists, DomainOrders, EventTimeline, ItemNumbering, ItemTrends,
-    OrderCounts, OrderPair, Purchase, TimedHistory,
+    OrderCounts, OrderPair, PopularItem, PopularList, Purchase, TimedHistory,
 };
 
 use self::item_sums::sum_items;
 use self::pair_sums::WitnessedOrders;
-pub use self::popular::{
-    ItemPopularity, append_rough_items, release_popular_items, release_shared_counts, share_counts,
-};
+pub use self::popular::{ItemPopularity, release_popular_items};
 pub use self::rewind::UnlinkedOrder;
 use crate::read::GroupCounts;
 use crate::training::{TrainingDataError, UserHistory};
@@ -47,6 +45,8 @@ pub struct CountRelease {
     sensitive: BTreeSet<u32>,
     dates: Vec<(UnixMillis, u32)>,
     items: Vec<CountedItem>,
+    popular: PopularList,
+    return_rate: Option<f32>,
     daily: Vec<DailyCount>,
     /// The day of the newest aggregate event.
     newest_day: Option<UnixMillis>,
@@ -78,6 +78,7 @@ impl CountRelease {
                 own.kind = item.kind.and_then(|hash| kinds.get(&hash).copied());
             }
         }
+        release.return_rate = average_returns(users, floors.k_min);
         let histories_by_item = count_histories(numbering.len(), users);
         release.withhold_sensitive_items(users, &histories_by_item);
         release.add_counters(groups, numbering, &histories_by_item);
@@ -112,12 +113,19 @@ impl CountRelease {
         histories_by_item: &[u32],
     ) {
         let k_min = self.floors.k_min;
-        let all = sum_items(groups.iter().flat_map(|group| &group.items), numbering);
-        let confirmed =
-            sum_items(groups.iter().flat_map(|group| &group.confirmed_items), numbering);
+        let counters = groups.iter().flat_map(|group| &group.items);
+        let today = counters.clone().map(|(_, count)| count.day).max().unwrap_or_default();
+        let all = sum_items(counters, numbering, today);
+        let confirmed = groups.iter().flat_map(|group| &group.confirmed_items);
+        let confirmed = sum_items(confirmed, numbering, today);
+        let mut popular = Vec::new();
         self.newest_day = all.iter().filter_map(|sum| Some(sum.find_daily()?.day)).max();
         for (item, (all, confirmed)) in (0..).zip(all.iter().zip(&confirmed)) {
             let full_daily = all.find_daily().filter(|daily| daily.users >= k_min);
+            let users = all.count_people(0).max(confirmed.count_people(0));
+            if users >= k_min {
+                popular.push(PopularItem { item, users, weight: all.weight().into() });
+            }
             if self.sensitive.contains(&item) {
                 self.daily.extend(full_daily);
                 continue;
@@ -128,8 +136,15 @@ impl CountRelease {
             if let Some(own) = self.items.get_mut(item as usize) {
                 own.users = sum.count_people(histories);
                 own.weight = sum.weight();
+                if users < k_min {
+                    popular.extend(own.round_popularity(item, self.floors.for_ordinary_items()));
+                }
             }
         }
+        // Of equally popular items, neither the alphabet nor the date prefers one.
+        let ids = numbering.item_ids();
+        popular.sort_by_cached_key(|own| ids.get(own.item as usize).map(ItemId::stable_hash));
+        self.popular = PopularList::new(popular);
         self.by_item.item_users = self.items.iter().map(|item| item.users).collect();
     }
 
@@ -164,6 +179,8 @@ impl CountRelease {
         let Self { floors, items, by_item, by_kind, .. } = self;
         let mut lists = DomainLists::build(items.len(), histories, floors.for_ordinary_items())?;
         lists.raise_pair_floor(&self.sensitive, floors.for_sensitive_items().pair_min);
+        lists.popular = self.popular.clone();
+        lists.return_rate = self.return_rate;
         Ok(lists.with_orders(&DomainOrders { items, by_item, by_kind, customers }))
     }
 
@@ -179,6 +196,12 @@ impl CountRelease {
         let newest = timeline.newest_time().max(self.newest_day);
         timeline.trends_at(newest.unwrap_or(now), now, &self.daily)
     }
+}
+
+/// Returns the mean share of returns, if `k_min` users have one. Each user has the same say.
+fn average_returns(users: &[UserHistory], k_min: u32) -> Option<f32> {
+    let shares: Vec<_> = users.iter().filter_map(|user| user.return_share).collect();
+    (shares.len() >= k_min as usize).then(|| shares.iter().sum::<f32>() / shares.len() as f32)
 }
 
 /// Returns the number of histories with each item.

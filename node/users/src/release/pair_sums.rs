@@ -12,7 +12,7 @@ use bailiwick_learning::{ItemNumbering, OrderCounts, OrderPair, PartnerSums, wei
 use bailiwick_proto::store::BasketLine;
 
 use crate::read::{BasketBuyer, CountedBasket, GroupCount, GroupCounts};
-use crate::rows::counters::decayed;
+use crate::rows::counters::fade_slowly;
 
 /// Beyond this many pairs, about 100 MB, those below the least floor are left out.
 const RARE_PAIRS_MAX: usize = 4_000_000;
@@ -169,7 +169,7 @@ impl<'a> PairIndex<'a> {
                 continue;
             }
             let by_size = weigh_order_size(basket.line_count as usize);
-            let weight = by_size * decayed((self.newest_day - basket.order_day).into()) as f32;
+            let weight = by_size * fade_slowly((self.newest_day - basket.order_day).into()) as f32;
             let lines = basket.lines.iter().map(&number_line).collect();
             self.add_source(PairSource { group, row: SourceRow::Basket(basket), weight, lines });
         }
@@ -275,7 +275,7 @@ impl PairSum {
         if let Some(day) = self.day.replace(basket.counted_day)
             && day != basket.counted_day
         {
-            self.group_orders *= decayed(i64::from(basket.counted_day) - i64::from(day)) as f32;
+            self.group_orders *= fade_slowly(i64::from(basket.counted_day) - i64::from(day)) as f32;
             self.users.of_day = 0;
             self.former_users.of_day = 0;
         }

@@ -4,77 +4,32 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
+use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::count_proven_users;
-use bailiwick_proto::peer::PopularCount;
 use bailiwick_proto::store::CounterRow;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::read::RowReader;
-use crate::rows::counters::decayed;
+use crate::rows::counters::{HALF_LIFE_DAYS, fade_count};
 use crate::rows::row_cipher::{RowCipher, decode_row};
 use crate::rows::schema::UsersRowKind;
 
 /// The number of rows read at once during a reload.
 const ROWS_PER_PAGE: usize = 4096;
-/// The most popular items that are released.
-const RELEASED_ITEMS_MAX: usize = 1000;
-/// The most popular items whose sums are shared. A visitor's packs may ask for a higher `k_min`.
-const SHARED_ITEMS_MAX: usize = 10_000;
 
-/// Returns the items that at least `k_min` users of these groups took, heaviest first. Each user is in one group only,
-/// so the groups' counts add up.
+/// Returns the leading items that at least `k_min` users of these groups took, heaviest first. Each user is in one
+/// group only, so the groups' counts add up.
 pub fn release_popular_items<'a>(
     groups: impl Iterator<Item = &'a ItemPopularity>,
     k_min: u32,
 ) -> Vec<(ItemId, f64)> {
-    let sums = add_counters(groups, k_min, RELEASED_ITEMS_MAX).into_iter();
-    sums.map(|(item, _, weight)| (item, weight)).collect()
-}
-
-/// Returns the sums that a domain's builder of lists gives to the nodes that lack some of the groups.
-pub fn share_counts<'a>(
-    groups: impl Iterator<Item = &'a ItemPopularity>,
-    k_min: u32,
-) -> Vec<PopularCount> {
-    let sums = add_counters(groups, k_min, SHARED_ITEMS_MAX).into_iter();
-    sums.map(|(item, users, weight)| PopularCount { item: item.to_string(), users, weight })
-        .collect()
-}
-
-/// Does for shared sums what [`release_popular_items`] does for groups.
-pub fn release_shared_counts(counts: &[PopularCount], k_min: u32) -> Vec<(ItemId, f64)> {
-    let released = counts.iter().filter(|count| count.users >= k_min.into());
-    let released = released.filter_map(|count| Some((count.item.parse().ok()?, count.weight)));
-    released.take(RELEASED_ITEMS_MAX).collect()
-}
-
-/// Continues released items with those that have only a rounded count. These weigh less than the last released one.
-pub fn append_rough_items<'a>(
-    released: &mut Vec<(ItemId, f64)>,
-    rough: impl Iterator<Item = (&'a ItemId, u32)>,
-    k_min: u32,
-) {
-    let unit = released.last().map_or(1.0, |(_, weight)| *weight) / f64::from(k_min + 1);
-    let known: BTreeSet<_> = released.iter().map(|(item, _)| item.clone()).collect();
-    let rest = rough.filter(|(item, _)| !known.contains(*item));
-    let mut rest: Vec<_> = rest.take(RELEASED_ITEMS_MAX.saturating_sub(known.len())).collect();
-    rest.sort_by_cached_key(|(item, users)| (Reverse(*users), item.stable_hash()));
-    let weigh = |(item, users): (&ItemId, u32)| (item.clone(), unit * f64::from(users.min(k_min)));
-    released.extend(rest.into_iter().map(weigh));
-}
-
-/// Returns the `most` heaviest items that have `k_min` users, each with its users and its weight.
-fn add_counters<'a>(
-    groups: impl Iterator<Item = &'a ItemPopularity>,
-    k_min: u32,
-    most: usize,
-) -> Vec<(ItemId, u64, f64)> {
     let groups: Vec<_> = groups.map(|group| group.ranking.read()).collect();
     // Some group has at least its even share of an item's users.
     let share = k_min.div_ceil(u32::try_from(groups.len()).unwrap_or(u32::MAX).max(1));
-    let named = groups.iter().flat_map(|group| group.top_counters(share, 2 * most));
+    let named =
+        groups.iter().flat_map(|group| group.top_counters(share, 2 * LEADING_POPULAR_ITEMS_MAX));
     let today = groups.iter().map(|group| group.newest_day).max().unwrap_or_default();
     let add_up = |item: &ItemId| {
         let counters: Vec<_> = groups.iter().filter_map(|group| group.counters.get(item)).collect();
@@ -86,16 +41,15 @@ fn add_counters<'a>(
         let confirmed = sum(|it| it.confirmed).max(sum(|it| it.former_confirmed));
         let counted = sum(|it| it.counted).max(sum(|it| it.former)).max(confirmed);
         let together = count_proven_users(sum(|it| it.linked), counted, sum(|it| it.joint));
-        let users = u64::from(together.max(sum(|it| it.linked.max(it.counted))));
-        let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
-        (users >= k_min.into()).then(|| (item.clone(), users, weight))
+        let users = together.max(sum(|it| it.linked.max(it.counted)));
+        let weight = counters.map(|counter| counter.weight * fade_count(today - counter.day)).sum();
+        (users >= k_min).then(|| (item.clone(), weight))
     };
     let named: BTreeSet<_> = named.map(|(item, _)| item).collect();
-    let mut released: Vec<(ItemId, u64, f64)> = named.into_iter().filter_map(add_up).collect();
+    let mut released: Vec<(ItemId, f64)> = named.into_iter().filter_map(add_up).collect();
     // Of equally popular items, the alphabet prefers none.
-    released
-        .sort_by_cached_key(|(item, _, weight)| (Reverse(weight.to_bits()), item.stable_hash()));
-    released.truncate(most);
+    released.sort_by_cached_key(|(item, weight)| (Reverse(weight.to_bits()), item.stable_hash()));
+    released.truncate(LEADING_POPULAR_ITEMS_MAX);
     released
 }
 
@@ -164,11 +118,12 @@ impl ItemCounter {
         }
     }
 
-    /// Returns `-(log2 w + day / 30)` in millionths. A weight of a later day ranks higher, because it has
+    /// Returns `-(log2 w + day / half-life)` in millionths. A weight of a later day ranks higher, because it has
     /// decayed less.
     #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation)] // saturates, in order
     fn rank(self) -> PopularityRank {
-        let score = self.weight.max(f64::MIN_POSITIVE).log2() + self.day as f64 / 30.0;
+        let score =
+            self.weight.max(f64::MIN_POSITIVE).log2() + self.day as f64 / HALF_LIFE_DAYS as f64;
         PopularityRank((score * -1e6) as i64)
     }
 }
@@ -321,7 +276,7 @@ mod tests {
     fn groups_add_up() {
         let groups = [ItemPopularity::default(), ItemPopularity::default()];
         groups[0].put_rows(&[batch("a", &row(18, 0, 18.0, 0)), batch("b", &row(10, 0, 10.0, 0))]);
-        groups[1].put_rows(&[batch("a", &row(0, 2, 2.0, 30)), batch("b", &row(9, 0, 9.0, 30))]);
+        groups[1].put_rows(&[batch("a", &row(0, 2, 2.0, 10)), batch("b", &row(9, 0, 9.0, 10))]);
         let released = release_popular_items(groups.iter(), 20);
         assert_eq!(
             released,
@@ -333,7 +288,7 @@ mod tests {
     #[test]
     fn older_weight_counts_less() {
         let popularity = ItemPopularity::default();
-        popularity.put_rows(&[batch("old", &row(9, 0, 9.0, 0)), batch("new", &row(9, 0, 5.0, 30))]);
+        popularity.put_rows(&[batch("old", &row(9, 0, 9.0, 0)), batch("new", &row(9, 0, 5.0, 10))]);
         assert_eq!(
             popularity.top_items(5, 9).iter().map(|(_, w)| *w).collect::<Vec<_>>(),
             [5.0, 4.5]

@@ -6,7 +6,7 @@ use bailiwick_learning::ItemNumbering;
 
 use super::CountRelease;
 use crate::read::{CountedBasket, GroupCounts};
-use crate::rows::counters::decayed;
+use crate::rows::counters::fade_count;
 use crate::training::UserHistory;
 
 /// An order that the shop has stated, and that is stored without its customer.
@@ -67,7 +67,7 @@ impl CountRelease {
         let mut sales = vec![0.0; self.items.len()];
         let mut add_sale = |item: u32, at: UnixMillis| {
             if let Some(sum) = sales.get_mut(item as usize) {
-                *sum += decayed((moment.0 - at.0) / DAY_MS);
+                *sum += fade_count((moment.0 - at.0) / DAY_MS);
             }
         };
         for line in users.iter().flat_map(|user| &user.purchases) {

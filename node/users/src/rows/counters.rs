@@ -17,7 +17,9 @@ use super::row_cipher::decode_row;
 use super::schema::{FORMAT, UsersRowKind};
 
 /// The number of days after which a weight counts half.
-const HALF_LIFE_DAYS: i64 = 30;
+pub(crate) const HALF_LIFE_DAYS: i64 = 10;
+/// The same for orders, and for all counters before log version 15.
+const SLOW_HALF_LIFE_DAYS: i64 = 30;
 
 /// Returns the number of the day, counted from 1970-01-01 UTC. Returns `None` before that day and in the far
 /// future.
@@ -152,6 +154,7 @@ pub(crate) fn count_user(
 ) -> Result<(), ApplyError> {
     let mut row: CounterRow = batch.get_plain(&key)?.unwrap_or_default();
     row.format = FORMAT;
+    switch_half_life(&mut row, batch.log_version());
     if change.witness != EventWitness::Shop && row.confirmed.is_none() {
         row.confirmed = Some(Box::new(CounterRow { joint_people: 0, ..row.clone() }));
     }
@@ -167,6 +170,23 @@ pub(crate) fn count_user(
         add_user(&mut row, change);
     }
     batch.put_plain(key, &row)
+}
+
+/// Lets a counter fade by [`HALF_LIFE_DAYS`] from its newest day on. The days before keep their half-life, so a user who
+/// is taken out takes along just what is left of their count.
+fn switch_half_life(row: &mut CounterRow, log_version: LogVersion) {
+    if log_version >= LogVersion::EVENT_DAYS {
+        row.slow_until_day.get_or_insert(row.at_ms.div_euclid(DAY_MS));
+    }
+    if let Some(confirmed) = &mut row.confirmed {
+        switch_half_life(confirmed, log_version);
+    }
+}
+
+/// Returns what is left on the day `to` of a count of the day `from`.
+fn fade_between(row: &CounterRow, from: i64, to: i64) -> f64 {
+    let switch_day = row.slow_until_day.unwrap_or(to).max(from).min(to);
+    fade_slowly(switch_day - from) * fade_count(to - switch_day)
 }
 
 /// INVARIANT: users with linked events and users of different days may be the same people. So their numbers add
@@ -210,10 +230,11 @@ pub(crate) fn drop_expired_users(key: &[u8], value: &[u8], limits: &Expire) -> O
         return None;
     }
     let row: CounterRow = decode_row(value).ok()?;
-    let CounterRow { format, people, weight, at_ms, .. } = row;
+    let CounterRow { format, people, weight, at_ms, slow_until_day, .. } = row;
     let has_crowd = row.day_best > 0 || row.former_best > 0 || row.confirmed.is_some();
     let weight = weight.min(people.into());
-    let linked = CounterRow { format, people, weight, at_ms, ..CounterRow::default() };
+    let linked =
+        CounterRow { format, people, weight, at_ms, slow_until_day, ..CounterRow::default() };
     (has_crowd && at_ms < limits.counters_before_ms).then_some(linked)
 }
 
@@ -242,8 +263,8 @@ pub(crate) fn uncount_user(
 
 fn remove_user(row: &mut CounterRow, day: u32) {
     row.people = row.people.saturating_sub(1);
-    let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
-    row.weight = (row.weight - decayed(days)).max(0.0);
+    let left = fade_between(row, day.into(), row.at_ms.div_euclid(DAY_MS));
+    row.weight = (row.weight - left).max(0.0);
 }
 
 /// Adds an event to the count that halves each day. Halving is exact on every machine.
@@ -256,21 +277,26 @@ fn add_recent(row: &mut CounterRow, day: u32) {
 
 /// Decays the older of the two weights to the later day, and adds them.
 fn add_weight(row: &mut CounterRow, weight: f64, at: UnixMillis) {
-    let at_ms = at.0.div_euclid(DAY_MS).saturating_mul(DAY_MS);
-    let days = (at_ms - row.at_ms).div_euclid(DAY_MS);
-    if days >= 0 {
-        row.weight = row.weight * decayed(days) + weight;
-        row.at_ms = at_ms;
+    let day = at.0.div_euclid(DAY_MS);
+    let row_day = row.at_ms.div_euclid(DAY_MS);
+    if day >= row_day {
+        row.weight = row.weight * fade_between(row, row_day, day) + weight;
+        row.at_ms = day.saturating_mul(DAY_MS);
     } else {
-        row.weight += weight * decayed(-days);
+        row.weight += weight * fade_between(row, day, row_day);
     }
 }
 
-/// Returns what is left of a weight of 1 after `days` days: `2^(-days / 30)`.
+/// Returns what is left of a count of 1 after `days` days: `2^(-days / 10)`.
+pub(crate) fn fade_count(days: i64) -> f64 {
+    fade_slowly(days.saturating_mul(SLOW_HALF_LIFE_DAYS / HALF_LIFE_DAYS))
+}
+
+/// Returns `2^(-days / 30)`.
 ///
 /// The result is bit-identical on every machine. It uses only products of stored constants, whose rounding IEEE
 /// 754 defines. `exp2` would not do, because each libm rounds it differently.
-pub(crate) fn decayed(days: i64) -> f64 {
+pub(crate) fn fade_slowly(days: i64) -> f64 {
     // 2^(-1/30), 2^(-2/30), 2^(-4/30), 2^(-8/30), 2^(-16/30), each the nearest f64.
     const POWERS: [f64; 5] = [
         0.977_159_968_434_245_9,
@@ -279,8 +305,8 @@ pub(crate) fn decayed(days: i64) -> f64 {
         0.831_237_896_142_787_8,
         0.690_956_439_983_888_2,
     ];
-    let halvings = days.max(0) / HALF_LIFE_DAYS;
-    let rest = days.max(0) % HALF_LIFE_DAYS;
+    let halvings = days.max(0) / SLOW_HALF_LIFE_DAYS;
+    let rest = days.max(0) % SLOW_HALF_LIFE_DAYS;
     let part = (0..).zip(POWERS).filter(|(bit, _)| rest >> bit & 1 == 1).map(|(_, power)| power);
     // Halving is exact. After 1000 half-lives practically nothing is left.
     let halved = (0..halvings.min(1000)).fold(1.0, |left, _| left * 0.5);
@@ -293,15 +319,29 @@ mod tests {
 
     #[test]
     fn a_weight_halves_in_thirty_days() {
-        assert_eq!(decayed(0), 1.0);
-        assert_eq!(decayed(30), 0.5);
-        assert_eq!(decayed(90), 0.125);
+        assert_eq!(fade_slowly(0), 1.0);
+        assert_eq!(fade_slowly(30), 0.5);
+        assert_eq!(fade_slowly(90), 0.125);
         for days in 0..400_i32 {
             let exact = 2_f64.powf(-f64::from(days) / 30.0);
-            let found = decayed(days.into());
+            let found = fade_slowly(days.into());
             assert!((found / exact - 1.0).abs() < 1e-14, "{days}: {found} {exact}");
         }
-        assert!(decayed(i64::MAX) < 1e-300);
+        assert!(fade_slowly(i64::MAX) < 1e-300);
+    }
+
+    #[test]
+    fn a_user_of_an_earlier_release_leaves_nothing_in_a_counter_that_fades_faster() {
+        let day = |number: i64| UnixMillis((20_000 + number) * DAY_MS);
+        let mut row = CounterRow::default();
+        add_weight(&mut row, 1.0, day(0));
+        add_weight(&mut row, 1.0, day(30));
+        switch_half_life(&mut row, LogVersion::NEWEST);
+        add_weight(&mut row, 1.0, day(40));
+        assert_eq!(row.weight, 1.75);
+        remove_user(&mut row, 20_000);
+        remove_user(&mut row, 20_030);
+        assert_eq!(row.weight, 1.0);
     }
 
     #[test]

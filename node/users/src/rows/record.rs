@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
     ConsentRow, DecisionFacts, HeadRow, Interaction, PackedProfile, ProfileRow, UserRole,
 };
+use bailiwick_raft::types::LogVersion;
 
 use super::consent::ConsentState;
+use super::counters::day_of;
 use super::event::EventKind;
 use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::schema::FORMAT;
@@ -167,6 +170,31 @@ impl StoredUserRecord {
         let entries = before.into_iter().flat_map(Self::entries).map(|entry| entry.at_ms);
         let oldest_ms = entries.chain(self.oldest_ms).chain(self.older_ms).min();
         self.older_ms = if self.profile.older.is_empty() { None } else { oldest_ms };
+    }
+
+    /// Counts the user for an item. From log version 15 on, a later event moves the count to its day.
+    pub(crate) fn count_item(&mut self, item: &str, day: u32, log_version: LogVersion) {
+        let counted_day = self.counted_days.entry(item.to_owned()).or_insert(day);
+        if log_version >= LogVersion::EVENT_DAYS {
+            *counted_day = day.max(*counted_day);
+        }
+    }
+
+    /// Moves each count back that is later than its item's last event. An undo leaves such a count, and earlier releases
+    /// counted an imported event on the day of its import.
+    pub(crate) fn backdate_counts(&mut self) {
+        let mut last_days = BTreeMap::new();
+        for entry in self.profile.explicit.iter().chain(&self.profile.behaviour) {
+            if entry.weight > 0.0 {
+                let last_day = last_days.entry(&entry.item).or_insert(None);
+                *last_day = day_of(UnixMillis(entry.at_ms)).max(*last_day);
+            }
+        }
+        for (item, day) in &mut self.counted_days {
+            if let Some(&Some(last_day)) = last_days.get(item) {
+                *day = last_day.min(*day);
+            }
+        }
     }
 
     /// Ends the counts of items that have left the profile.

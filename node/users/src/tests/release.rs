@@ -59,6 +59,7 @@ impl TentShop {
             .iter()
             .map(|items| UserHistory {
                 tag: 0,
+                return_share: None,
                 home: "DE".parse().unwrap(),
                 items: items.clone(),
                 times: vec![NOW; items.len()],
@@ -84,7 +85,7 @@ impl TentShop {
     fn list_traces(&self) -> String {
         let (lists, trends) = self.release();
         let traces = [
-            ("count", lists.rough.count_users(GAS) > 0),
+            ("count", lists.rough.count_users(GAS) > 0 || lists.popular.find(GAS).is_some()),
             ("trend", trends.find(GAS).is_some()),
             ("sales", lists.sales.best_sellers().contains(&GAS)),
             ("pair", lists.orders.count_pairs() + lists.baskets.count_pairs() > 0),
@@ -103,6 +104,7 @@ impl TentShop {
         let (other_lists, other_trends) = other.release();
         assert_eq!(trends, other_trends);
         assert_eq!(lists.rough.to_parts(), other_lists.rough.to_parts());
+        assert_eq!(lists.popular, other_lists.popular);
         assert_eq!(lists.sales.items(), other_lists.sales.items());
         assert_eq!(
             self.replica.popularity.top_items(20, 9),

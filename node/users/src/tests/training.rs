@@ -452,3 +452,32 @@ fn a_user_whom_a_new_law_bars_is_not_the_only_one_missing() {
         [packs(), stricter].map(|law| read_by(&replica, law, None, Some(departed)).user_count());
     assert_eq!(counts, [31, 20]);
 }
+
+#[test]
+fn a_second_view_of_an_item_is_a_return_and_a_play_after_a_view_is_none() {
+    let mut replica = UsersReplica::new();
+    let steps =
+        [("a", "view"), ("b", "view"), ("a", "view"), ("b", "play"), ("b", "cart"), ("c", "view")];
+    let events = steps.into_iter().zip(0..).map(|((item, kind), second)| UserEvent {
+        at: NOW.plus_ms(1000 * (second - 9)),
+        ..test_event(&second.to_string(), item, kind)
+    });
+    let command = replica.builder.record_linked_events(
+        &replica.reader(),
+        &test_user_key("anna"),
+        &events.collect::<Vec<_>>(),
+        Some(&facts(AgeBand::Adult)),
+        CountingPolicy::Counted,
+        NOW,
+    );
+    replica.apply(command.unwrap()).unwrap();
+    let users = DomainHistories::read_group(
+        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
+        &LocalDomain::from_certificate("eu".parse().unwrap()),
+        &ItemNumbering::default(),
+        &|_| TrainingPermission::Granted,
+        &|_, _| true,
+        None,
+    );
+    assert_eq!(users.unwrap().into_users(None)[0].return_share, Some(0.25));
+}

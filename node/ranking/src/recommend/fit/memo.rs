@@ -60,6 +60,10 @@ impl RowScores for MemoizedScores<'_> {
         self.memo.scores.lock().get_or_compute(row, || self.inner.score(row))
     }
 
+    fn can_judge(&self, row: RowId) -> bool {
+        self.inner.can_judge(row)
+    }
+
     fn score_rows(&self, label: &SourceScore, rows: &[RowId], cells: &mut [ScoreCell]) {
         let mut scores = self.memo.scores.lock();
         for (row, cell) in rows.iter().zip(cells) {

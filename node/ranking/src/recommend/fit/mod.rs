@@ -7,6 +7,7 @@ mod vectors;
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::rc::Rc;
 use std::sync::OnceLock;
 
 use bailiwick_ann::AnnError;
@@ -61,6 +62,11 @@ trait RowScores {
     /// Returns the score of a row, from 0 to about 1.
     fn score(&self, row: RowId) -> f32;
 
+    /// Returns whether the part has what it needs to score a row.
+    fn can_judge(&self, _row: RowId) -> bool {
+        true
+    }
+
     /// Writes the scores of a batch of rows into their cells.
     fn score_rows(&self, label: &SourceScore, rows: &[RowId], cells: &mut [ScoreCell]) {
         for (row, cell) in rows.iter().zip(cells) {
@@ -100,6 +106,9 @@ impl RowScores for AlternativeScores<'_> {
     }
 }
 
+/// Scores that are computed once it is known which rows may be shown.
+type LazyScores<'a> = Rc<OnceCell<Option<Box<dyn RowScores + 'a>>>>;
+
 /// A source of the items that fit the seeds by one part.
 pub(super) struct FitSource<'a> {
     kind: &'static FitKind,
@@ -109,8 +118,9 @@ pub(super) struct FitSource<'a> {
     only_reorders: bool,
     /// Whether titles also match by parts of their words.
     has_word_parts: bool,
-    /// The scores. They are computed once it is known which rows may be shown.
-    scores: OnceCell<Option<Box<dyn RowScores + 'a>>>,
+    scores: LazyScores<'a>,
+    /// The scores by texts, for the rows without a vector.
+    stand_in: Option<LazyScores<'a>>,
     /// The lowest score of the first search.
     lowest_score: OnceCell<Option<f32>>,
 }
@@ -130,13 +140,42 @@ impl<'a> FitSource<'a> {
             bounds,
             only_reorders,
             has_word_parts: false,
-            scores: OnceCell::new(),
+            scores: Rc::default(),
+            stand_in: None,
             lowest_score: OnceCell::new(),
         }
     }
 
     pub(super) fn with_word_parts(self, has_word_parts: bool) -> Self {
         Self { has_word_parts, ..self }
+    }
+
+    /// Lets the texts of the same seeds score the rows that have no vector. A missing score is no score of zero.
+    pub(super) fn let_texts_stand_in(sources: &mut [Self]) {
+        let texts = sources.iter().filter(|source| source.kind.part == BlendPart::RecentTexts);
+        let texts: Vec<_> = texts.map(|it| (it.kind.occasion, Rc::clone(&it.scores))).collect();
+        for source in sources {
+            if matches!(source.kind.part, BlendPart::Model | BlendPart::Vectors) {
+                let own = texts.iter().find(|(occasion, _)| *occasion == source.kind.occasion);
+                source.stand_in = own.map(|(_, scores)| Rc::clone(scores));
+            }
+        }
+    }
+
+    /// Returns the scores that stand in for those of a row without a vector.
+    fn find_stand_in(&self, row: RowId) -> Option<&(dyn RowScores + 'a)> {
+        let texts = self.stand_in.as_ref()?.get()?.as_deref()?;
+        (!self.scores.get()?.as_ref()?.can_judge(row)).then_some(texts)
+    }
+
+    /// The best row by its texts scores as much as the last one that the search has found.
+    fn score_by_stand_in(&self, row: RowId) -> Option<SourceScore> {
+        let share = self.find_stand_in(row)?.score(row);
+        attach_score(&self.build_label(), share * (*self.lowest_score.get()?)?)
+    }
+
+    fn is_returning(&self, row: RowId) -> bool {
+        self.bounds.returning.is_some_and(|rows| rows.contains(row))
     }
 
     fn compute_scores(
@@ -214,6 +253,9 @@ impl CandidateSource for FitSource<'_> {
         wanted: usize,
         filter: &RowFilter<'_>,
     ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
+        let is_allowed = |row| !self.is_returning(row) && filter.allows(row);
+        let narrowed = self.bounds.returning.map(|_| RowFilter::new(&is_allowed));
+        let filter = narrowed.as_ref().unwrap_or(filter);
         // A second search, for items from one place, keeps the scale of the first.
         let Some(scores) = self.scores.get_or_init(|| self.compute_scores(wanted, filter)) else {
             return Ok(Vec::new());
@@ -230,12 +272,26 @@ impl CandidateSource for FitSource<'_> {
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {
-        attach_score(&self.build_label(), self.scores.get()?.as_ref()?.score(row))
+        if self.is_returning(row) {
+            return None;
+        }
+        let score = self.scores.get()?.as_ref()?.score(row);
+        attach_score(&self.build_label(), score).or_else(|| self.score_by_stand_in(row))
     }
 
     fn score_rows(&self, rows: &[RowId], cells: &mut [ScoreCell]) {
-        if let Some(Some(scores)) = self.scores.get() {
-            scores.score_rows(&self.build_label(), rows, cells);
+        let Some(Some(scores)) = self.scores.get() else { return };
+        if self.bounds.returning.is_some() {
+            for (row, cell) in rows.iter().zip(cells) {
+                cell.fill_with(|| self.score(*row));
+            }
+            return;
+        }
+        scores.score_rows(&self.build_label(), rows, cells);
+        if self.stand_in.is_some() {
+            for (row, cell) in rows.iter().zip(cells) {
+                cell.fill_with(|| self.score_by_stand_in(*row));
+            }
         }
     }
 
@@ -247,6 +303,6 @@ impl CandidateSource for FitSource<'_> {
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.scores.get()?.as_ref()?.explanation_item(row)
+        self.find_stand_in(row).or(self.scores.get()?.as_deref())?.explanation_item(row)
     }
 }

@@ -19,6 +19,8 @@ pub(in crate::recommend) struct SearchBounds<'a> {
     pub(in crate::recommend) passing: Option<&'a PassingRows>,
     /// All rows of the seeds' history, if the filters drop them all.
     pub(in crate::recommend) seen: Option<&'a RowSet>,
+    /// The session's rows, if the filters keep them. No fit scores them, since each would be the best fit to itself.
+    pub(in crate::recommend) returning: Option<&'a RowSet>,
 }
 
 /// The available rows that are nearest to a history and not in it, best first.
@@ -63,7 +65,7 @@ impl<N: Fn(RowId) -> Option<u32>, R: Fn(u32) -> Option<RowId>> IndexSearch<'_, N
                 return Ok(hits);
             }
         }
-        if let SearchBounds { passing: None, seen: Some(seen) } = self.bounds
+        if let SearchBounds { passing: None, seen: Some(seen), .. } = self.bounds
             && wanted < CACHED_HITS
         {
             let cached = self.find_cached_hits(seen)?;

@@ -97,6 +97,10 @@ impl RowScores for ModelScores<'_> {
             .find_nearest(wanted, filter)
     }
 
+    fn can_judge(&self, row: RowId) -> bool {
+        self.evidence.model_number(row).is_some()
+    }
+
     fn score(&self, row: RowId) -> f32 {
         self.evidence.model_number(row).map_or(0.0, |number| self.scorer.score(number))
     }
@@ -189,6 +193,10 @@ impl RowScores for VectorScores<'_> {
             to_row: Some,
         }
         .find_nearest(wanted, filter)
+    }
+
+    fn can_judge(&self, row: RowId) -> bool {
+        self.catalog.vector(row).is_some()
     }
 
     fn score(&self, row: RowId) -> f32 {

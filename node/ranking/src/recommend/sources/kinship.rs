@@ -7,7 +7,7 @@
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
-use bailiwick_learning::{ItemKinds, NeighborScores};
+use bailiwick_learning::{ItemKinds, NeighborScores, TitleLikeness};
 use bailiwick_proto::validate::RowKind;
 
 use super::complements::CountedComplements;
@@ -27,6 +27,8 @@ const COMPLEMENTS_MAX: usize = 16;
 const SCORED_ROWS_MAX: usize = 1000;
 /// The share of its fits that a complement loses in `similar`.
 const BOUGHT_WITH_LOSS: f32 = 0.8;
+/// From this likeness of its title on, an item is no complement. People buy one bag in several colors.
+const VARIANT_LIKENESS: f32 = 0.3;
 /// The need that an item of a seed's kind loses, where no counts of kinds say more.
 const UNCOUNTED_KIND_LOSS: f32 = 0.75;
 
@@ -39,6 +41,8 @@ pub(in crate::recommend) struct RowKinship<'a> {
     complements: ItemKinds<'a>,
     /// The scores of the items that people buy with the seeds, by the numbers of the lists.
     bought_with: Option<NeighborScores>,
+    /// The likeness to the first seed's title, in `similar`.
+    titles: Option<TitleLikeness<'a>>,
 }
 
 impl<'a> RowKinship<'a> {
@@ -60,7 +64,8 @@ impl<'a> RowKinship<'a> {
         let counted = (row_kind != RowKind::Similar)
             .then(|| CountedComplements::from_seeds(evidence, seeds))
             .flatten();
-        let mut kinship = Self { evidence, row_kind, own, counted, complements, bought_with: None };
+        let mut kinship =
+            Self { evidence, row_kind, own, counted, complements, bought_with: None, titles: None };
         if kinship.counted.is_some() {
             return kinship;
         }
@@ -80,7 +85,9 @@ impl<'a> RowKinship<'a> {
             .chain(kin)
             .filter_map(|(row, weight)| Some((served.row_to_number(row)?, weight)));
         let scores = served.sum_lists(NeighborKind::Orders, buyers).scaled_to_best(|_| true);
-        if row_kind != RowKind::Similar {
+        if row_kind == RowKind::Similar {
+            kinship.titles = seeds.items.first().and_then(|seed| texts.compare_titles(seed.row));
+        } else {
             let best = scores.top_items(COMPLEMENTS_MAX, |_| true).into_iter();
             kinship.complements = texts.find_kinds(
                 best.filter_map(|(item, score)| Some((served.number_to_row(item)?, score))),
@@ -94,11 +101,15 @@ impl<'a> RowKinship<'a> {
         if self.row_kind != RowKind::Similar {
             return 1.0;
         }
+        let item = self.evidence.lists.and_then(|lists| lists.row_to_number(row));
         let bought_with =
-            || Some(self.bought_with.as_ref()?.score(self.evidence.lists?.row_to_number(row)?));
-        1.0 - BOUGHT_WITH_LOSS
-            * bought_with().unwrap_or_default().sqrt()
-            * (1.0 - self.own.kinship(row))
+            self.bought_with.as_ref().zip(item).map_or(0.0, |(all, it)| all.score(it));
+        if bought_with == 0.0 {
+            return 1.0;
+        }
+        let likeness = self.titles.as_ref().map_or(0.0, |titles| titles.measure(row));
+        let nearness = (likeness / VARIANT_LIKENESS).powi(2).min(1.0).max(self.own.kinship(row));
+        1.0 - BOUGHT_WITH_LOSS * bought_with.sqrt() * (1.0 - nearness)
     }
 
     /// Returns the need for an item beside the seeds, 0 to 1. It is small if they have its kind, and one is enough.

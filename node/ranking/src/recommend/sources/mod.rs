@@ -9,6 +9,7 @@ mod kinship;
 mod language;
 mod purchases;
 mod query;
+mod returns;
 mod trending;
 
 pub(super) use again::AgainSource;
@@ -19,6 +20,7 @@ pub(super) use kinship::{KindSource, RowKinship};
 pub(super) use language::prefer_language;
 pub(super) use purchases::{OwnPurchases, RepeatSource, SalesSource};
 pub(super) use query::QuerySource;
+pub(super) use returns::ReturnSource;
 pub(super) use trending::TrendSource;
 
 use std::collections::BTreeSet;
@@ -34,7 +36,7 @@ use super::popular::PopularRows;
 use super::source_table;
 use crate::catalog::{CatalogView, PassingRows};
 
-/// The number of newest items among which declared creators and languages are looked for.
+/// The number of popular items, and that of newest ones, among which declared interests are looked for.
 const INTEREST_ITEMS_MAX: usize = 10_000;
 
 /// The time to sort one row by its date, in steps of a walk through all rows in that order.
@@ -98,9 +100,31 @@ fn is_in_category(catalog: &CatalogView<'_>, row: RowId, category: &str) -> bool
 }
 
 /// The released popularity of the domain. A count of fewer than `k_min` users is rounded.
-pub(super) struct PopularSource(pub(super) Arc<PopularRows>);
+pub(super) struct PopularSource<'a> {
+    catalog: &'a CatalogView<'a>,
+    popular: Arc<PopularRows>,
+    passing: Option<&'a PassingRows>,
+    /// The score of the best row that passes. So a small site's best seller counts as much as a large one's.
+    unit: f32,
+}
 
-impl CandidateSource for PopularSource {
+impl<'a> PopularSource<'a> {
+    pub(super) fn new(
+        catalog: &'a CatalogView<'a>,
+        popular: Arc<PopularRows>,
+        passing: Option<&'a PassingRows>,
+    ) -> Self {
+        let source = Self { catalog, popular, passing, unit: 1.0 };
+        let best = source.list_rows().next().and_then(|row| source.popular.score(catalog, row));
+        Self { unit: best.map_or(1.0, |score| score.max(f32::MIN_POSITIVE)), ..source }
+    }
+
+    fn list_rows(&self) -> impl Iterator<Item = RowId> {
+        self.popular.list_rows(self.catalog, |row| self.passing.is_none_or(|it| it.contains(row)))
+    }
+}
+
+impl CandidateSource for PopularSource<'_> {
     fn name(&self) -> &'static str {
         source_table::POPULAR
     }
@@ -110,13 +134,12 @@ impl CandidateSource for PopularSource {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let to_candidate = |&(row, score): &(RowId, f32)| {
-            let source = source_table::POPULAR;
-            let signal = Some(Signal::Aggregate);
-            (row, SourceScore { source, signal, score, explanation_item: None })
-        };
-        let allowed = self.0.ranked.iter().filter(|(row, _)| filter.allows(*row));
-        Ok(allowed.take(wanted).map(to_candidate).collect())
+        score_rows(self, filter.select(self.list_rows()).take(wanted))
+    }
+
+    fn score(&self, row: RowId) -> Option<SourceScore> {
+        let score = self.popular.score(self.catalog, row)? / self.unit;
+        to_source_score(source_table::POPULAR, Some(Signal::Aggregate), score.min(1.0))
     }
 }
 
@@ -143,6 +166,7 @@ impl CandidateSource for CategorySource<'_> {
             let listed: BTreeSet<RowId> = rows.iter().copied().collect();
             let others = rows_in_category(self.catalog, self.category, filter);
             let others = others.filter(|row| !listed.contains(row));
+            let others = self.popular.sort_further_rows(self.catalog, others);
             rows.extend(filter.select(others).take(wanted - listed.len()));
         }
         Ok(score_by_rank(source_table::CATEGORY, Some(Signal::Context), rows.into_iter(), wanted))
@@ -197,8 +221,9 @@ impl CandidateSource for InterestSource<'_> {
         if self.interests.is_empty() {
             return Ok(Vec::new());
         }
+        let popular = self.popular.list_rows(self.catalog, |_| true).take(INTEREST_ITEMS_MAX);
         let inside = |row: &RowId| self.is_match(*row) && filter.allows(*row);
-        let mut rows: Vec<RowId> = self.popular.list_rows().filter(inside).take(wanted).collect();
+        let mut rows: Vec<RowId> = popular.filter(inside).take(wanted).collect();
         if rows.len() < wanted {
             let mut listed: BTreeSet<RowId> = rows.iter().copied().collect();
             let chosen = self.interests.categories.iter();

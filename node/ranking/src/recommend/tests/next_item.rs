@@ -1,6 +1,7 @@
 //! Tests that slates follow the last item, from the first day, and tell of nobody.
 
 use bailiwick_ann::{Metric, VectorSpace};
+use bailiwick_core::ranking::BlendPart;
 use bailiwick_learning::{ItemTrend, ItemTrends};
 
 use super::*;
@@ -43,6 +44,68 @@ fn the_last_click_weighs_most_in_a_profile_and_in_a_session() {
         rows(&catalog, &liked(&[]), session(&[10; 200])),
         rows(&catalog, &liked(&[]), session(&[10]))
     );
+}
+
+#[test]
+fn with_nothing_hidden_the_session_s_items_rank_by_how_often_users_return() {
+    let ask = |return_rate, hide: Option<[&str; 0]>| {
+        let mut lists = two_series();
+        lists.lists.return_rate = return_rate;
+        let asked = serde_json::json!({"session": ["0110", "0010"], "hide": hide, "limit": 100});
+        let slate = rows(&with_lists(lists), &liked(&[]), from_json(asked));
+        [10, 110].map(|own| slate.iter().position(|row| *row == own))
+    };
+    assert_eq!(ask(Some(0.2), Some([])), [Some(0), Some(1)]);
+    assert!(ask(Some(0.0), Some([])).iter().all(|place| *place > Some(10)), "users never return");
+    assert_eq!(ask(Some(0.2), None), [None, None]);
+}
+
+#[test]
+fn a_new_item_s_twin_leads_although_texts_weigh_little_for_other_items() {
+    let kettle = |number, title: &str| v1::Item { title: title.into(), ..item(number) };
+    let kettles = [kettle(ITEMS, "Copper kettle small"), kettle(ITEMS + 1, "Copper kettle large")];
+    let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).chain(kettles).collect());
+    let trend = |item| ItemTrend { item, users: 30, rate: 9.0, liveliness: 0.5, novelty: 0.0 };
+    let weights =
+        [(BlendPart::Adjacent, 0.88), (BlendPart::Rising, 0.1), (BlendPart::RecentTexts, 0.02)];
+    let blend =
+        Blend { weights: BlendPart::list_weights(&weights), ..Blend::prior(Occasion::InView) };
+    catalog.serve_lists(Arc::new(ServedLists {
+        trends: ItemTrends::new((100..130).map(trend).collect()),
+        blends: Blends([blend; _]),
+        ..two_series()
+    }));
+    assert_eq!(rows(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
+}
+
+/// The model knows item 5, and not the last one. Both have the seed's creator.
+#[test]
+fn texts_stand_in_for_a_missing_vector() {
+    let by_ben = |number| v1::Item {
+        creator: [4, 5, ITEMS - 1].contains(&number).then(|| "Ben".to_owned()),
+        ..item(number)
+    };
+    let catalog = serving_of(by_ben);
+    let asked = v1::RecommendRequest { limit: Some(100), ..session(&[4]) };
+    let ranking = answer(&catalog.view(), &liked(&[]), asked);
+    let rare = ranking.items.iter().find(|item| item.row == ITEMS - 1).unwrap();
+    let (by_model, _) = rare.contributions.iter().find(|(it, _)| it.source == "session").unwrap();
+    assert!(by_model.score > 0.05 && by_model.explanation_item == Some(4), "{rare:?}");
+}
+
+#[test]
+fn uploaded_vectors_lead_similar_across_the_shop_s_sections() {
+    let describe = |number: u32| {
+        let mut vector = vec![0.0; 4096];
+        vector[number as usize % 10] = 1.0;
+        vector[10 + number as usize] = 0.8;
+        v1::Item { vector, category: vec![format!("section {}", number % 7)], ..item(number) }
+    };
+    let space = VectorSpace::new("default", 4096, Metric::Cosine).unwrap();
+    let catalog = ItemCatalog::standalone(Some(&space), (0..120).map(describe).collect());
+    let asked = serde_json::json!({"row": "similar", "context": {"item": "0003"}, "limit": 10});
+    let shown = rows(&catalog, &liked(&[]), from_json(asked));
+    assert!(shown.len() == 10 && shown.iter().all(|row| row % 10 == 3), "{shown:?}");
 }
 
 #[test]
@@ -112,7 +175,7 @@ fn a_returning_reader_gets_today_s_items_but_the_archive_keeps_its_neighbors() {
     });
     let news = |occasion| {
         let mut blend = Blend { stale: 0.05, ..Blend::prior(occasion) };
-        blend.weights[bailiwick_core::ranking::BlendPart::Rising as usize] = 0.2;
+        blend.weights[BlendPart::Rising as usize] = 0.2;
         blend
     };
     let trends = ItemTrends::new(today.collect());

@@ -1,0 +1,43 @@
+//! The popularity of all items that reach the floor. Any filter finds its best sellers here.
+
+/// The released count of one item.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct PopularItem {
+    pub item: u32,
+    /// The number of users who are proven to be different. It is rounded down below `k_min`.
+    pub users: u32,
+    /// The number of users, faded by the age of their events.
+    pub weight: f64,
+}
+
+/// The popular items of a domain.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PopularList {
+    ranked: Vec<PopularItem>,
+    /// The position of each item in `ranked`.
+    places: Vec<Option<u32>>,
+}
+
+impl PopularList {
+    /// Sorts the items, the heaviest first. Equal ones keep their sequence.
+    #[expect(clippy::indexing_slicing, reason = "`places` reaches up to the highest number")]
+    pub fn new(mut ranked: Vec<PopularItem>) -> Self {
+        ranked.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+        let item_count = ranked.iter().map(|own| own.item as usize + 1).max().unwrap_or(0);
+        let mut places = vec![None; item_count];
+        for (place, own) in (0..).zip(&ranked) {
+            places[own.item as usize] = Some(place);
+        }
+        Self { ranked, places }
+    }
+
+    /// Returns the items, the heaviest first.
+    pub fn as_slice(&self) -> &[PopularItem] {
+        &self.ranked
+    }
+
+    /// Returns the count of an item.
+    pub fn find(&self, item: u32) -> Option<&PopularItem> {
+        self.ranked.get((*self.places.get(item as usize)?)? as usize)
+    }
+}
