@@ -206,20 +206,14 @@ impl UserService {
         Ok(self.consent_to_proto(caller, &user, consent, Some(index)))
     }
 
-    /// Stores a change under the ids that an import has renamed. A refusal would reach them anyway, but no permission.
+    /// Stores the permissions of a change under the ids that an import has renamed. Its refusals go the usual way, which
+    /// also reaches the guests of those ids.
     async fn choose_for_aliases(
         &self,
         user: &LocalUser,
         patch: ConsentPatch,
     ) -> Result<(), Failure> {
-        let refusals = patch.to_refusals();
-        let lifts_refusal = patch.consent.is_some() != refusals.consent.is_some()
-            || patch.sensitive.is_some() != refusals.sensitive.is_some()
-            || patch.toggle.is_some() != refusals.toggle.is_some()
-            || patch.purposes != PurposeSwitches::default();
-        if !lifts_refusal {
-            return Ok(());
-        }
+        let Some(patch) = patch.without_refusals() else { return Ok(()) };
         for alias in self.users.list_aliases(user).await? {
             let LocalUser { key, shard } = &alias.with_origin(ChangeOrigin::Link);
             let now = self.context.now();

@@ -43,6 +43,17 @@ impl UserAccess {
         Box::pin(self.store_forwarding(user, Some(address))).await
     }
 
+    /// Returns whether a resident's address leads to a token's home. A user who had no rows at their move has no other
+    /// link, and late events may have made rows since.
+    pub(in crate::service) fn is_forwarded(
+        &self,
+        token: &VerifiedToken,
+        resident: &LocalUser,
+    ) -> Result<bool, Failure> {
+        let address = read_forwarding(resident.shard.group.reader(), &resident.key)?;
+        Ok(address.is_some_and(|it| it.domain == self.find_owner(&token.home).as_str()))
+    }
+
     /// Deletes the address of a user who has moved back, or is erased.
     pub(in crate::service) async fn end_forwarding(&self, user: &LocalUser) -> Result<(), Failure> {
         if read_forwarding(user.shard.group.reader(), &user.key)?.is_some() {

@@ -28,6 +28,22 @@ fn parse_refusal<T: UserAnswer + std::str::FromStr>(
 }
 
 impl ConsentPatch {
+    /// Returns the answers of this change that refuse nothing, if it has any.
+    pub fn without_refusals(self) -> Option<Self> {
+        let patch = Self {
+            consent: self.consent.filter(|it| it.meaning() != AnswerMeaning::Refuses),
+            sensitive: self.sensitive.filter(|it| it.meaning() != AnswerMeaning::Refuses),
+            toggle: self.toggle.filter(|it| it.meaning() != AnswerMeaning::Refuses),
+            purposes: self.purposes.select(|_, it| it.toggle.meaning() != AnswerMeaning::Refuses),
+            ..self
+        };
+        let has_answer = patch.consent.is_some()
+            || patch.sensitive.is_some()
+            || patch.toggle.is_some()
+            || patch.purposes != PurposeSwitches::default();
+        has_answer.then_some(patch)
+    }
+
     /// Returns the refusals of this change, for another home.
     pub fn to_refusals(&self) -> PassedRefusals {
         PassedRefusals {
