@@ -137,6 +137,30 @@ async fn a_renamed_id_keeps_its_objection_its_age_and_its_erasure() {
 }
 
 #[tokio::test]
+async fn a_refusal_under_a_former_id_reaches_the_guests_also_beside_a_permission() {
+    let [former, guest] = create_texans(["Mixed@x", "mixed-guest"]).await;
+    import_renamed("Mixed@x", "Mixed@x", "a", "granted").await;
+    import_renamed("Mixed@x", "mixed@x", "b", "granted").await;
+    guest.send_event("1", "view", "a").await;
+    merge(&former, &guest).await;
+    let change = json!({"consent": "granted", "toggle": "off", "purposes": {"advertising": "off"}});
+    former.set_consent(change).await;
+    let consent = export(&guest).await["consent"].take();
+    assert_eq!([&consent["toggle"], &consent["purposes"]["advertising"]], ["off", "off"]);
+}
+
+#[tokio::test]
+async fn an_old_tab_s_event_at_a_home_that_had_nothing_is_in_the_export_there() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-TX", "EU-DE"].map(|home| TestUser::new(cluster, "old-tab", home));
+    assert!(move_home(&new, json!({"from": "US-TX"})).await.done);
+    assert_eq!(send(&old, build_like("a")).await.accepted, 1);
+    await_holding(&new, "us", "none a").await;
+    erase(&new).await;
+    await_holding(&new, "us", "none").await;
+}
+
+#[tokio::test]
 async fn ids_that_are_renamed_in_a_ring_are_one_person() {
     let ids = ["ring-1", "ring-2", "ring-3"];
     let users = create_texans(ids).await;

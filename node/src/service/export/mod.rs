@@ -45,7 +45,7 @@ impl UserService {
         if users.find_owner(&token.home) != *self.context.domain()
             && let Some(former) = users.locate_former(token).await?
             && former.key != user.key
-            && users.is_linked_to_home(token, &former)?
+            && (users.is_linked_to_home(token, &former)? || users.is_forwarded(token, &former)?)
             && has_rows(former.shard.group.reader(), &former.key)?
             && (!token.names_only_some_users()
                 || users.read_new_home(&former)?.is_none()
