@@ -116,6 +116,8 @@ impl RunCoordinator {
                 }
                 Err(SessionError::TooFewPeople) => {
                     self.run.lacks_people = true;
+                    // Other domains read the attempts, which would tell which of two counts was too small.
+                    self.run.attempts = 0;
                     return Err(Failure::new(ErrorKind::Unavailable, self.describe_lack().await));
                 }
                 Err(SessionError::ParticipantLost(lost)) => {
