@@ -112,6 +112,21 @@ impl Blend {
         Self { weights, stale: 1.0, powers }.normalized()
     }
 
+    /// Returns the blend of `together` or `cart` where kinds and texts say little, as in a grocer's. Best sellers follow
+    /// the pairs.
+    pub fn for_best_sellers(occasion: Occasion) -> Self {
+        use BlendPart::*;
+        let is_cart = occasion == Occasion::Cart;
+        let weights = BlendPart::list_weights(&[
+            (Orders, if is_cart { 0.2 } else { 1.0 }),
+            (Baskets, if is_cart { 1.0 } else { 0.15 }),
+            (Sales, 0.5),
+            (Repeats, 0.03),
+        ]);
+        Self { weights, stale: 1.0, powers: FitScales::default().with(FitScale::Sales, 0.35) }
+            .normalized()
+    }
+
     /// Returns the blend for histories that consist of whole orders.
     pub fn for_customers() -> Self {
         use BlendPart::*;

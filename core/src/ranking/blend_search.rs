@@ -19,6 +19,8 @@ const DISTANCE_COST: f32 = 8.0;
 const SLOW_PART_COST: f32 = 1.0;
 /// The standard errors that a search gains by chance, since it keeps the best of many tries.
 const CHANCE_ERRORS: f32 = 2.0;
+/// The hits that another start must add.
+const RIVAL_GAIN_MIN: f32 = 1.0;
 /// The place at which a hit counts half.
 const SLATE_END: f32 = 22.0;
 /// The worth of a hit at any place of the slate, beside its NDCG.
@@ -70,12 +72,17 @@ impl BlendTrial {
         self.cases.push(TrialCase { candidates: start..self.currencies.len(), taken });
     }
 
-    /// Returns the best blend near `prior`. It starts at `rival` instead if that is clearly better.
-    pub fn search_blend(&self, prior: Blend, rival: Option<Blend>) -> Blend {
-        let first = match rival {
-            Some(rival) if self.measure_blend(&rival) > self.measure_blend(&prior) + 1.0 => rival,
-            _ => prior,
-        };
+    /// Returns the best blend near `prior`. It starts at one of the `rivals` instead if that is clearly better.
+    pub fn search_blend(&self, prior: Blend, rivals: &[Blend]) -> Blend {
+        let mut first = prior;
+        let mut worth_min = self.measure_blend(&prior) + RIVAL_GAIN_MIN;
+        for rival in rivals {
+            let worth = self.measure_blend(rival);
+            if worth > worth_min {
+                first = *rival;
+                worth_min = worth;
+            }
+        }
         let mut search = BlendSearch::new(self, first);
         for _ in 0..SWEEPS_MAX {
             let before = search.best_worth;
@@ -279,8 +286,7 @@ mod tests {
     fn a_news_site_learns_that_stale_items_are_worthless() {
         let next_and_current =
             |item: &PartScores| item.scores[BlendPart::Next as usize] * item.currency;
-        let blend =
-            trial(300, next_and_current).search_blend(Blend::prior(Occasion::Session), None);
+        let blend = trial(300, next_and_current).search_blend(Blend::prior(Occasion::Session), &[]);
         assert!(blend.stale <= 0.1 && blend.weight(BlendPart::Next) > 0.6, "{blend:?}");
     }
 
@@ -291,15 +297,15 @@ mod tests {
         for (scales, currency) in trial.scales.iter_mut().zip(&mut trial.currencies) {
             *scales = scales.with(FitScale::Momentum, std::mem::replace(currency, 1.0).ln());
         }
-        let blend = trial.search_blend(Blend::prior(Occasion::Session), None);
+        let blend = trial.search_blend(Blend::prior(Occasion::Session), &[]);
         assert!(blend.powers.get(FitScale::Momentum) > 0.6, "{blend:?}");
     }
 
     #[test]
     fn histories_without_order_are_ranked_by_taste() {
-        let taste = Some(Blend::for_taste(ScoreWeights::DEFAULT));
+        let taste = Blend::for_taste(ScoreWeights::DEFAULT);
         let blend = trial(300, |item| item.scores[BlendPart::Model as usize])
-            .search_blend(Blend::prior(Occasion::Profile), taste);
+            .search_blend(Blend::prior(Occasion::Profile), &[taste]);
         assert!(
             blend.weight(BlendPart::Model) > 0.7 && blend.weight(BlendPart::Next) < 0.05,
             "{blend:?}"
@@ -312,7 +318,7 @@ mod tests {
         // The users follow a part that the search can't see.
         let mut trial = trial(300, |item| item.scores[BlendPart::Texts as usize]);
         trial.columns[BlendPart::Texts as usize].fill(0.0);
-        let blend = trial.search_blend(prior, None);
+        let blend = trial.search_blend(prior, &[]);
         assert!(
             (blend.weight(BlendPart::Next) - prior.weight(BlendPart::Next)).abs() < 0.1,
             "{blend:?}"
@@ -322,9 +328,9 @@ mod tests {
     #[test]
     fn no_case_leaves_the_prior_and_one_case_hardly_moves_it() {
         let prior = Blend::prior(Occasion::InView);
-        assert_eq!(BlendTrial::default().search_blend(prior, None), prior);
+        assert_eq!(BlendTrial::default().search_blend(prior, &[]), prior);
         let blend =
-            trial(1, |item| item.scores[BlendPart::Popular as usize]).search_blend(prior, None);
+            trial(1, |item| item.scores[BlendPart::Popular as usize]).search_blend(prior, &[]);
         assert!(blend.weight(BlendPart::Adjacent) > 0.15, "{blend:?}");
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct ListsDraft {
     pub(super) users: Vec<UserHistory>,
     pub(super) counts: Vec<GroupCounts>,
     pub(super) release: CountRelease,
+    /// Whether the blends are new, and too few linked orders could teach them.
+    pub(super) needs_order_lesson: bool,
 }
 
 /// All that a build has read.
@@ -99,7 +101,7 @@ impl FederatedLearning {
             ..stamp
         };
         let lists = ServedLists { numbering, lists, trends, blends, stamp };
-        Ok(ListsDraft { lists, items, users, counts, release })
+        Ok(ListsDraft { lists, items, users, counts, release, needs_order_lesson: false })
     }
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
@@ -118,11 +120,12 @@ impl FederatedLearning {
     }
 
     /// Learns the blends of all occasions. Computes for long.
-    pub(super) fn learn_blends(&self, draft: &ListsDraft) -> Result<Blends, Failure> {
+    pub(super) fn learn_blends(&self, draft: &mut ListsDraft) -> Result<Blends, Failure> {
         let blends =
             choose_order_priors(self.learn_next_items(draft)?, &draft.lists, &self.catalog);
         let numbering = Arc::clone(&draft.lists.numbering);
         let Some(split) = OrderSplit::from_users(&draft.users, &numbering) else {
+            draft.needs_order_lesson = true;
             return Ok(blends);
         };
         let histories: Vec<_> = split.earlier.iter().map(UserHistory::timed).collect();

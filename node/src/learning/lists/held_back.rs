@@ -11,7 +11,7 @@ use bailiwick_node_users::training::UserHistory;
 
 /// One order in four is held back.
 const ORDERS_PER_HELD_BACK: usize = 4;
-const HELD_BACK_MAX: usize = 1500;
+pub(super) const HELD_BACK_MAX: usize = 1500;
 /// The most held-back orders of one customer, so that no reseller sets the weights.
 const CUSTOMER_ORDERS_MAX: usize = 2;
 

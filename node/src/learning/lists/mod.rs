@@ -102,7 +102,7 @@ impl FederatedLearning {
         // Orders without consent are no interactions, but their pairs choose blends too.
         let interactions = interactions + draft.lists.lists.orders.count_pairs() as u64;
         if !are_blends_recent || interactions > blends_interactions * 3 / 2 {
-            draft.lists.blends = self.learn_blends(&draft)?;
+            draft.lists.blends = self.learn_blends(&mut draft)?;
             let stamp = &mut draft.lists.stamp;
             stamp.blends_ms = stamp.built_ms;
             stamp.blends_interactions = interactions;

@@ -8,9 +8,10 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, Consent, Decision, HomeStatus, PersonalizationToggle, RequestFacts,
     Service, decide_with,
 };
+use bailiwick_core::ranking::Blends;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_node_ranking::models::ServedLists;
-use bailiwick_node_ranking::recommend::{HeldBackOrder, QualityTest};
+use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderLesson, QualityTest};
 use bailiwick_node_users::read::GroupCounts;
 use bailiwick_node_users::training::UserHistory;
 use bailiwick_node_users::{CountRelease, UnlinkedOrder};
@@ -19,7 +20,7 @@ use bailiwick_proto::peer::QualityResult;
 
 use super::build::ListsDraft;
 use super::held_back::{
-    choose_cut, list_later_orders, list_order_times, rewind_user, shuffle_items,
+    HELD_BACK_MAX, choose_cut, list_later_orders, list_order_times, rewind_user, shuffle_items,
 };
 use crate::learning::FederatedLearning;
 
@@ -27,7 +28,8 @@ use crate::learning::FederatedLearning;
 const CHANGE_SHARE_MAX: f64 = 0.1;
 
 impl FederatedLearning {
-    /// Returns the lists of a draft with a recent result of the test. Computes for long.
+    /// Returns the lists of a draft with a recent result of the test. Its orders also teach the blends, if those still
+    /// wait for a lesson. Computes for long.
     pub(super) fn update_quality(&self, mut draft: ListsDraft) -> Result<ServedLists, Failure> {
         let mut times = list_order_times(&draft.users);
         times.extend(draft.counts.iter().flat_map(GroupCounts::list_order_times));
@@ -46,13 +48,31 @@ impl FederatedLearning {
             && let Some(home) = self.choose_test_home()
         {
             let decision = self.decide_for_adult(&home);
-            let test =
+            let mut test =
                 self.block_on_background(|| prepare_test(&mut draft, cut, decision, home))??;
+            if draft.needs_order_lesson {
+                draft.lists.blends = self.learn_from_test(&mut test);
+            }
             result.cut_ms = cut.0;
             result.rows = test.count_hits(&self.catalog)?;
         }
         draft.lists.stamp.quality = Some(result);
         Ok(draft.lists)
+    }
+
+    /// Improves the blends of a test by its orders, and returns them.
+    fn learn_from_test(&self, test: &mut QualityTest) -> Blends {
+        test.orders.truncate(HELD_BACK_MAX);
+        let orders = std::mem::take(&mut test.orders);
+        let lists = Arc::clone(&test.lists);
+        let lesson = OrderLesson { lists, orders, teaches_profile: false, floors: test.floors };
+        let blends = lesson.improve_blends(test.lists.blends, &self.catalog);
+        test.orders = lesson.orders;
+        drop(lesson.lists);
+        if let Some(lists) = Arc::get_mut(&mut test.lists) {
+            lists.blends = blends;
+        }
+        blends
     }
 
     /// Returns the place that the domain is named after, or else any of its places.

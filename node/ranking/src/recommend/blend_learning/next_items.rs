@@ -149,7 +149,7 @@ impl BlendLesson<'_> {
                 Blend::prior(occasion)
             };
             let taste = if occasion == Occasion::Profile { model } else { None };
-            let mut learned = trial.search_blend(prior, taste.map(Blend::for_taste));
+            let mut learned = trial.search_blend(prior, taste.map(Blend::for_taste).as_slice());
             if has_short_lives {
                 // Cases end a visit, while most requests begin one. The neighbors of their seeds are long past.
                 learned.stale = learned.stale.min(prior.stale);

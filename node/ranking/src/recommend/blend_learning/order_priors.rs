@@ -1,4 +1,4 @@
-//! The blends of a shop's rows by its counts alone. They hold where no orders are linked.
+//! The blends of a shop's rows by its counts alone. They hold where too few orders can be held back.
 
 use bailiwick_core::ranking::{Blend, Blends, Occasion};
 

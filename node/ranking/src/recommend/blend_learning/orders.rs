@@ -82,8 +82,8 @@ impl OrderLesson {
         }
         // Texts gain only if variety falls too, and the search moves one number at a time.
         let is_basket = matches!(occasion, Occasion::Together | Occasion::Cart);
-        let rival = is_basket.then(|| Blend::for_baskets(occasion, 1.0));
-        trial.cases.search_blend(prior, rival).with_minimums(&prior)
+        let rivals = [Blend::for_baskets(occasion, 1.0), Blend::for_best_sellers(occasion)];
+        trial.cases.search_blend(prior, if is_basket { &rivals } else { &[] }).with_minimums(&prior)
     }
 }
 

@@ -151,6 +151,25 @@ fn held_back_orders_overrule_the_prior() {
     assert!(blend.weight(BlendPart::RecentTexts) > blend.weight(BlendPart::Orders), "{blend:?}");
 }
 
+/// Each customer buys one of 300 rare items, and one of the ten best sellers of ten kinds.
+#[test]
+fn a_grocer_learns_that_best_sellers_beat_the_kinds_of_a_rare_item() {
+    let draw_order = |number: u32| vec![100 + number % 300, number / 7 % 10 * 10];
+    let earlier: Vec<_> = (0..600).map(|number| vec![draw_order(number)]).collect();
+    let lists = lists_of_orders(&earlier);
+    let shop = shop_with(&lists);
+    let to_order = |number| HeldBackOrder {
+        items: draw_order(number),
+        at: UnixMillis(DAY_MS),
+        history: Vec::new(),
+    };
+    let orders = (600..900).map(to_order).collect();
+    let lesson =
+        OrderLesson { lists, orders, teaches_profile: false, floors: CountFloors::default() };
+    let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
+    assert!(blend.weight(BlendPart::Sales) > 3.0 * blend.weight(BlendPart::Kinds), "{blend:?}");
+}
+
 /// Returns `row hits:best sellers' hits` for equal orders. Before them, all bought the grinder with beans.
 fn test_quality(items: &[u32], count: usize, k_min: u32) -> Vec<String> {
     let to_order = |_| HeldBackOrder {
