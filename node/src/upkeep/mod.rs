@@ -128,7 +128,7 @@ impl Upkeep {
     }
 
     /// The leader of each group counts, so the nodes' numbers add up.
-    async fn count_late_erasures(self: &Arc<Self>) {
+    pub async fn count_late_erasures(self: &Arc<Self>) {
         let mut late = 0;
         for shard in
             self.parts.users.shards().list().into_iter().filter(|shard| shard.group.is_leader())

@@ -94,6 +94,7 @@ impl SecretPerson {
             }
             Fate::InAccount if self.model.is_child => Fate::Optional,
             Fate::InAccount if !self.model.is_linked() => Fate::Somewhere,
+            Fate::InAccount if self.model.is_renamed && visit.is_late => Fate::Somewhere,
             fate => fate,
         };
         let record = SouvenirRecord { fate, kind: visit.taken.kind, event_count: number + 1 };

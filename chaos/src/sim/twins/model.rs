@@ -68,6 +68,8 @@ pub(super) struct PersonModel {
     /// Whether an app has consented since the last erasure. An import's refusal then counts only for its own lines.
     pub(super) has_consented: bool,
     pub(super) is_child: bool,
+    /// Whether an import has renamed the id. A guest's late events then go to the newest id.
+    pub(super) is_renamed: bool,
     /// Whether the pack of Texas has lost its reach.
     pub(super) has_narrow_pack: bool,
     /// The ids of the lists that the account has got since its last erasure, and of those from before an erasure.
@@ -98,6 +100,7 @@ impl PersonModel {
             permits_all: false,
             has_consented: false,
             is_child: false,
+            is_renamed: false,
             has_narrow_pack: false,
             lists: BTreeSet::new(),
             erased_lists: BTreeSet::new(),

@@ -213,6 +213,7 @@ impl ObserverTeam {
             takes_secret_items: true,
             ..ObserverClues::new(TEXAS, world.step, &guest.bearer)
         };
+        world.wait_for_dead_links().await;
         let routes = self.draw_routes(world, SHOP_SCOPES);
         self.call_routes(
             world,
@@ -223,7 +224,6 @@ impl ObserverTeam {
         )
         .await;
         self.travel_as_namesake(world).await?;
-        world.wait_for_dead_links().await;
         let routes = self.draw_routes(world, STAFF_SCOPES);
         self.call_routes(world, Observer::OtherDomain, &world.staff(TEXAS)?, &routes, guess())
             .await;

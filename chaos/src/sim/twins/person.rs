@@ -293,6 +293,7 @@ impl SecretPerson {
             }
             lines.push(line);
         }
+        self.model.is_renamed = true;
         let is_linked = self.import_lines(world, lines).await?;
         self.note_souvenir(world, taken, if is_linked { Fate::Somewhere } else { Fate::Optional });
         Ok(())

@@ -185,6 +185,7 @@ impl TwinWorld {
     pub(super) async fn run_upkeep(&self) {
         for core in self.cluster.nodes.values().filter_map(|node| node.core()) {
             core.services().operator.upkeep.flush_outbox().await;
+            core.services().operator.upkeep.count_late_erasures().await;
             // A node that is not confirmed keeps its alerts, in both worlds.
             let _ = core.services().audit.raise_alerts().await;
         }
