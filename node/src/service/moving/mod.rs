@@ -123,10 +123,12 @@ impl UserService {
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
         }
         self.users.share_choices(&attempt.user).await?;
-        // A named home without rows has given out tokens all the same, which can still bring a refusal.
-        if request.from.is_some() && migrations.is_empty() {
+        // A named home without rows has given out tokens all the same, which can still bring a refusal or events.
+        // It keeps no address for a key's user.
+        let is_of_provider = !caller.require_token()?.names_only_some_users();
+        if request.from.is_some() && migrations.is_empty() && is_of_provider {
             for domain in &domains {
-                attempt.leave_address(domain).await.map_err(mark_half_done)?;
+                attempt.leave_rows_behind(domain).await.map_err(mark_half_done)?;
             }
         }
         for (domain, migration) in migrations {
