@@ -1,10 +1,8 @@
 //! The items that the users of one domain took.
 
-use std::sync::Arc;
-
 use bailiwick_core::policy::SupportFloor;
 
-use crate::{LearningError, TextIndex};
+use crate::LearningError;
 
 /// The users of one domain and the items they took, as compressed rows with one row per user. It never leaves home.
 #[derive(Clone)]
@@ -15,7 +13,6 @@ pub struct InteractionMatrix {
     tags: Vec<u64>,
     /// Empty if all users weigh 1.
     weights: Vec<f32>,
-    texts: Arc<TextIndex>,
     support_floor: SupportFloor,
 }
 
@@ -33,8 +30,8 @@ impl std::fmt::Debug for InteractionMatrix {
 impl InteractionMatrix {
     /// Creates a matrix without users, for a catalog of `items`.
     pub fn new(items: usize) -> Self {
-        let (taken, tags, weights, texts, support_floor) = Default::default();
-        Self { items, starts: vec![0], taken, tags, weights, texts, support_floor }
+        let (taken, tags, weights, support_floor) = Default::default();
+        Self { items, starts: vec![0], taken, tags, weights, support_floor }
     }
 
     /// Adds one user by the indices of their items, oldest first. An item counts once. Only the newest `most` items
@@ -76,7 +73,6 @@ impl InteractionMatrix {
         let mut kept = Self {
             tags: self.tags.clone(),
             weights: self.weights.clone(),
-            texts: Arc::clone(&self.texts),
             support_floor: self.support_floor,
             ..Self::new(self.items)
         };
@@ -121,16 +117,6 @@ impl InteractionMatrix {
         Self { weights, ..self }
     }
 
-    /// Sets the texts of the items.
-    #[must_use]
-    pub fn with_texts(self, texts: Arc<TextIndex>) -> Self {
-        Self { texts, ..self }
-    }
-
-    pub(crate) fn texts(&self) -> &TextIndex {
-        &self.texts
-    }
-
     /// Sets the floor of the lists that are built from these users. Without this, the built-in floor holds.
     #[must_use]
     pub fn with_support_floor(self, support_floor: SupportFloor) -> Self {
@@ -144,6 +130,11 @@ impl InteractionMatrix {
     /// The weight of one user in training.
     pub fn user_weight(&self, person: usize) -> f32 {
         self.weights.get(person).copied().unwrap_or(1.0)
+    }
+
+    #[expect(clippy::indexing_slicing, reason = "callers name users of this matrix")]
+    pub(crate) fn tag(&self, person: usize) -> u64 {
+        self.tags[person]
     }
 
     /// Tag and items of each user.

@@ -3,12 +3,11 @@
 //! In each round every domain computes a [`DomainUpdate`] from its own [`InteractionMatrix`]. [`TrainingRun`] sees
 //! only the sum of these updates. Pooled data would give the same sum.
 //!
-//! The vectors have two parts. A contrastive loss trains the first one. The second is spectral: a linear autoencoder,
-//! found by block power iteration. docs/learning-design.md describes both.
+//! A contrastive loss trains the vectors. docs/learning-design.md describes it.
 //!
 //! | module | job |
 //! |---|---|
-//! | `training` | the coordinator's rounds: loss, Adam, the spectral part, the search for weights. `options` has the defaults |
+//! | `training` | the coordinator's rounds: loss, Adam, the tests that end a run. `options` has the defaults |
 //! | `update` | a domain's update for one round, with its noise and its floor |
 //! | `circle` | the domains that may learn together |
 //! | `lists` | what users take next and together, what sells, and what rises |
@@ -41,8 +40,7 @@ pub use interactions::InteractionMatrix;
 pub use item_numbering::ItemNumbering;
 pub use item_vectors::learn_item_vectors;
 pub use lists::history::{TimedHistory, count_test_items};
-pub use lists::home_neighbors::HomeNeighbors;
-pub use lists::together::{NeighborOptions, build_neighbors};
+pub use lists::together::build_taste_lists;
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
     CountedItem, DomainLists, DomainOrders, DomainSales, ItemSales, OrderCounts, OrderPair,
@@ -58,8 +56,8 @@ pub use review::{
     GROUP_USERS_MIN, GroupComparison, HistorySplit, ProbeSampler, RankingQuality, TasteGroups,
     UserComparison, compare_by_group,
 };
-pub use scoring::catalog::{CatalogScorer, UserItems};
-pub use scoring::model::{EmbeddingModel, SpectralScale, bf16_to_f32, f32_to_bf16};
+pub use scoring::catalog::{CatalogScorer, ScoreWeights, UserItems};
+pub use scoring::model::{EmbeddingModel, bf16_to_f32, f32_to_bf16};
 pub use scoring::similarity::{PooledHistory, SimilarityScorer};
 pub use texts::{
     AlternativeScores, ItemKinds, QueryScores, TextIndex, TextScores, TextSums, TitleLikeness,
@@ -67,9 +65,7 @@ pub use texts::{
 pub use training::holdout::HoldoutSplit;
 pub use training::options::TrainingOptions;
 pub use training::round::{ContrastiveParams, ExampleGroup, RoundTask, TrainingRound};
-pub use training::schedule::MULTI_TASK_ROUNDS_MIN;
 pub use training::state::TrainingState;
-pub use training::weight_search::{SpectralDecay, WeightGrid, WeightSearchResult};
 pub use training::{TrainingRun, sum_updates, train_model};
 pub use update::balance::DomainBalancing;
 pub use update::population::PopulationStats;

@@ -3,11 +3,9 @@
 
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::ItemMetadata;
-use bailiwick_core::ranking::ScoreWeights;
 use bailiwick_learning::{
-    CatalogScorer, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemNeighbors, Matrix,
-    NeighborOptions, NeighborScores, SimilarityScorer, SpectralScale, TextIndex, UserItems,
-    build_neighbors,
+    CatalogScorer, EmbeddingModel, InteractionMatrix, ItemNeighbors, Matrix, NeighborScores,
+    ScoreWeights, SimilarityScorer, TextIndex, UserItems, build_taste_lists,
 };
 use bailiwick_testseed::properties::prop::collection::{btree_set, vec};
 use bailiwick_testseed::properties::*;
@@ -25,8 +23,7 @@ fn lists(users: &[Vec<u32>]) -> ItemNeighbors {
     for user in users {
         taken.push(user, 100).unwrap();
     }
-    let [lists] = build_neighbors(&taken, [NeighborOptions { shrink: 1.0, ..Default::default() }]);
-    lists
+    build_taste_lists(&taken)
 }
 
 fn texts() -> TextIndex {
@@ -90,28 +87,24 @@ proptest! {
         let model = model(seed);
         let neighbors = lists(&users);
         let taken: Vec<u32> = taken.into_iter().collect();
-        let weights = ScoreWeights::from_array([0.7, 0.5, 0.4, 0.3, 0.2]);
-        let filter = lists(&users[..users.len() / 2]);
+        let weights = ScoreWeights { embedding: 0.7, together: 0.4, texts: 0.2 };
         let texts = texts();
-        let home = HomeNeighbors { together: neighbors, filter };
-        let user = UserItems { taken: &taken, seen: &taken, neighbors: Some((&home, &texts)) };
+        let user = UserItems { taken: &taken, seen: &taken, neighbors: Some((&neighbors, &texts)) };
         let stranger = UserItems { taken: &[], ..user };
         let scores = CatalogScorer::new(&model, weights).score_users(&[stranger, user]).remove(1);
         let weighted = || taken.iter().map(|&item| (item, 1.0));
         let similarity = SimilarityScorer::from_history(&model, weighted());
         let shown = |item| !taken.contains(&item);
-        let [together, filter] = [&home.together, &home.filter]
-            .map(|lists| NeighborScores::from_history(lists, weighted(), 1, shown));
+        let together = NeighborScores::from_history(&neighbors, weighted(), 1, shown);
         let texts = texts.score_history(weighted().rev(), ITEMS, shown);
         for (item, score) in (0..).zip(scores) {
             let near = similarity.as_ref().map_or(0.0, |similarity| similarity.score(item));
             prop_assert!((0.0..=1.0).contains(&near));
             let expected = if taken.contains(&item) {
-f32::NEG_INFINITY
-} else {
-let lists = 0.4 * together.score(item) + 0.3 * filter.score(item);
-                    0.7 * near + lists + 0.2 * texts.score(item)
-};
+                f32::NEG_INFINITY
+            } else {
+                0.7 * near + 0.4 * together.score(item) + 0.2 * texts.score(item)
+            };
             prop_assert!(score == expected || (score - expected).abs() < 1e-6);
         }
     }
@@ -172,34 +165,10 @@ fn nothing_is_said_where_nothing_is_known() {
             "{taken:?}"
         );
     }
-    let home = HomeNeighbors { together: neighbors, ..HomeNeighbors::default() };
     let texts = texts();
-    let nobody = UserItems { taken: &[], seen: &[], neighbors: Some((&home, &texts)) };
+    let nobody = UserItems { taken: &[], seen: &[], neighbors: Some((&neighbors, &texts)) };
     assert_eq!(CatalogScorer::new(&model, ScoreWeights::DEFAULT).score_user(nobody), [0.0; ITEMS]);
     let one = SimilarityScorer::from_history(&model, [(7, 1.0)]).unwrap();
     assert_eq!(one.explanation_item(99, [(7, 1.0)]), None, "an item outside");
     assert_eq!(one.score(99), 0.0);
-}
-
-/// The spectral vectors of rare items are short. Their users still get the spectral part's whole weight, except from a
-/// model of the first release.
-#[test]
-fn spectral_scores_are_measured_by_the_users_own_items() {
-    let block = |values: [f32; 8]| Matrix::new(4, 2, values.to_vec()).unwrap();
-    let spectral = block([1.0, 0.0, 0.5, 0.0, 0.0, 0.01, 0.0, 0.005]);
-    let spectral = EmbeddingModel::from_raw_vectors(spectral.clone(), spectral).unwrap();
-    let right = block([1., 0., 1., 0., 1., 0., 1., 0.]);
-    let up = block([0., 1., 0., 1., 0., 1., 0., 1.]);
-    let weights = ScoreWeights { spectral: 1.0, ..ScoreWeights::DEFAULT };
-    let model = EmbeddingModel::new(right, up).unwrap().with_score_weights(weights);
-    let model = model.with_spectral_part(&spectral).unwrap();
-    for (scale, expected) in
-        [(SpectralScale::OwnItems, [0.5, 0.5]), (SpectralScale::UnitLength, [0.5, 0.005])]
-    {
-        let model = model.clone().with_spectral_scale(scale);
-        for (taken, expected) in [0, 2].into_iter().zip(expected) {
-            let scorer = SimilarityScorer::from_history(&model, [(taken, 1.0)]).unwrap();
-            assert!((scorer.pooled_similarity(taken + 1) - expected).abs() < 1e-6, "{scale:?}");
-        }
-    }
 }

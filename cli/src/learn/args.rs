@@ -48,7 +48,7 @@ pub(super) struct TargetArgs {
 /// The options of a training run.
 #[derive(Debug, Clone, Args)]
 pub(super) struct StartArgs {
-    /// Number of sums over the domains.
+    /// Number of sums over the domains. Without it and without `--epsilon`, the run stops when held-back items gain no more.
     #[arg(long)]
     pub(super) rounds: Option<u32>,
     /// Length of the vectors.

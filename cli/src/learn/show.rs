@@ -6,38 +6,14 @@ use bailiwick_cli_client::learning::format_progress;
 use bailiwick_proto::v1;
 
 fn format_model(what: &str, model: &v1::LearnedModel) -> String {
-    let v1::LearnedModel {
-        sha256,
-        items,
-        dimensions,
-        people,
-        rounds,
-        learned_at,
-        domains,
-        blend,
-        ..
-    } = model;
+    let v1::LearnedModel { sha256, items, dimensions, people, rounds, learned_at, domains, .. } =
+        model;
     let domains = domains.join(" ");
     format!(
         "{what}: {sha256}\n  learned {learned_at} from {people} people of {domains} in {rounds} rounds; \
-         {items} items, {dimensions} dimensions\n{}{}",
-        blend.map(format_weights).unwrap_or_default(),
+         {items} items, {dimensions} dimensions\n{}",
         model.card.as_ref().map(format_card).unwrap_or_default()
     )
-}
-
-/// Formats the weights of a model's score components, and the result of the search for them.
-fn format_weights(blend: v1::LearnedBlend) -> String {
-    let v1::LearnedBlend { spectral, lists, filter, texts, judges, ndcg, recall, .. } = blend;
-    let mut line = format!(
-        "  weights: spectral part {spectral:.2}, item neighbors {lists:.3}, filter {filter:.3}, texts {texts:.3}"
-    );
-    let _ = match judges {
-        0 => write!(line, ", as by default"),
-        _ => write!(line, ", tuned on {judges} people (recall@20 {recall:.4}, ndcg@20 {ndcg:.4})"),
-    };
-    line.push('\n');
-    line
 }
 
 fn format_card(card: &v1::ModelCard) -> String {

@@ -36,17 +36,15 @@ pub enum BlendPart {
     Baskets,
     /// The kinds that users buy with those of the seeds.
     Kinds,
-    /// The number of the user's own purchases.
+    /// The number of the user's own purchases. Those of the last weeks count more.
     Repeats,
-    /// The same, with the last weeks counting most.
-    RecentRepeats,
     /// The sales of the last weeks.
     Sales,
 }
 
 impl BlendPart {
     /// All parts, in the order of a blend's weights.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 15] = [
         Self::Model,
         Self::Vectors,
         Self::Together,
@@ -61,7 +59,6 @@ impl BlendPart {
         Self::Baskets,
         Self::Kinds,
         Self::Repeats,
-        Self::RecentRepeats,
         Self::Sales,
     ];
 
@@ -87,7 +84,6 @@ impl BlendPart {
             Self::Baskets => "baskets",
             Self::Kinds => "kinds",
             Self::Repeats => "repeats",
-            Self::RecentRepeats => "recent_repeats",
             Self::Sales => "sales",
         }
     }
@@ -203,7 +199,7 @@ impl Occasion {
 pub struct Blend {
     /// The weight of each part, in the order of [`BlendPart::ALL`]. They sum to 1.
     pub weights: [f32; BlendPart::ALL.len()],
-    /// The share of its fit that an item keeps if it is neither new nor taken lately. It is small for news.
+    /// The share of its fit that an item keeps if it is neither new nor taken lately. It is 1 unless items are short-lived.
     pub stale: f32,
     /// The power of each of an item's scales.
     pub powers: FitScales,

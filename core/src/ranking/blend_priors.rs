@@ -1,6 +1,6 @@
 //! The blends from which a domain starts its search. They hold where it has too few cases.
 
-use super::{Blend, BlendPart, FitScale, FitScales, Occasion, ScoreWeights};
+use super::{Blend, BlendPart, FitScale, FitScales, Occasion};
 use crate::math::add_scaled;
 
 impl Blend {
@@ -51,12 +51,11 @@ impl Blend {
             Occasion::Again => return Self::for_repeats(),
             Occasion::NextOrder => return Self::prior(Occasion::Profile).with_repeats(),
         };
-        Self { weights, stale: 0.6, powers: FitScales::default() }.normalized()
+        Self { weights, stale: 1.0, powers: FitScales::default() }.normalized()
     }
 
     fn for_repeats() -> Self {
-        let weights =
-            BlendPart::list_weights(&[(BlendPart::Repeats, 0.9), (BlendPart::RecentRepeats, 0.1)]);
+        let weights = BlendPart::list_weights(&[(BlendPart::Repeats, 1.0)]);
         let powers = FitScales::default().with(FitScale::Sales, 0.15).with(FitScale::Momentum, 0.2);
         Self { weights, stale: 1.0, powers }
     }
@@ -71,18 +70,18 @@ impl Blend {
         Self { weights, stale: 0.1, ..lasting }.normalized()
     }
 
-    /// Returns the blend for histories whose order says nothing. It has the weights that were learned with the model.
-    pub fn for_taste(model: ScoreWeights) -> Self {
+    /// Returns the blend for histories whose order says nothing.
+    pub fn for_taste() -> Self {
         use BlendPart::*;
         let weights = BlendPart::list_weights(&[
-            (Model, model.embedding),
+            (Model, 1.0),
             (Vectors, 0.3),
-            (Together, model.taken_together()),
-            (Texts, model.texts),
+            (Together, 0.25),
+            (Texts, 0.15),
             (Orders, 0.1),
             (New, 0.03),
         ]);
-        Self { weights, stale: 0.9, powers: FitScales::default() }.normalized()
+        Self { weights, stale: 1.0, powers: FitScales::default() }.normalized()
     }
 
     /// Returns the blend of `together` or `cart` that the counts of orders suggest. Pairs lead, and kinds fill the rest.

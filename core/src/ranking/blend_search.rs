@@ -173,7 +173,11 @@ impl<'a> BlendSearch<'a> {
         Self { trial, first, best: first, best_worth }
     }
 
+    /// Where items last, none goes stale.
     fn sweep_stale_shares(&mut self) {
+        if self.first.stale == 1.0 {
+            return;
+        }
         for stale in STALE_SHARES {
             let tried = Blend { stale, ..self.best };
             self.keep_better(tried, &self.trial.score_all(&tried));
@@ -259,7 +263,7 @@ fn distance_cost(one: &Blend, other: &Blend) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ranking::{Occasion, ScoreWeights};
+    use crate::ranking::Occasion;
     use crate::rng::SplitMix64;
 
     /// Returns cases with random scores, in which users take the candidate that `appeal` likes best.
@@ -286,7 +290,8 @@ mod tests {
     fn a_news_site_learns_that_stale_items_are_worthless() {
         let next_and_current =
             |item: &PartScores| item.scores[BlendPart::Next as usize] * item.currency;
-        let blend = trial(300, next_and_current).search_blend(Blend::prior(Occasion::Session), &[]);
+        let prior = Blend { stale: 0.6, ..Blend::prior(Occasion::Session) };
+        let blend = trial(300, next_and_current).search_blend(prior, &[]);
         assert!(blend.stale <= 0.1 && blend.weight(BlendPart::Next) > 0.6, "{blend:?}");
     }
 
@@ -303,7 +308,7 @@ mod tests {
 
     #[test]
     fn histories_without_order_are_ranked_by_taste() {
-        let taste = Blend::for_taste(ScoreWeights::DEFAULT);
+        let taste = Blend::for_taste();
         let blend = trial(300, |item| item.scores[BlendPart::Model as usize])
             .search_blend(Blend::prior(Occasion::Profile), &[taste]);
         assert!(

@@ -18,7 +18,6 @@ mod language;
 mod objectives;
 mod pins;
 mod pipeline;
-mod score_weights;
 mod scorer;
 mod selection;
 mod similarity;
@@ -46,7 +45,6 @@ pub use pins::PinnedRow;
 pub use pipeline::{
     RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_items,
 };
-pub use score_weights::ScoreWeights;
 pub use scorer::{CandidateScorer, LinearScorer, RankingParameter};
 pub use slate::{Slate, compose_slate};
 pub use source::{CandidateSource, ROWS_PER_SEARCH_MAX, RowFilter, SourceError};

@@ -16,7 +16,7 @@ use clap::{ArgGroup, Args};
 pub struct EvalArgs {
     /// Folder with `train.tsv.gz` and `test.tsv.gz`. Each has a header and the columns user and item, numbered from
     /// 0. An `items.tsv.gz` may add the columns title, creator, category and language.
-    #[arg(long, required_unless_present_any = ["replay", "orders"])]
+    #[arg(long, required_unless_present_any = ["replay", "orders", "last_items"])]
     pub path: Option<PathBuf>,
     /// Replay this file of events in time, and ask for each next item beside three baselines. It may be any file that
     /// `import events` reads. `fading` is a made-up news site, and `small` one with 250 views a day.
@@ -26,13 +26,18 @@ pub struct EvalArgs {
     /// `import events` reads.
     #[arg(long, value_name = "FILE", group = "history", conflicts_with = "days")]
     pub orders: Option<PathBuf>,
-    /// With --replay or --orders: a file of items, as `import items` reads it.
+    /// Ask for the last item of each user in this file of events, as papers on sequential recommendation do. Events of one
+    /// moment keep the order of the file.
+    #[arg(long, value_name = "FILE", group = "history", conflicts_with = "days")]
+    pub last_items: Option<PathBuf>,
+    /// With --replay, --orders or --last-items: a file of items, as `import items` reads it.
     #[arg(long, value_name = "FILE", requires = "history")]
     pub items: Option<PathBuf>,
     /// With --replay: the number of last days that are judged.
     #[arg(long, default_value_t = 5, requires = "replay", value_parser = clap::value_parser!(u16).range(1..=85))]
     pub days: u16,
-    /// With --replay: the most events of a day that are asked for. With --orders: the most cases of a row.
+    /// With --replay: the most events of a day that are asked for. With --orders: the most cases of a row. With
+    /// --last-items: the most users.
     #[arg(long, default_value_t = 1000, requires = "history", value_parser = clap::value_parser!(u32).range(1..))]
     pub cases: u32,
     /// Train and rank in this process, without a cluster. The sums and scores are the same, but there are no links,
@@ -56,10 +61,10 @@ pub struct EvalArgs {
         "in_process", "central", "threads", "sweep", "epsilon", "balance",
     ])]
     pub cluster: bool,
-    /// Number of sums over the domains. Fewer sums give a quick look.
+    /// Number of sums over the domains. By default the run stops when held-back items gain no more.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub rounds: Option<u32>,
-    /// Length of the contrastive vectors, if it differs from the default.
+    /// Length of the vectors, if it differs from the default.
     #[arg(long, value_parser = clap::value_parser!(u32).range(8..=512))]
     pub dimensions: Option<u32>,
     /// Number of threads. By default all that the machine has.
@@ -131,6 +136,7 @@ impl EvalArgs {
         let default = TrainingOptions::default();
         TrainingOptions {
             rounds: self.rounds.unwrap_or(default.rounds),
+            stops_early: self.rounds.is_none(),
             dimensions: self.dimensions.map_or(default.dimensions, |wanted| wanted as usize),
             balance: DomainBalancing::new(self.balance).unwrap_or_default(),
             ..default

@@ -96,11 +96,13 @@ impl<'a> TrainedCluster<'a> {
             ..v1::StartLearningRequest::default()
         };
         let operator = create_operator_client(&cluster, &routers)?;
-        runtime.block_on(learning::run(&operator, &request, &mut *say))?;
+        let status = runtime.block_on(learning::run(&operator, &request, &mut *say))?;
         let learn = learning.elapsed();
         say(&format!("learned in {learn}"));
         let times = StepTimes { load: Some(load), learn, ask: None };
-        let cost = TrainingCost::estimate(split.item_count(), &args.training_options());
+        let mut options = args.training_options();
+        options.rounds = status.run.map_or(options.rounds, |run| run.done);
+        let cost = TrainingCost::estimate(split.item_count(), &options);
         Ok(Self { runtime, cluster, routers, split, times, cost })
     }
 

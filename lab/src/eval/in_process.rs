@@ -1,7 +1,6 @@
-//! The slates of a model that was trained in this process. The scores are those of a cluster, but without its packs.
+//! The slates of a model that was trained in this process. The scores have fixed weights, and no pack applies.
 
-use bailiwick_core::ranking::ScoreWeights;
-use bailiwick_learning::{CatalogScorer, UserItems, top_items};
+use bailiwick_learning::{CatalogScorer, ScoreWeights, UserItems, top_items};
 
 use super::popular::PopularVariant;
 use super::slates::map_parallel;
@@ -23,7 +22,7 @@ enum ScoreParts {
     All,
     WithoutTexts,
     Vectors,
-    /// The lists of the home domain's users, by their default weights.
+    /// The lists of the home domain's users.
     HomeLists,
 }
 
@@ -103,13 +102,11 @@ impl TrainedModel {
 
 impl<'a> ModelVariant<'a> {
     fn build_scorer(&self, circle: &'a CircleModel) -> CatalogScorer<'a> {
-        let own = circle.embeddings.score_weights();
+        let own = ScoreWeights::DEFAULT;
         let weights = match self.parts {
             ScoreParts::All | ScoreParts::Vectors => own,
             ScoreParts::WithoutTexts => ScoreWeights { texts: 0.0, ..own },
-            ScoreParts::HomeLists => {
-                ScoreWeights { embedding: 0.0, texts: 0.0, ..ScoreWeights::DEFAULT }
-            }
+            ScoreParts::HomeLists => ScoreWeights { embedding: 0.0, texts: 0.0, ..own },
         };
         CatalogScorer::new(&circle.embeddings, weights)
     }
@@ -124,7 +121,7 @@ impl<'a> ModelVariant<'a> {
             seen,
             neighbors: match self.parts {
                 ScoreParts::Vectors => None,
-                _ => neighbors.map(|lists| (lists, &*self.model.texts)),
+                _ => neighbors.map(|lists| (lists, &self.model.texts)),
             },
         }
     }

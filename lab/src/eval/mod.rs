@@ -1,5 +1,6 @@
 //! `bailiwick eval`: measures how good and how fair the slates are, on a public data set with training and test
-//! items. With `--replay` it replays a history in time instead, and with `--orders` it judges a shop's rows (`replay/`).
+//! items. With `--replay` it replays a history in time instead. With `--orders` it judges a shop's rows, and with
+//! `--last-items` each user's last item (`replay/`).
 //!
 //! A [`SlateSource`] makes the slates. It is either a real cluster or a model in this process. The cluster is started
 //! for the evaluation and used through its public API. The model is trained on pooled data or circle by circle. The
@@ -23,7 +24,7 @@ mod training;
 pub use args::EvalArgs;
 pub use baseline_comparison::{BaselineComparisons, MeanDifference, PairedComparison};
 pub use error::EvalError;
-pub use replay::{OrdersReport, ReplayReport, judge_orders, replay_history};
+pub use replay::{OrdersReport, ReplayReport, judge_last_items, judge_orders, replay_history};
 pub use report::fairness::{FairnessReport, GroupMetrics};
 pub use report::times::ElapsedTime;
 pub use report::{DomainMetrics, EvalReport, VariantMetrics};
@@ -169,6 +170,11 @@ fn collect_slates(
 pub fn run_and_report(args: &EvalArgs) -> Result<(), EvalError> {
     if let Some(file) = &args.orders {
         let report = judge_orders(file, args, |line| eprintln!("{line}"))?;
+        println!("{}", format_report(&report, args));
+        return Ok(());
+    }
+    if let Some(file) = &args.last_items {
+        let report = judge_last_items(file, args, |line| eprintln!("{line}"))?;
         println!("{}", format_report(&report, args));
         return Ok(());
     }

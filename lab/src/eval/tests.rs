@@ -46,6 +46,7 @@ fn args(path: &Path) -> EvalArgs {
         path: Some(path.to_owned()),
         replay: None,
         orders: None,
+        last_items: None,
         items: None,
         days: 10,
         cases: 500,

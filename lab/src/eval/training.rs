@@ -1,14 +1,12 @@
 //! Trains in this process, on pooled data or circle by circle. The sums are those of a cluster, but without its links.
 
 use std::fmt;
-use std::sync::Arc;
 
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::ScoreWeights;
 use bailiwick_learning::{
-    DomainBalancing, DomainUpdate, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemSupport,
+    DomainBalancing, DomainUpdate, EmbeddingModel, InteractionMatrix, ItemNeighbors, ItemSupport,
     LearningError, Matrix, PopulationStats, QuantizedUpdate, TasteGroups, TextIndex,
-    TrainingOptions, TrainingRound, UpdateCounts, train_model,
+    TrainingOptions, TrainingRound, UpdateCounts, build_taste_lists, train_model,
 };
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng as _;
@@ -60,8 +58,8 @@ pub(super) struct CircleModel {
 /// The model of each circle, and each domain's own item neighbors.
 pub(super) struct TrainedModel {
     pub(super) circles: Vec<CircleModel>,
-    pub(super) neighbors_by_domain: Vec<HomeNeighbors>,
-    pub(super) texts: Arc<TextIndex>,
+    pub(super) neighbors_by_domain: Vec<ItemNeighbors>,
+    pub(super) texts: TextIndex,
     pub(super) threads: usize,
     pub(super) cost: TrainingCost,
 }
@@ -74,22 +72,28 @@ impl TrainedModel {
         args: &EvalArgs,
         say: &mut impl FnMut(&str),
     ) -> Result<Self, EvalError> {
-        let texts = Arc::new(TextIndex::default().with_items(split.items().iter().map(Some)));
+        let texts = TextIndex::default().with_items(split.items().iter().map(Some));
         let threads = args.thread_count();
-        let interactions = read_domains(split, options, &texts)?;
+        let interactions = read_domains(split, options)?;
         let noise = NoiseGenerator::new(options, args.seed);
-        let mut trainer = CircleTrainer { options, item_count: split.item_count(), threads, noise };
+        let mut trainer = CircleTrainer {
+            options,
+            item_count: split.item_count(),
+            threads,
+            noise,
+            rounds_max: 0,
+        };
         let mut circles = Vec::new();
         for domains in plan_circles(args)? {
             let name = name_circle(&domains);
             let users: Vec<_> =
                 domains.iter().filter_map(|at| interactions.get(*at)).cloned().collect();
             let embeddings = trainer.train_circle(&name, users, say)?;
-            say(&format!("{name}: {}", describe_weights(&embeddings)));
             circles.push(CircleModel { domains, embeddings });
         }
-        let neighbors_by_domain = map_parallel(&interactions, threads, HomeNeighbors::build)?;
-        let cost = TrainingCost::estimate(split.item_count(), options);
+        let neighbors_by_domain = map_parallel(&interactions, threads, build_taste_lists)?;
+        let done = TrainingOptions { rounds: trainer.rounds_max, ..*options };
+        let cost = TrainingCost::estimate(split.item_count(), &done);
         Ok(Self { circles, neighbors_by_domain, texts, threads, cost })
     }
 
@@ -107,6 +111,8 @@ struct CircleTrainer<'a> {
     item_count: usize,
     threads: usize,
     noise: NoiseGenerator,
+    /// The rounds of the longest run so far.
+    rounds_max: u32,
 }
 
 impl CircleTrainer<'_> {
@@ -120,12 +126,17 @@ impl CircleTrainer<'_> {
         let user_count: usize = users.iter().map(InteractionMatrix::user_count).sum();
         let has_enough_users = user_count >= options.people_min as usize;
         let users = if options.budget.is_some() { users } else { drop_rare_items(&users) };
+        let mut rounds_max = self.rounds_max;
         let trained = train_model(
             &users,
             options,
             |round, model| self.sum_round(&users, round, model),
-            |done, rounds, counts| report_round(name, done, rounds, counts, say),
+            |done, rounds, counts| {
+                rounds_max = rounds_max.max(done);
+                report_round(name, done, rounds, counts, say);
+            },
         );
+        self.rounds_max = rounds_max;
         match trained {
             // A cluster would rank without a model, too.
             Err(LearningError::TooFewContributors { .. }) if has_enough_users => {
@@ -149,7 +160,7 @@ impl CircleTrainer<'_> {
     }
 }
 
-/// Prints the loss of every 20th round, and of the last one.
+/// Prints the loss of every 24th round from the 20th on, and of the last one. None of these is a test.
 fn report_round(
     circle: &str,
     done: u32,
@@ -157,7 +168,7 @@ fn report_round(
     counts: UpdateCounts,
     say: &mut impl FnMut(&str),
 ) {
-    if done.is_multiple_of(20) || done == rounds {
+    if done % 24 == 20 || done == rounds {
         let loss = counts.loss / counts.examples;
         say(&format!("{circle}: round {done} of {rounds}: loss {loss:.4}"));
     }
@@ -173,20 +184,10 @@ fn drop_rare_items(domains: &[InteractionMatrix]) -> Vec<InteractionMatrix> {
         .collect()
 }
 
-fn describe_weights(model: &EmbeddingModel) -> String {
-    let ScoreWeights { spectral, co_occurrence, filter, texts, .. } = model.score_weights();
-    let rank = model.dimensions() - model.contrastive_dimensions();
-    format!(
-        "weights: spectral part of {rank} dimensions {spectral:.2}, item neighbors {co_occurrence:.3}, \
-         filter {filter:.3}, texts {texts:.3}"
-    )
-}
-
-/// Returns the users of each domain as a node would read them: with the items' texts, and weighted by language.
+/// Returns the users of each domain as a node would read them: weighted by language.
 fn read_domains(
     split: &TrainTestSplit,
     options: &TrainingOptions,
-    texts: &Arc<TextIndex>,
 ) -> Result<Vec<InteractionMatrix>, LearningError> {
     let group_user = |taken: &[u32]| {
         let items = taken.iter().filter_map(|item| split.items().get(*item as usize));
@@ -198,7 +199,7 @@ fn read_domains(
         if options.budget.is_none() { options.balance } else { DomainBalancing::default() };
     let complete = |users: InteractionMatrix| {
         let weights = balance.user_weights(&users.rows().map(group_user).collect::<Vec<_>>());
-        users.with_user_weights(weights).with_texts(Arc::clone(texts))
+        users.with_user_weights(weights)
     };
     Ok(split.interactions_by_domain(options.person_items_max)?.into_iter().map(complete).collect())
 }
@@ -269,7 +270,7 @@ impl TrainingCost {
 
     /// Estimates the traffic. In each round a domain sends one update and receives one model.
     pub(super) fn estimate(items: usize, training: &TrainingOptions) -> Self {
-        let values = training.count_sent_values(items);
+        let values = 2 * u64::from(training.rounds) * (items * training.dimensions) as u64;
         Self {
             rounds: training.rounds,
             sent_bytes: values.saturating_mul(UPDATE_VALUE_BYTES),
@@ -331,7 +332,7 @@ mod tests {
             );
             let training = TrainingRun::start(options, pooled[0].item_count(), population).unwrap();
             let round = training.next_round().unwrap();
-            let model = training.model_for_round().unwrap();
+            let model = training.model_for_round();
             let exact = |domains| bailiwick_learning::sum_updates(domains, &round, &model);
             let quantized =
                 |domains| sum_quantized_updates(domains, &round, &model, options.balance, 2);
@@ -357,24 +358,6 @@ mod tests {
             let nearly_most = off[off.len() * 999 / 1000];
             assert!(nearly_most <= 1e-6 && most <= 5e-4, "{name}: {nearly_most} {most}");
         }
-    }
-
-    /// These 203 users leave most columns of the spectral basis without a direction. The eigenvalues near 0 must not
-    /// spoil the others.
-    #[test]
-    #[ignore = "slow"]
-    fn fewer_users_than_eigenvectors_get_a_spectral_part() {
-        let test = "fewer_users_than_eigenvectors_get_a_spectral_part";
-        let Some(data) = find_data_sets(test) else { return };
-        let split = TrainTestSplit::read(&data.join("ml-latest-small/split")).unwrap();
-        let users = [split.with_domains(3).interactions_by_domain(1000).unwrap().remove(2)];
-        let options =
-            TrainingOptions { rounds: 40, round_examples: 1024, ..TrainingOptions::default() };
-        let sum = |round: &TrainingRound, model: &EmbeddingModel| {
-            sum_quantized_updates(&users, round, model, options.balance, 1)
-        };
-        let model = train_model(&users, options, sum, |_, _, _| ()).unwrap();
-        assert!(model.dimensions() > model.contrastive_dimensions());
     }
 
     /// Trains a few rounds and returns the model.

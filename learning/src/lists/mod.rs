@@ -7,7 +7,6 @@
 
 mod baskets;
 pub(crate) mod history;
-pub(crate) mod home_neighbors;
 mod orders;
 mod partner_sums;
 mod popular;
@@ -33,7 +32,7 @@ use bailiwick_core::policy::SupportFloor;
 
 use self::baskets::PairMatrix;
 use self::history::{TimedHistory, count_users};
-use crate::{HomeNeighbors, InteractionMatrix, ItemNeighbors, LearningError};
+use crate::{InteractionMatrix, ItemNeighbors, LearningError};
 
 /// The lists that a domain learns from its users.
 #[derive(Debug, Clone, Default)]
@@ -43,7 +42,7 @@ pub struct DomainLists {
     /// The number of users of each item. It is 0 below the floor.
     pub user_counts: Vec<u32>,
     /// The items that the same users take, at any time.
-    pub taste: HomeNeighbors,
+    pub taste: ItemNeighbors,
     /// The items that users take soon after each item. These lists are made to be added up over several items.
     pub next: ItemNeighbors,
     /// The items that users take right before or after each item.
@@ -89,7 +88,7 @@ impl DomainLists {
         histories.iter().try_for_each(|history| users.push(history.items, usize::MAX))?;
         let user_counts = count_users(items, histories, floor.item_min);
         let [next, adjacent] = sequence::build_lists(histories, &user_counts, floor.pair_min);
-        let taste = HomeNeighbors::build(&users);
+        let taste = together::build_taste_lists(&users);
         Ok(Self { floor, user_counts, taste, next, adjacent, ..Self::default() })
     }
 
@@ -130,7 +129,7 @@ impl DomainLists {
             return;
         }
         let Self { taste, next, adjacent, .. } = self;
-        for lists in [&mut taste.together, &mut taste.filter, next, adjacent] {
+        for lists in [taste, next, adjacent] {
             let mut kept = ItemNeighbors::default();
             for item in 0..lists.item_count() as u32 {
                 let entries = lists.list_entries(item).filter(|other| {

@@ -37,8 +37,8 @@ fn names(lists: &ItemNeighbors, item: u32) -> Vec<u32> {
     lists.neighbors_of(item).iter().map(|(other, _)| *other).collect()
 }
 
-fn learned(lists: &DomainLists) -> [&ItemNeighbors; 4] {
-    [&lists.taste.together, &lists.taste.filter, &lists.next, &lists.adjacent]
+fn learned(lists: &DomainLists) -> [&ItemNeighbors; 3] {
+    [&lists.taste, &lists.next, &lists.adjacent]
 }
 
 #[test]

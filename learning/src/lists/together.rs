@@ -1,50 +1,22 @@
-//! The items that the same users take, whenever they take them.
+//! The items that the same users take, whenever they take them. A weight is close to the cosine of their sets of users.
 
 use crate::InteractionMatrix;
 use crate::neighbors::{ItemNeighbors, PairSums, keep_heaviest};
 
-/// Options for building neighbor lists.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct NeighborOptions {
-    /// Maximum number of neighbors per item.
-    pub length_max: usize,
-    /// A user with `n` items adds `n^-person_exponent` to each pair of them.
-    pub person_exponent: f32,
-    /// A pair's weight is divided by the product of both items' user counts to this power.
-    pub item_exponent: f32,
-    /// Added to that divisor, because pairs of rare items prove little.
-    pub shrink: f32,
-    /// Power to which the weight is then raised.
-    pub power: f32,
-}
+/// The most seeds that lead to one item.
+const LENGTH_MAX: usize = 200;
+/// A user with `n` items adds `n^-USER_EXPONENT` to each pair of them.
+const USER_EXPONENT: f32 = 0.8;
+/// A pair's weight is divided by the product of both items' users to this power.
+const ITEM_EXPONENT: f32 = 0.45;
+/// Added to that divisor, because pairs of rare items prove little.
+const SHRINK: f32 = 5.0;
+/// The power to which the weight is then raised.
+const POWER: f32 = 0.9;
 
-impl NeighborOptions {
-    /// The options of the linear graph filter `(N'N)^0.8`, where `N = n^-0.6 X d^-0.4`. Its lists are longer and
-    /// flatter than the default ones, and reach rarer items.
-    pub const FILTER: Self =
-        Self { length_max: 400, person_exponent: 1.2, item_exponent: 0.4, shrink: 0.0, power: 0.8 };
-}
-
-impl Default for NeighborOptions {
-    /// The values that measured best on four public data sets. Weights are cosines of the items' sets of users,
-    /// shrunk. Users with many items count less.
-    fn default() -> Self {
-        Self {
-            length_max: 100,
-            person_exponent: 0.25,
-            item_exponent: 0.5,
-            shrink: 20.0,
-            power: 1.0,
-        }
-    }
-}
-
-/// Builds the lists of every item by each of the options. They keep the floor of the users' matrix.
+/// Builds the list of every item. The lists keep the floor of the users' matrix. Computes for long.
 #[expect(clippy::indexing_slicing, reason = "the users' matrix holds only items of its catalog")]
-pub fn build_neighbors<const N: usize>(
-    users: &InteractionMatrix,
-    options: [NeighborOptions; N],
-) -> [ItemNeighbors; N] {
+pub fn build_taste_lists(users: &InteractionMatrix) -> ItemNeighbors {
     let floor = users.support_floor();
     let counts = users.count_item_users();
     let users = users.retain_items(|item| counts[item as usize] >= floor.item_min);
@@ -54,32 +26,27 @@ pub fn build_neighbors<const N: usize>(
         for &item in taken {
             users_by_item[item as usize].push(user as u32);
         }
-        let weigh = |by: NeighborOptions| (taken.len() as f32).powf(-by.person_exponent);
-        weights.push(options.map(|by| users.user_weight(user) * weigh(by)));
+        weights.push(users.user_weight(user) * (taken.len() as f32).powf(-USER_EXPONENT));
     }
-    let norms = options.map(|by| {
-        counts.iter().map(|count| (*count as f32).powf(by.item_exponent)).collect::<Vec<_>>()
-    });
+    let norms: Vec<_> = counts.iter().map(|count| (*count as f32).powf(ITEM_EXPONENT)).collect();
     let mut sums = PairSums::new(users.item_count());
-    let mut all = options.map(|_| ItemNeighbors::default());
+    let mut lists = ItemNeighbors::default();
     for (item, its_users) in (0..).zip(&users_by_item) {
         for &user in its_users {
-            let weights = weights[user as usize];
+            let weight = weights[user as usize];
             for other in users.row(user as usize) {
-                sums.add_user(*other, weights);
+                sums.add_user(*other, [weight]);
             }
         }
-        let lists = sums.take_lists(item, floor.pair_min).into_iter().zip(&mut all);
-        for ((mut list, all), (by, norms)) in lists.zip(options.iter().zip(&norms)) {
-            for to in &mut list {
-                to.weight /= norms[item as usize] * norms[to.item as usize] + by.shrink;
-            }
-            keep_heaviest(&mut list, by.length_max);
-            for to in &mut list {
-                to.weight = to.weight.powf(by.power);
-            }
-            all.push_list(&list);
+        let [mut list] = sums.take_lists(item, floor.pair_min);
+        for to in &mut list {
+            to.weight /= norms[item as usize] * norms[to.item as usize] + SHRINK;
         }
+        keep_heaviest(&mut list, LENGTH_MAX);
+        for to in &mut list {
+            to.weight = to.weight.powf(POWER);
+        }
+        lists.push_list(&list);
     }
-    all
+    lists.reversed()
 }

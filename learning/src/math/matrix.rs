@@ -78,35 +78,14 @@ impl Matrix {
         &self.values[row * self.columns..(row + 1) * self.columns]
     }
 
-    /// Joins the columns of both matrices, with those of this one first.
-    ///
-    /// # Errors
-    /// [`LearningError::ShapeMismatch`] if the other matrix has another number of rows.
-    pub(crate) fn concat_columns(&self, other: &Self) -> Result<Self, LearningError> {
-        other.expect_shape((self.rows, other.columns))?;
-        let columns = self.columns.saturating_add(other.columns);
-        let mut values = Vec::with_capacity(self.rows.saturating_mul(columns));
-        for row in 0..self.rows {
-            values.extend_from_slice(self.index_row(row));
-            values.extend_from_slice(other.index_row(row));
+    /// Keeps the first `columns` columns, or all if there are no more.
+    #[must_use]
+    pub fn into_leading_columns(self, columns: usize) -> Self {
+        if columns >= self.columns {
+            return self;
         }
-        Ok(Self { rows: self.rows, columns, values })
-    }
-
-    /// Splits the columns into those before `at` and the rest.
-    pub(crate) fn split_columns(&self, at: usize) -> [Self; 2] {
-        let at = at.min(self.columns);
-        [self.copy_columns(0..at), self.copy_columns(at..self.columns)]
-    }
-
-    /// Copies a range of columns, which must lie inside the matrix.
-    #[expect(clippy::indexing_slicing, reason = "the range lies inside the matrix")]
-    pub(crate) fn copy_columns(&self, range: std::ops::Range<usize>) -> Self {
-        let mut values = Vec::with_capacity(self.rows.saturating_mul(range.len()));
-        for row in self.rows() {
-            values.extend(&row[range.clone()]);
-        }
-        Self { rows: self.rows, columns: range.len(), values }
+        let values = self.rows().flat_map(|row| row.iter().take(columns)).copied().collect();
+        Self { rows: self.rows, columns, values }
     }
 
     /// Multiplies each row by its factor.

@@ -36,6 +36,8 @@ pub struct ItemNeighbors {
     entries: Vec<(u32, f32)>,
     /// The users behind each entry, as far as 16 bits count.
     users: Vec<u16>,
+    /// The sum over all entries of the first weight in their list.
+    first_weight_sum: f64,
 }
 
 impl std::fmt::Debug for ItemNeighbors {
@@ -54,7 +56,20 @@ impl ItemNeighbors {
     pub(crate) fn push_list(&mut self, list: &[Neighbor]) {
         self.entries.extend(list.iter().map(|neighbor| (neighbor.item, neighbor.weight)));
         self.users.extend(list.iter().map(|found| u16::try_from(found.users).unwrap_or(u16::MAX)));
+        self.end_list();
+    }
+
+    fn end_list(&mut self) {
+        let list = &self.entries[self.ends.last().copied().unwrap_or_default()..];
+        if let Some((_, first)) = list.first() {
+            self.first_weight_sum += f64::from(*first) * list.len() as f64;
+        }
         self.ends.push(self.entries.len());
+    }
+
+    /// Returns the usual weight of a list's best neighbor. Long lists count more, since more users take their items.
+    pub fn mean_first_weight(&self) -> f32 {
+        (self.first_weight_sum / self.entries.len().max(1) as f64) as f32
     }
 
     /// Creates the lists of all items. Each keeps its `most` heaviest neighbors.
@@ -145,7 +160,7 @@ impl ItemNeighbors {
                     .push((u32::from_le_bytes([a, b, c, d]), f32::from_le_bytes([e, f, g, h])));
                 lists.users.push(u16::from_le_bytes([i, j]));
             }
-            lists.ends.push(lists.entries.len());
+            lists.end_list();
             bytes = rest;
         }
         Some(lists)

@@ -96,7 +96,7 @@ impl NeighborScores {
         Self::sum_lists(neighbors, taken, users_min).scaled_to_best(shown)
     }
 
-    /// Does the same without scaling. So the sums serve any filter, each with [its own unit](Self::find_unit).
+    /// Does the same without scaling. So the sums serve any filter.
     pub fn sum_lists(
         neighbors: &ItemNeighbors,
         taken: impl IntoIterator<Item = (u32, f32)>,
@@ -117,38 +117,20 @@ impl NeighborScores {
         scores
     }
 
-    /// Lets the best item that `shown` accepts score 1.
+    /// Lets the best item that `shown` accepts score 1. Without one, all score 0.
     #[must_use]
     pub fn scaled_to_best(self, shown: impl Fn(u32) -> bool) -> Self {
-        Self { unit: self.find_unit(shown), ..self }
-    }
-
-    /// Returns the sum of the best item that `shown` accepts. Without one it is infinite.
-    pub fn find_unit(&self, shown: impl Fn(u32) -> bool) -> f32 {
         let is_best = |best: f32, entry: &ScoreEntry| entry.sum > best && shown(entry.item);
         let best = self
             .entries
             .iter()
             .fold(0.0, |best, entry| if is_best(best, entry) { entry.sum } else { best });
-        if best > 0.0 { best } else { f32::INFINITY }
+        Self { unit: if best > 0.0 { best } else { f32::INFINITY }, ..self }
     }
 
     #[inline(always)]
     pub(crate) fn add_share(&mut self, item: u32, share: f32, by: u32) {
-        self.add_entry(ScoreEntry { item, sum: share, share_max: share, explanation_item: by });
-    }
-
-    /// Adds other sums with a factor.
-    pub(crate) fn add_sums(&mut self, other: &Self, factor: f32) {
-        for entry in other.entries.iter().filter(|entry| entry.sum > 0.0) {
-            let sum = entry.sum * factor;
-            let share_max = entry.share_max * factor;
-            self.add_entry(ScoreEntry { sum, share_max, ..*entry });
-        }
-    }
-
-    #[inline(always)]
-    fn add_entry(&mut self, new: ScoreEntry) {
+        let new = ScoreEntry { item, sum: share, share_max: share, explanation_item: by };
         let slot = self.find_slot(new.item);
         let Some(place) = self.slots.get_mut(slot) else { return };
         let Some(entry) = self.entries.get_mut((*place as usize).wrapping_sub(1)) else {

@@ -2,12 +2,27 @@
 
 use std::collections::BTreeSet;
 
-use bailiwick_core::ranking::ScoreWeights;
-
 use super::RESCORED_ITEMS_MAX;
+use super::similarity::SCORE_FACTOR;
 use crate::math::products::RowProducts;
 use crate::math::select::top_items;
-use crate::{EmbeddingModel, HomeNeighbors, SimilarityScorer, TextIndex};
+use crate::{EmbeddingModel, ItemNeighbors, NeighborScores, SimilarityScorer, TextIndex};
+
+/// The weights of a score that ignores the sequence of a history. The best item of the lists or the texts scores 1.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct ScoreWeights {
+    /// Weight of the learned vectors.
+    pub embedding: f32,
+    /// Weight of the items that the same users take.
+    pub together: f32,
+    /// Weight of the shared texts.
+    pub texts: f32,
+}
+
+impl ScoreWeights {
+    /// The weights by which models are reviewed and evaluated. A domain learns its own for its lists.
+    pub const DEFAULT: Self = Self { embedding: 1.0, together: 0.25, texts: 0.15 };
+}
 
 /// The items of one user.
 #[derive(Clone, Copy)]
@@ -17,7 +32,7 @@ pub struct UserItems<'a> {
     /// The items that must not be shown.
     pub seen: &'a [u32],
     /// The lists of the user's home domain, and the items' texts. Without them only the vectors count.
-    pub neighbors: Option<(&'a HomeNeighbors, &'a TextIndex)>,
+    pub neighbors: Option<(&'a ItemNeighbors, &'a TextIndex)>,
 }
 
 impl UserItems<'_> {
@@ -37,7 +52,7 @@ impl<'a> CatalogScorer<'a> {
     /// The number of users for which one pass over the target vectors pays.
     pub const BATCH_USERS: usize = 64;
 
-    /// Creates the scorer of a model, with these weights in place of the model's own.
+    /// Creates the scorer of a model.
     pub fn new(model: &'a EmbeddingModel, weights: ScoreWeights) -> Self {
         Self { model, weights, targets: RowProducts::new(model.target_vectors()) }
     }
@@ -52,8 +67,7 @@ impl<'a> CatalogScorer<'a> {
     pub fn score_users(&self, users: &[UserItems<'_>]) -> Vec<Vec<f32>> {
         let pool = |user: &UserItems<'_>| {
             if self.weights.embedding > 0.0 {
-                let taken = user.newest_first();
-                SimilarityScorer::with_spectral_weight(self.model, taken, self.weights.spectral)
+                SimilarityScorer::from_history(self.model, user.newest_first())
             } else {
                 None
             }
@@ -86,12 +100,12 @@ impl<'a> CatalogScorer<'a> {
         }
         let shown = |item: u32| is_hidden.get(item as usize) == Some(&false);
         let lists = user.neighbors.map(|(lists, texts)| {
-            let together = lists.score_taken_together(self.weights, user.newest_first(), 0, shown);
+            let together = NeighborScores::from_history(lists, user.newest_first(), 0, shown);
             (together, texts.score_history(user.newest_first(), RESCORED_ITEMS_MAX, shown))
         });
         let mut scores = vec![0.0; is_hidden.len()];
         if let Some((scorer, products)) = vectors {
-            let factor = self.weights.embedding * scorer.score_factor();
+            let factor = self.weights.embedding * SCORE_FACTOR;
             for (s, product) in scores.iter_mut().zip(products) {
                 *s = factor * product.max(0.0);
             }
@@ -104,10 +118,9 @@ impl<'a> CatalogScorer<'a> {
             }
         }
         if let Some((together, texts)) = &lists {
-            let weight = self.weights.taken_together();
             for (item, value) in together.scores() {
                 if let Some(s) = scores.get_mut(item as usize) {
-                    *s += weight * value;
+                    *s += self.weights.together * value;
                 }
             }
             for (item, score) in

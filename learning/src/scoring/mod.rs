@@ -1,7 +1,7 @@
 //! The score of an item: the vectors of a circle, plus the item neighbors of the home domain.
 //!
 //! A cluster scores the candidates that the index and the neighbor lists bring. An evaluation scores every item. Both
-//! use the same weights, [`SimilarityScorer`](super::SimilarityScorer) and
+//! use [`SimilarityScorer`](super::SimilarityScorer) and
 //! [`NeighborScores`](super::NeighborScores). So an evaluation measures what users get.
 
 pub(crate) mod catalog;

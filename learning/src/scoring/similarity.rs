@@ -5,17 +5,19 @@
 
 use std::borrow::Cow;
 
-use bailiwick_core::math::{NORM_MIN, add_scaled, dot, normalize_vector};
+use bailiwick_core::math::{dot, normalize_vector};
 use bailiwick_core::simd::{SimdKernel, dispatch};
 
-use crate::{EmbeddingModel, SpectralScale};
+use crate::EmbeddingModel;
 
 /// Weight of the nearest history item. The whole history counts 1. docs/learning-design.md gives the reason.
-pub(crate) const NEAREST_WEIGHT: f32 = 0.3;
+const NEAREST_WEIGHT: f32 = 0.3;
+/// Turns the sum of both similarities into a score of at most 1.
+pub(super) const SCORE_FACTOR: f32 = 1.0 / (1.0 + NEAREST_WEIGHT);
 /// Number of newest history items that are searched for the nearest.
 const RECENT_ITEMS_MAX: usize = 50;
 
-/// Scores items for one user, by the user's vector in each part of a model.
+/// Scores items for one user, by the user's vector in a model.
 #[derive(Clone)]
 pub struct SimilarityScorer<'a> {
     model: &'a EmbeddingModel,
@@ -25,12 +27,10 @@ pub struct SimilarityScorer<'a> {
 /// The vectors of one user's history in a model.
 #[derive(Clone)]
 pub struct PooledHistory {
-    /// Weight of the spectral part.
-    spectral: f32,
-    /// The user's unit vector in the contrastive part, then the scaled and weighted one in the spectral part.
+    /// The user's unit vector.
     query_vector: Vec<f32>,
-    /// The divisors of the pooled sums in both parts.
-    lengths: [f32; 2],
+    /// The divisor of the pooled sum.
+    length: f32,
     recent_items: RecentItems,
 }
 
@@ -50,38 +50,14 @@ struct RecentItems {
 }
 
 impl<'a> SimilarityScorer<'a> {
-    /// Pools a weighted history, newest first. The model's score weights weigh its parts. `None` if the model knows
-    /// none of the items, or if they cancel out.
+    /// Pools a weighted history, newest first. `None` if the model knows none of the items, or if they cancel out.
     pub fn from_history(
         model: &'a EmbeddingModel,
         taken: impl IntoIterator<Item = (u32, f32)> + Clone,
     ) -> Option<Self> {
-        Self::with_spectral_weight(model, taken, model.score_weights().spectral)
-    }
-
-    /// The same as [`SimilarityScorer::from_history`], with another weight of the spectral part.
-    #[expect(clippy::indexing_slicing, reason = "a pooled vector has all dimensions of the model")]
-    pub(crate) fn with_spectral_weight(
-        model: &'a EmbeddingModel,
-        taken: impl IntoIterator<Item = (u32, f32)> + Clone,
-        spectral: f32,
-    ) -> Option<Self> {
-        let (mut query_vector, mut lengths) = model.pool_history_with_norms(taken.clone())?;
-        let second = &mut query_vector[model.contrastive_dimensions()..];
-        // A missing part must weigh nothing.
-        let spectral = if second.is_empty() { 0.0 } else { spectral };
-        let unit = match model.spectral_scale() {
-            SpectralScale::OwnItems => {
-                score_unit(second, &mean_spectral_target(model, taken.clone()))
-            }
-            SpectralScale::UnitLength => 1.0,
-        };
-        for value in second.iter_mut() {
-            *value *= spectral / unit;
-        }
-        lengths[1] *= unit;
+        let (query_vector, length) = model.pool_history_with_length(taken.clone())?;
         let recent_items = RecentItems::from_history(model, taken);
-        let pooled = Cow::Owned(PooledHistory { spectral, query_vector, lengths, recent_items });
+        let pooled = Cow::Owned(PooledHistory { query_vector, length, recent_items });
         Some(Self { model, pooled })
     }
 
@@ -96,46 +72,24 @@ impl<'a> SimilarityScorer<'a> {
     }
 
     /// The user's vector. Its inner product with a target vector is the similarity to the whole history.
-    pub(crate) fn query_vector(&self) -> &[f32] {
+    pub fn query_vector(&self) -> &[f32] {
         &self.pooled.query_vector
-    }
-
-    /// The query for an index of greatest inner products, over [`EmbeddingModel::indexed_dimensions`].
-    pub fn index_query(&self) -> &[f32] {
-        self.pooled.query_vector.get(..self.model.indexed_dimensions()).unwrap_or_default()
     }
 
     fn target_vector(&self, item: u32) -> &'a [f32] {
         self.model.target_vectors().row(item as usize).unwrap_or_default()
     }
 
-    fn split_parts<'v>(&self, vector: &'v [f32]) -> (&'v [f32], &'v [f32]) {
-        vector.split_at_checked(self.model.contrastive_dimensions()).unwrap_or((vector, &[]))
-    }
-
-    /// Similarity of an item to the whole history: the cosine in the contrastive part, plus the weighted spectral
-    /// part. Unknown items and items that point away get 0.
+    /// The cosine of an item with the whole history. Unknown items and items that point away get 0.
     pub fn pooled_similarity(&self, item: u32) -> f32 {
         dot(self.target_vector(item), self.query_vector()).max(0.0)
     }
 
-    /// Factor that turns [`SimilarityScorer::pooled_similarity`] into a score without the nearest history item. The
-    /// result is never more than [`SimilarityScorer::score`].
-    pub(crate) fn score_factor(&self) -> f32 {
-        1.0 / (1.0 + NEAREST_WEIGHT + self.pooled.spectral)
-    }
-
-    /// The score of an item, from 0 to about 1. It joins the similarities to the whole history and to the nearest recent
-    /// item.
+    /// The score of an item, from 0 to 1. It joins the similarities to the whole history and to the nearest recent item.
     pub fn score(&self, item: u32) -> f32 {
-        (self.pooled_similarity(item) + NEAREST_WEIGHT * self.nearest_similarity(item))
-            * self.score_factor()
-    }
-
-    /// The cosine of an item with the nearest recent item, 0 to 1.
-    pub(crate) fn nearest_similarity(&self, item: u32) -> f32 {
-        let (target, _) = self.split_parts(self.target_vector(item));
-        self.pooled.recent_items.find_nearest(target).map_or(0.0, |(_, cosine)| cosine)
+        let nearest = self.pooled.recent_items.find_nearest(self.target_vector(item));
+        let nearest = nearest.map_or(0.0, |(_, cosine)| cosine);
+        (self.pooled_similarity(item) + NEAREST_WEIGHT * nearest) * SCORE_FACTOR
     }
 
     /// The item of a weighted history that adds most to an item's score. `None` if no item adds to it.
@@ -144,15 +98,13 @@ impl<'a> SimilarityScorer<'a> {
         item: u32,
         taken: impl IntoIterator<Item = (u32, f32)>,
     ) -> Option<u32> {
-        let target = self.split_parts(self.model.target_vectors().row(item as usize)?);
-        let nearest = self.pooled.recent_items.find_nearest(target.0);
+        let target = self.model.embedding(item)?;
+        let nearest = self.pooled.recent_items.find_nearest(target);
         let alone =
             |other| nearest.filter(|(by, _)| *by == other).map_or(0.0, |(_, cosine)| cosine);
         let share = |(other, weight): (u32, f32)| {
-            let vector = self.split_parts(self.model.history_vectors().row(other as usize)?);
-            let [first, second] = self.pooled.lengths;
-            let spectral = self.pooled.spectral * dot(vector.1, target.1) / second;
-            let together = weight * (dot(vector.0, target.0) / first + spectral);
+            let vector = self.model.history_vectors().row(other as usize)?;
+            let together = weight * dot(vector, target) / self.pooled.length;
             Some((other, together + NEAREST_WEIGHT * alone(other)))
                 .filter(|(_, share)| *share > 0.0)
         };
@@ -161,42 +113,14 @@ impl<'a> SimilarityScorer<'a> {
     }
 }
 
-/// Returns the weighted mean of the spectral target vectors of a history.
-#[expect(clippy::indexing_slicing, reason = "an item with an embedding has a whole row")]
-pub(crate) fn mean_spectral_target(
-    model: &EmbeddingModel,
-    taken: impl IntoIterator<Item = (u32, f32)>,
-) -> Vec<f32> {
-    let first = model.contrastive_dimensions();
-    let mut mean = vec![0.0; model.dimensions() - first];
-    let mut total = NORM_MIN;
-    for (item, weight) in taken.into_iter().filter(|(item, _)| model.has_embedding(*item)) {
-        let target = model.target_vectors().index_row(item as usize);
-        add_scaled(&mut mean, &target[first..], weight);
-        total += weight.abs();
-    }
-    for value in &mut mean {
-        *value /= total;
-    }
-    mean
-}
-
-/// Returns the divisor of [`SpectralScale::OwnItems`]. It is infinite if the user's own items don't score, so that the
-/// spectral part then counts nothing.
-pub(crate) fn score_unit(query: &[f32], mean_target: &[f32]) -> f32 {
-    Some(dot(query, mean_target)).filter(|own| *own > NORM_MIN).unwrap_or(f32::INFINITY)
-}
-
 impl RecentItems {
     /// Takes the newest items that the user liked. Disliked items must not raise the score of similar ones.
-    #[expect(clippy::indexing_slicing, reason = "an item with an embedding has a whole row")]
     fn from_history(model: &EmbeddingModel, taken: impl IntoIterator<Item = (u32, f32)>) -> Self {
         let mut recent = Self { items: Vec::new(), directions: Vec::new() };
         let liked =
             taken.into_iter().filter(|(item, weight)| *weight > 0.0 && model.has_embedding(*item));
         for (item, _) in liked.take(RECENT_ITEMS_MAX) {
-            let vector = model.history_vectors().index_row(item as usize);
-            let mut direction = vector[..model.contrastive_dimensions()].to_vec();
+            let mut direction = model.history_vectors().index_row(item as usize).to_vec();
             normalize_vector(&mut direction);
             recent.items.push(item);
             recent.directions.append(&mut direction);
@@ -266,7 +190,7 @@ mod tests {
         let taken = [(2, 0.2), (0, 1.0)];
         let scorer = SimilarityScorer::from_history(&model, taken).unwrap();
         let other = scorer.score(3);
-        assert!(other > scorer.score_factor() * scorer.pooled_similarity(3) + 0.2, "{other}");
+        assert!(other > SCORE_FACTOR * scorer.pooled_similarity(3) + 0.2, "{other}");
         assert!(scorer.score(1) > other && scorer.score(1) <= 1.0);
         assert_eq!(scorer.explanation_item(3, taken), Some(2));
         assert_eq!(scorer.explanation_item(1, taken), Some(0));

@@ -13,7 +13,6 @@ use bailiwick_core::simd::{SimdKernel, dispatch};
 
 use super::round::TrainingExample;
 use crate::math::matmul::{PackedLhs, PackedRhs, TILE_COLUMNS, TILE_ROWS};
-use crate::training::{spectral, weight_trial};
 use crate::{
     DomainUpdate, EmbeddingModel, ExampleGroup, InteractionMatrix, LearningError, RoundTask,
     TrainingRound,
@@ -39,20 +38,13 @@ impl TrainingRound {
             let found = (people.item_count(), dimensions);
             return Err(LearningError::ShapeMismatch { found, expected: (items, dimensions) });
         }
-        if self.task == RoundTask::WeightSearch
-            && let Some(holdout) = self.holdout.as_ref()
-        {
-            let user_indices = groups.into_iter().flat_map(ExampleGroup::user_indices).copied();
-            let user_indices: Vec<usize> = user_indices.collect();
-            return Ok(weight_trial::evaluate_weights(people, holdout, model, &user_indices));
+        if self.task == RoundTask::Test {
+            let users = groups.into_iter().flat_map(ExampleGroup::user_indices);
+            return Ok(self.holdout.unwrap_or_default().test_model(model, people, users.copied()));
         }
         let people = &*self.training_interactions(people);
         let mut update = DomainUpdate::zeros(items, dimensions);
         for group in groups {
-            if self.task == RoundTask::Spectral {
-                spectral::add_user_contributions(&mut update, people, model, group.user_indices());
-                continue;
-            }
             let negative_items = self.draw_negatives(group, items);
             let work = GroupGradientKernel {
                 round: self,

@@ -1,11 +1,14 @@
-//! The holdout: items that training leaves out, so that each domain can test score weights on them.
+//! The holdout: items that training leaves out, so that each domain can test the vectors on them.
 
 use bailiwick_core::rng::CounterRng;
 
-use crate::InteractionMatrix;
+use crate::{
+    CatalogScorer, DomainUpdate, EmbeddingModel, InteractionMatrix, RankingQuality, ScoreWeights,
+    UserItems,
+};
 
 /// Selects users and their held-out items by random draws. A user has the same holdout in every domain.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct HoldoutSplit {
     /// Seed of the draws.
     pub seed: u64,
@@ -39,6 +42,31 @@ impl HoldoutSplit {
     /// Returns the same users at the same positions, without their held-out items.
     pub(crate) fn training_part(&self, people: &InteractionMatrix) -> InteractionMatrix {
         people.filter_items(|tag, taken| self.split_items(tag, taken).0)
+    }
+
+    /// Returns the update of a test. Each of these users with a holdout is one example.
+    pub(crate) fn test_model(
+        &self,
+        model: &EmbeddingModel,
+        people: &InteractionMatrix,
+        user_indices: impl Iterator<Item = usize>,
+    ) -> DomainUpdate {
+        let splits = user_indices.map(|user| self.split_items(people.tag(user), people.row(user)));
+        let splits: Vec<_> = splits.filter(|(_, held)| !held.is_empty()).collect();
+        let scorer = CatalogScorer::new(model, ScoreWeights::DEFAULT);
+        let mut update = DomainUpdate::zeros(0, 1);
+        for batch in splits.chunks(CatalogScorer::BATCH_USERS) {
+            let users =
+                batch.iter().map(|(taken, _)| UserItems { taken, seen: taken, neighbors: None });
+            for ((_, held), scores) in
+                batch.iter().zip(scorer.score_users(&users.collect::<Vec<_>>()))
+            {
+                let held: Vec<_> = held.iter().copied().map(Some).collect();
+                let ndcg = RankingQuality::from_scores(&scores, &held).ndcg as f32;
+                update.add_counts(1, 1, (1.0 - ndcg).max(0.0));
+            }
+        }
+        update
     }
 }
 

@@ -6,25 +6,17 @@ pub(crate) mod holdout;
 pub(crate) mod options;
 pub(crate) mod round;
 pub(crate) mod schedule;
-pub(crate) mod spectral;
 pub(crate) mod state;
 #[cfg(test)]
 mod tests;
-pub(crate) mod weight_search;
-mod weight_trial;
 
-use std::borrow::Cow;
-
-use bailiwick_core::ranking::ScoreWeights;
 use bailiwick_core::rng::CounterRng;
 
 use self::adam::AdamOptimizer;
-use self::schedule::TrainingSchedule;
-use self::spectral::{PowerIteration, spectral_rank};
+use self::schedule::{TrainingSchedule, choose_holdout};
 use super::{
     DomainUpdate, EmbeddingModel, InteractionMatrix, LearningError, Matrix, PopulationStats,
-    QuantizationStep, RoundTask, SpectralDecay, TrainingOptions, TrainingRound, WeightGrid,
-    WeightSearchResult,
+    QuantizationStep, RoundTask, TrainingOptions, TrainingRound,
 };
 use crate::update::{TARGET_CONTRIBUTION_MAX, UpdateBounds, UpdateCounts};
 
@@ -38,17 +30,14 @@ pub struct TrainingRun {
     pub(crate) rounds_done: u32,
     /// Sum of the history gradients of all rounds. It is kept only with a privacy budget.
     pub(crate) history_sum: Option<Matrix>,
-    /// The spectral part. `None` before its first round.
-    pub(crate) spectrum: Option<PowerIteration>,
-    /// Result of the weight search. `None` before it, or if too few users took part.
-    pub(crate) weight_search_result: Option<WeightSearchResult>,
+    pub(crate) schedule: TrainingSchedule,
     /// Quantization steps of the next round's updates.
     pub(crate) quantization_steps: [QuantizationStep; 2],
 }
 
-/// Approximate size of the largest values in the first spectral sum. Some thousand users took an item, and each
-/// counts by the square root of their number of items.
-const SPECTRAL_SUM_ESTIMATE: f64 = 16_384.0;
+/// A round of a run that stops early has a twelfth of all examples, unless that is fewer than those of a small round.
+const ROUNDS_PER_PASS: u64 = 12;
+const SMALL_ROUND_EXAMPLES: usize = 8192;
 
 /// Standard deviations by which an item's gradient sum must exceed noise, for the item to count as learned.
 const SIGNAL_DEVIATIONS_MIN: f64 = 4.0;
@@ -76,8 +65,6 @@ impl TrainingRun {
         let (rows, columns) = model.target_vectors().shape();
         let adam = AdamOptimizer::new(rows, columns);
         let history_sum = options.budget.map(|_| Matrix::zeros(items, options.dimensions));
-        let spectrum = None;
-        let weight_search_result = None;
         let quantization_steps = options.noise_quantization_steps().unwrap_or_default();
         Ok(Self {
             options,
@@ -86,62 +73,35 @@ impl TrainingRun {
             adam,
             rounds_done: 0,
             history_sum,
-            spectrum,
-            weight_search_result,
+            schedule: TrainingSchedule::new(&options),
             quantization_steps,
         })
     }
 
-    /// The current contrastive part of the model.
-    pub fn contrastive_model(&self) -> &EmbeddingModel {
+    /// The current vectors.
+    pub fn model(&self) -> &EmbeddingModel {
         &self.model
     }
 
-    /// The best score weights, with their quality. `None` before the weight search.
-    pub fn weight_search_result(&self) -> Option<WeightSearchResult> {
-        self.weight_search_result
+    /// The model that domains need for [`TrainingRun::next_round`]. Its values have 16 bits, so that all domains
+    /// compute with the same bits.
+    pub fn model_for_round(&self) -> EmbeddingModel {
+        self.model.clone().into_bf16()
     }
 
-    pub(crate) fn schedule(&self) -> TrainingSchedule {
-        TrainingSchedule::from_options(&self.options, self.population)
-    }
-
-    /// The model that domains need for [`TrainingRun::next_round`]. It is the contrastive part, the basis of the
-    /// spectral part, or the whole model for the weight search. Its values have 16 bits, so that all domains compute
-    /// with the same bits.
-    ///
-    /// # Errors
-    /// This never fails, since the parts always have matching shapes.
-    pub fn model_for_round(&self) -> Result<EmbeddingModel, LearningError> {
-        let model = match self.schedule().task_of_round(self.rounds_done) {
-            RoundTask::Contrastive => self.model.clone(),
-            RoundTask::Spectral => self.current_spectrum().model_for_round()?,
-            RoundTask::WeightSearch => {
-                self.model.with_spectral_part(&self.current_spectrum().build_model()?)?
-            }
-        };
-        Ok(model.into_bf16())
-    }
-
-    /// The spectral part, or its initial state before the first spectral round.
-    fn current_spectrum(&self) -> Cow<'_, PowerIteration> {
-        let (items, dimensions) = self.model.target_vectors().shape();
-        let first =
-            || PowerIteration::start(items, spectral_rank(items, dimensions), self.options.seed);
-        self.spectrum.as_ref().map_or_else(|| Cow::Owned(first()), Cow::Borrowed)
-    }
-
-    /// Number of finished rounds, and of all rounds.
+    /// Number of finished rounds, and of all rounds. A test can lower the second.
     pub fn progress(&self) -> (u32, u32) {
-        (self.rounds_done, self.options.rounds)
+        (self.rounds_done, self.schedule.count_rounds(&self.options))
     }
 
     /// The next round to sum. `None` after the last one.
     pub fn next_round(&self) -> Option<TrainingRound> {
         let TrainingOptions { group_examples, contrastive, seed, .. } = self.options;
         let examples = self.round_examples();
-        (self.rounds_done < self.options.rounds).then(|| TrainingRound {
-            seed: CounterRng::new(seed).draw_u64(self.rounds_done.into()),
+        let (done, rounds) = self.progress();
+        let has_holdout = self.schedule.has_holdout(&self.options, done);
+        (done < rounds).then(|| TrainingRound {
+            seed: CounterRng::new(seed).draw_u64(done.into()),
             sampling_rate: match self.options.budget {
                 // Noise costs the same, however many users give an example.
                 Some(_) => 1.0,
@@ -149,8 +109,8 @@ impl TrainingRun {
             },
             groups: u32::try_from(examples.div_ceil(group_examples)).unwrap_or(u32::MAX),
             contrastive,
-            task: self.schedule().task_of_round(self.rounds_done),
-            holdout: self.schedule().holdout_of_round(self.rounds_done),
+            task: self.schedule.task_of_round(&self.options, done),
+            holdout: has_holdout.then(|| choose_holdout(seed, self.population)),
             quantization_steps: self.quantization_steps,
         })
     }
@@ -158,6 +118,13 @@ impl TrainingRun {
     fn round_examples(&self) -> usize {
         match self.options.budget {
             Some(_) => usize::try_from(self.population.people).unwrap_or(usize::MAX),
+            // Smaller rounds learn more from each example.
+            None if self.options.stops_early => {
+                let share = usize::try_from(self.population.pairs / ROUNDS_PER_PASS);
+                self.options
+                    .round_examples
+                    .min(share.unwrap_or(usize::MAX).max(SMALL_ROUND_EXAMPLES))
+            }
             None => self.options.round_examples,
         }
     }
@@ -177,85 +144,58 @@ impl TrainingRun {
         }
         let counts = match round.task {
             RoundTask::Contrastive => self.apply_contrastive_update(total)?,
-            RoundTask::Spectral => self.apply_spectral_update(total)?,
-            RoundTask::WeightSearch => {
-                self.weight_search_result = WeightGrid::find_best(total, self.options.people_min)?;
-                total.counts()
-            }
+            RoundTask::Test => self.apply_test(total)?,
         };
         self.rounds_done = self.rounds_done.saturating_add(1);
-        self.choose_quantization(round.task, total);
         Ok(counts)
     }
 
-    /// Takes a step of the contrastive part.
+    /// Takes a step, and chooses the next quantization steps by the largest values of its sum. With a privacy budget
+    /// these never change.
     fn apply_contrastive_update(
         &mut self,
         total: &DomainUpdate,
     ) -> Result<UpdateCounts, LearningError> {
-        let contribution_max = self.options.contrastive.contribution_max.into();
-        let counts =
-            total.check_bounds(&self.update_bounds([TARGET_CONTRIBUTION_MAX, contribution_max]))?;
+        let counts = total.check_bounds(&self.update_bounds())?;
         if let Some(history_sum) = &mut self.history_sum {
             history_sum.add(&total.history_sums().to_scaled_matrix(1.0));
         }
-        let rate = self.current_learning_rate();
+        let rate = self.schedule.learning_rate(&self.options, self.rounds_done);
         // With noise the number of examples is only an estimate. Every user gives one.
         let examples =
             self.options.budget.map_or(counts.examples, |_| self.population.people as f64);
         self.adam.step(&mut self.model, total, examples, rate);
+        if self.options.budget.is_none() {
+            let [targets, history, _] = total.matrices();
+            self.quantization_steps = [targets, history]
+                .map(|block| QuantizationStep::from_previous_max(block.max_abs_raw()));
+        }
         Ok(counts)
     }
 
-    /// Takes a step of the spectral part.
-    fn apply_spectral_update(
-        &mut self,
-        total: &DomainUpdate,
-    ) -> Result<UpdateCounts, LearningError> {
-        let each = self.current_spectrum().contribution_max(self.options.person_items_max);
-        let counts = total.check_bounds(&self.update_bounds([each, each]))?;
-        let spectrum = self.spectrum.take().unwrap_or_else(|| self.current_spectrum().into_owned());
-        self.spectrum.insert(spectrum).apply_update(total)?;
+    /// Lets a test decide whether the run goes on. A test of too few users decides nothing.
+    fn apply_test(&mut self, total: &DomainUpdate) -> Result<UpdateCounts, LearningError> {
+        let counts = total.check_bounds(&UpdateBounds { people_min: 0, ..self.update_bounds() })?;
+        if counts.people >= f64::from(self.options.people_min) {
+            let ndcg = 1.0 - counts.loss / counts.examples;
+            self.schedule.record_test(self.rounds_done, ndcg as f32);
+        }
         Ok(counts)
     }
 
-    /// Returns the bounds of a sum, by the largest parts that a user of weight 1 can give.
-    fn update_bounds(&self, contributions_max: [f64; 2]) -> UpdateBounds {
+    /// Returns the bounds of a sum of honest updates.
+    fn update_bounds(&self) -> UpdateBounds {
         let weight_max = self.options.balance.weight_max();
         // Under noise all users of a domain weigh alike.
         let user_weight_max = if self.options.budget.is_some() { 1.0 } else { weight_max };
+        let contributions_max =
+            [TARGET_CONTRIBUTION_MAX, self.options.contrastive.contribution_max.into()];
         UpdateBounds {
             people_min: self.options.people_min,
             person_examples_max: self.options.contrastive.person_examples_max,
             contributions_max: contributions_max.map(|each| each * user_weight_max),
             weight_max,
             deviation: self.options.noise_deviation(|whole| whole),
-        }
-    }
-
-    /// Chooses the next round's quantization steps by the largest values of the last sum, `total`. Its round had the
-    /// task `task`. With a privacy budget the steps never change.
-    fn choose_quantization(&mut self, task: RoundTask, total: &DomainUpdate) {
-        if self.options.budget.is_some() {
-            return;
-        }
-        let next = self.schedule().task_of_round(self.rounds_done);
-        let [targets, history, _] = total.matrices();
-        self.quantization_steps = if next == task {
-            [targets, history].map(|block| QuantizationStep::from_previous_max(block.max_abs_raw()))
-        } else {
-            [self.initial_quantization_step(next); 2]
-        };
-    }
-
-    /// The quantization steps of a task's first round, by the approximate size of its sums.
-    fn initial_quantization_step(&self, task: RoundTask) -> QuantizationStep {
-        match task {
-            RoundTask::Contrastive => QuantizationStep::default(),
-            RoundTask::Spectral => QuantizationStep::from_sum_max(SPECTRAL_SUM_ESTIMATE),
-            RoundTask::WeightSearch => {
-                QuantizationStep::from_sum_max(self.population.people as f64)
-            }
         }
     }
 
@@ -274,35 +214,11 @@ impl TrainingRun {
         Ok(())
     }
 
-    /// The learning rate of this round. It rises over the first rounds, then falls linearly.
-    fn current_learning_rate(&self) -> f64 {
-        let (done, rounds) = self.schedule().contrastive_progress(self.rounds_done);
-        let done = f64::from(done);
-        let rounds = f64::from(rounds);
-        let up = ((done + 1.0) / f64::from(self.options.warm_up.max(1))).min(1.0);
-        self.options.learning_rate * up * (1.0 - done / rounds)
-    }
-
-    /// Finishes the training. The model has the best score weights found. Items that no user took get no vectors,
-    /// since nothing is known about them. A spectral part of weight 0 is left out.
+    /// Finishes the training. Items that no user took get no vectors, since nothing is known about them.
     pub fn into_model(self) -> EmbeddingModel {
         let noise =
             self.options.noise_deviation(|whole| whole) * f64::from(self.rounds_done).sqrt();
-        let chosen = self.weight_search_result.map(|result| (result.weights, result.decay));
-        let (weights, decay) = chosen.unwrap_or((ScoreWeights::DEFAULT, SpectralDecay::DEFAULT));
-        let join = |spectrum: PowerIteration| {
-            let found = spectrum.eigenvalues.iter().filter(|value| **value > 0.0).count();
-            self.model.with_spectral_part(
-                &spectrum.build_model()?.scale_dimensions(&decay.factors(found))?,
-            )
-        };
-        // The weight search already joined both parts, so joining them can't fail now.
-        let joined = match self.spectrum {
-            Some(spectrum) if weights.spectral > 0.0 => join(spectrum).ok(),
-            _ => None,
-        };
-        let model = joined.unwrap_or(self.model).with_score_weights(weights);
-        model.without_items(|item| match &self.history_sum {
+        self.model.without_items(|item| match &self.history_sum {
             Some(sum) => !exceeds_noise(sum.index_row(item as usize), noise),
             None => !self.adam.has_history_gradient(item),
         })
@@ -335,7 +251,7 @@ pub fn train_model(
         .fold(PopulationStats { people: 0, pairs: 0 }, PopulationStats::plus);
     let mut training = TrainingRun::start(options, items, population)?;
     while let Some(round) = training.next_round() {
-        let counts = match sum(&round, &training.model_for_round()?) {
+        let counts = match sum(&round, &training.model_for_round()) {
             Ok(total) => training.apply_update(&total)?,
             Err(LearningError::Overflow) => {
                 training.coarsen_quantization()?;

@@ -1,21 +1,21 @@
 //! The options of a training. One setting serves every catalog.
 
 use crate::{
-    ContrastiveParams, DomainBalancing, LearningError, MULTI_TASK_ROUNDS_MIN, NoiseMultiplier,
-    PrivacyBudget, QuantizationStep,
+    ContrastiveParams, DomainBalancing, LearningError, NoiseMultiplier, PrivacyBudget,
+    QuantizationStep,
 };
 
 /// The options of a training. The defaults serve every catalog. They were chosen on held-out training items of four
 /// public data sets. docs/learning-design.md gives the reasons.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TrainingOptions {
-    /// Number of dimensions of the contrastive part, best a multiple of 16. The spectral part has up to four times as
-    /// many.
+    /// Number of dimensions of a vector, best a multiple of 16.
     pub dimensions: usize,
-    /// Number of sums over the domains. Each takes one round trip between regions. From
-    /// [`MULTI_TASK_ROUNDS_MIN`] rounds on, some train the spectral part and
-    /// one searches the score weights. With a privacy budget none do, since each would cost as much as any other.
+    /// Number of sums over the domains. Each takes one round trip between regions.
     pub rounds: u32,
+    /// Whether the run ends before `rounds` once held-out items gain no more. Noise would not hide its tests, so a
+    /// privacy budget turns this off.
+    pub stops_early: bool,
     /// Approximate number of examples in a round, if users have that many.
     pub round_examples: usize,
     /// Approximate number of examples that share their negatives.
@@ -47,6 +47,7 @@ impl Default for TrainingOptions {
         Self {
             dimensions: 128,
             rounds: 168,
+            stops_early: false,
             round_examples: 49_152,
             group_examples: 512,
             contrastive: ContrastiveParams {
@@ -77,6 +78,7 @@ impl TrainingOptions {
         Self {
             contrastive: self.contrastive.with_one_example_per_user(),
             budget: Some(budget),
+            stops_early: false,
             ..self
         }
     }
@@ -86,11 +88,6 @@ impl TrainingOptions {
         self.budget.map(|budget| {
             budget.noise_multiplier(self.sum_count()).added_by_each(self.noise_copies)
         })
-    }
-
-    /// Returns whether a run has spectral rounds and a weight search.
-    pub fn has_weight_search(&self) -> bool {
-        self.rounds >= MULTI_TASK_ROUNDS_MIN && self.budget.is_none() && self.dimensions > 1
     }
 
     /// Number of sums of a run: its rounds, and the count of users before them.

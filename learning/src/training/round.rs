@@ -4,8 +4,6 @@ use std::borrow::Cow;
 
 use bailiwick_core::rng::CounterRng;
 
-use crate::training::spectral::{basis_columns, spectral_rank};
-use crate::training::weight_search;
 use crate::{HoldoutSplit, InteractionMatrix, QuantizationStep};
 
 /// The task of a round.
@@ -14,10 +12,8 @@ pub enum RoundTask {
     /// A step of the contrastive loss.
     #[default]
     Contrastive,
-    /// A step of the spectral part's power iteration.
-    Spectral,
-    /// The search for the score weights.
-    WeightSearch,
+    /// A test of the vectors on the holdout. Its update has only counts, and a user's loss is 1 less their NDCG.
+    Test,
 }
 
 /// One round of a training. A domain needs this and the model to compute its update.
@@ -33,7 +29,7 @@ pub struct TrainingRound {
     pub contrastive: ContrastiveParams,
     /// The task of the round.
     pub task: RoundTask,
-    /// Items that this round does not train on. The weight search tests score weights on them.
+    /// Items that this round does not train on. A test asks for them.
     pub holdout: Option<HoldoutSplit>,
     /// Quantization steps of the updates, for target and for history vectors.
     pub quantization_steps: [QuantizationStep; 2],
@@ -108,22 +104,11 @@ const EXAMPLE_STREAM: u64 = 0;
 const NEGATIVE_STREAM: u64 = 1;
 
 impl TrainingRound {
-    /// Shape of the model that domains need for this round, in a training with `items` and `dimensions`.
-    pub fn model_shape(&self, items: usize, dimensions: usize) -> (usize, usize) {
-        let rank = spectral_rank(items, dimensions);
-        match self.task {
-            RoundTask::Contrastive => (items, dimensions),
-            // The model holds half of the basis on either side.
-            RoundTask::Spectral => (items, basis_columns(rank) / 2),
-            RoundTask::WeightSearch => (items, dimensions.saturating_add(rank)),
-        }
-    }
-
     /// Shape of a domain's update in this round, in a training with `items` and `dimensions`.
     pub fn update_shape(&self, items: usize, dimensions: usize) -> (usize, usize) {
         match self.task {
-            RoundTask::Contrastive | RoundTask::Spectral => self.model_shape(items, dimensions),
-            RoundTask::WeightSearch => weight_search::UPDATE_SHAPE,
+            RoundTask::Contrastive => (items, dimensions),
+            RoundTask::Test => (0, 1),
         }
     }
 
@@ -133,22 +118,20 @@ impl TrainingRound {
         people: &'a InteractionMatrix,
     ) -> Cow<'a, InteractionMatrix> {
         match &self.holdout {
-            Some(holdout) if self.task != RoundTask::WeightSearch => {
-                Cow::Owned(holdout.training_part(people))
-            }
-            _ => Cow::Borrowed(people),
+            Some(holdout) => Cow::Owned(holdout.training_part(people)),
+            None => Cow::Borrowed(people),
         }
     }
 
     /// Splits the users into groups. A user's draws depend only on seed and tag, so a user gives the same examples in
     /// every domain.
     pub fn split_into_groups(&self, people: &InteractionMatrix) -> Vec<ExampleGroup> {
-        let rest = self.training_interactions(people);
         match self.task {
-            RoundTask::Contrastive => self.draw_examples(&rest),
-            RoundTask::Spectral => split_evenly(rest.user_count(), self.groups),
-            // All users are in one group, because they share the neighbor lists.
-            RoundTask::WeightSearch => split_evenly(rest.user_count(), 1),
+            RoundTask::Contrastive => self.draw_examples(&self.training_interactions(people)),
+            RoundTask::Test => {
+                let user_indices = (0..people.user_count()).collect();
+                vec![ExampleGroup { number: 0, user_indices, examples: Vec::new() }]
+            }
         }
     }
 
@@ -202,18 +185,6 @@ impl TrainingRound {
         drawn.dedup();
         drawn
     }
-}
-
-/// Splits users into groups of consecutive indices.
-fn split_evenly(people: usize, groups: u32) -> Vec<ExampleGroup> {
-    let each = people.div_ceil(groups.max(1) as usize).max(1);
-    let starts = (0..people).step_by(each).zip(0..);
-    let group = |(start, number): (usize, u32)| ExampleGroup {
-        number,
-        user_indices: (start..start.saturating_add(each).min(people)).collect(),
-        examples: Vec::new(),
-    };
-    starts.map(group).collect()
 }
 
 impl ContrastiveParams {

@@ -1,118 +1,89 @@
-//! The schedule of a run: the task of each round, and the items held out until the weight search.
+//! The schedule of a run: the task and the learning rate of each round, and the round at which it ends.
+//!
+//! A run that stops early tests its vectors on held-out items after every few rounds. Once these gain no more, it cools
+//! down: it learns from all items while the learning rate falls to 0.
 
 use bailiwick_core::rng::CounterRng;
 
-use super::spectral::{basis_columns, spectral_rank};
 use crate::{HoldoutSplit, PopulationStats, RoundTask, TrainingOptions};
 
-/// Number of rounds from which a run also has spectral rounds and a weight search.
-pub const MULTI_TASK_ROUNDS_MIN: u32 = 40;
-/// Number of spectral rounds before the weight search. They begin with a random basis and leave out the holdout.
-const SPECTRAL_ROUNDS_BEFORE_SEARCH: u32 = 4;
-/// Number of spectral rounds after the weight search. They continue from there and include the holdout.
-const SPECTRAL_ROUNDS_AFTER_SEARCH: u32 = 2;
+/// Every eighth round is a test.
+const TEST_INTERVAL: u32 = 8;
+/// Earlier vectors know little but popularity, and can stall before they gain again.
+const FIRST_TEST_ROUND: u32 = 24;
+/// The cool-down adds one round to this many.
+const ROUNDS_PER_COOLING_ROUND: u32 = 4;
 /// Approximate number of users with a holdout, if there are that many.
-const HOLDOUT_USERS: f64 = 8000.0;
+const HOLDOUT_USERS: f64 = 4000.0;
 /// Largest fraction of users with a holdout.
 const HOLDOUT_USER_FRACTION_MAX: f64 = 0.5;
 /// Fraction of their items that is held out.
 const HOLDOUT_ITEM_FRACTION: f64 = 0.1;
 /// Position of the draw that seeds the holdout.
 const HOLDOUT_DRAW: u64 = u64::MAX;
-/// Quarters of the contrastive rounds before the weight search. These rounds leave out the holdout, and the rest
-/// learn from all items. A late search tests vectors that are close to the final ones. But late rounds learn by small
-/// steps. So the search is earlier if more than [`SMALL_HOLDOUT_MAX`] of all interactions are held out.
-const QUARTERS_BEFORE_SEARCH: u32 = 3;
-/// The same quarters with a large holdout.
-const QUARTERS_BEFORE_EARLY_SEARCH: u32 = 2;
-/// Largest fraction of all interactions that counts as a small holdout.
-const SMALL_HOLDOUT_MAX: f64 = 0.02;
 
-/// The task of each round: contrastive rounds, then the spectral part and the weight search, then contrastive rounds
-/// again.
+/// The course of one run.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct TrainingSchedule {
-    rounds: u32,
-    /// First round of the spectral part. `None` if the run has no such part.
-    spectral_start: Option<u32>,
-    holdout: HoldoutSplit,
+    /// The rounds before the cool-down. A run that does not stop early has no others.
+    pub(crate) cooling_start: u32,
+    /// The mean NDCG of the last two tests, oldest first.
+    pub(crate) last_ndcgs: [f32; 2],
 }
 
 impl TrainingSchedule {
-    /// Creates the schedule of a run over this population.
-    pub(crate) fn from_options(options: &TrainingOptions, population: PopulationStats) -> Self {
-        let tasks = SPECTRAL_ROUNDS_BEFORE_SEARCH + 1 + SPECTRAL_ROUNDS_AFTER_SEARCH;
-        let contrastive = options.rounds.saturating_sub(tasks);
-        let holdout = choose_holdout(options.seed, population);
-        let before = if holdout.user_fraction * holdout.item_fraction > SMALL_HOLDOUT_MAX {
-            QUARTERS_BEFORE_EARLY_SEARCH
+    pub(crate) fn new(options: &TrainingOptions) -> Self {
+        let cooling = options.rounds / (ROUNDS_PER_COOLING_ROUND + 1);
+        let cooling_start = options.rounds - if options.stops_early { cooling } else { 0 };
+        Self { cooling_start, last_ndcgs: [0.0; 2] }
+    }
+
+    /// Returns the number of all rounds, as far as the tests have shown it.
+    pub(crate) fn count_rounds(&self, options: &TrainingOptions) -> u32 {
+        let cooling = self.cooling_start.div_ceil(ROUNDS_PER_COOLING_ROUND);
+        options.rounds.min(self.cooling_start.saturating_add(cooling))
+    }
+
+    /// Returns whether the round after `done` rounds leaves out the holdout.
+    pub(crate) fn has_holdout(&self, options: &TrainingOptions, done: u32) -> bool {
+        options.stops_early && done < self.cooling_start
+    }
+
+    /// Returns the task of the round after `done` rounds.
+    pub(crate) fn task_of_round(&self, options: &TrainingOptions, done: u32) -> RoundTask {
+        let round = done + 1;
+        let is_due = round >= FIRST_TEST_ROUND && round.is_multiple_of(TEST_INTERVAL);
+        if is_due && self.has_holdout(options, done) {
+            RoundTask::Test
         } else {
-            QUARTERS_BEFORE_SEARCH
-        };
-        Self {
-            rounds: options.rounds,
-            spectral_start: options.has_weight_search().then(|| contrastive / 4 * before),
-            holdout,
+            RoundTask::Contrastive
         }
     }
 
-    /// The task of the round after `done` rounds.
-    pub(crate) fn task_of_round(&self, done: u32) -> RoundTask {
-        let Some(since) = self.spectral_start.and_then(|start| done.checked_sub(start)) else {
-            return RoundTask::Contrastive;
-        };
-        match since {
-            0..SPECTRAL_ROUNDS_BEFORE_SEARCH => RoundTask::Spectral,
-            SPECTRAL_ROUNDS_BEFORE_SEARCH => RoundTask::WeightSearch,
-            _ if since <= SPECTRAL_ROUNDS_BEFORE_SEARCH + SPECTRAL_ROUNDS_AFTER_SEARCH => {
-                RoundTask::Spectral
-            }
-            _ => RoundTask::Contrastive,
+    /// Records the result of the test after `done` rounds. Chance often hides the gain since the last test. So
+    /// the cool-down starts only without a gain since the one before.
+    pub(crate) fn record_test(&mut self, done: u32, ndcg: f32) {
+        let [older, newer] = self.last_ndcgs;
+        if ndcg <= older {
+            self.cooling_start = done + 1;
         }
+        self.last_ndcgs = [newer, ndcg];
     }
 
-    /// Returns whether there is a spectral part after `done` rounds.
-    pub(crate) fn has_spectrum(&self, done: u32) -> bool {
-        self.spectral_start.is_some_and(|start| done > start)
-    }
-
-    /// Returns whether the weight search is finished after `done` rounds.
-    pub(crate) fn has_weight_search_result(&self, done: u32) -> bool {
-        self.spectral_start
-            .is_some_and(|start| done > start.saturating_add(SPECTRAL_ROUNDS_BEFORE_SEARCH))
-    }
-
-    /// The holdout of the round after `done` rounds. `None` after the weight search.
-    pub(crate) fn holdout_of_round(&self, done: u32) -> Option<HoldoutSplit> {
-        let search_round = self.spectral_start?.saturating_add(SPECTRAL_ROUNDS_BEFORE_SEARCH);
-        (done <= search_round).then_some(self.holdout)
-    }
-
-    /// Number of finished contrastive rounds, and of all contrastive rounds.
-    pub(crate) fn contrastive_progress(&self, done: u32) -> (u32, u32) {
-        let Some(start) = self.spectral_start else { return (done, self.rounds) };
-        let tasks = SPECTRAL_ROUNDS_BEFORE_SEARCH + 1 + SPECTRAL_ROUNDS_AFTER_SEARCH;
-        (
-            done.saturating_sub(done.saturating_sub(start).min(tasks)),
-            self.rounds.saturating_sub(tasks),
-        )
+    /// Returns the learning rate after `done` rounds. It rises over the first rounds, and then falls linearly. The
+    /// cool-down takes it to 0 sooner.
+    pub(crate) fn learning_rate(&self, options: &TrainingOptions, done: u32) -> f64 {
+        let up = (f64::from(done + 1) / f64::from(options.warm_up.max(1))).min(1.0);
+        let mut down = 1.0 - f64::from(done.min(self.cooling_start)) / f64::from(options.rounds);
+        if done > self.cooling_start {
+            let end = self.count_rounds(options);
+            down *= f64::from(end - done) / f64::from(end - self.cooling_start);
+        }
+        options.learning_rate * up * down
     }
 }
 
-impl TrainingOptions {
-    /// Returns the number of values in all updates of one domain, for a catalog of `items`. The models that the domain
-    /// receives have about as many.
-    pub fn count_sent_values(&self, items: usize) -> u64 {
-        let spectral_rounds = SPECTRAL_ROUNDS_BEFORE_SEARCH + SPECTRAL_ROUNDS_AFTER_SEARCH;
-        let (spectral, search) =
-            if self.has_weight_search() { (spectral_rounds, 1) } else { (0, 0) };
-        let columns = basis_columns(spectral_rank(items, self.dimensions)) as u64;
-        let contrastive = u64::from(self.rounds - spectral - search) * 2 * self.dimensions as u64;
-        (contrastive + u64::from(spectral) * columns).saturating_mul(items as u64)
-    }
-}
-
-fn choose_holdout(seed: u64, population: PopulationStats) -> HoldoutSplit {
+pub(crate) fn choose_holdout(seed: u64, population: PopulationStats) -> HoldoutSplit {
     let user_fraction =
         (HOLDOUT_USERS / (population.people as f64).max(1.0)).min(HOLDOUT_USER_FRACTION_MAX);
     HoldoutSplit {
@@ -126,20 +97,19 @@ fn choose_holdout(seed: u64, population: PopulationStats) -> HoldoutSplit {
 mod tests {
     use super::*;
 
-    /// With few users the holdout is large and ends early. With many users it is small and ends late.
     #[test]
-    fn where_more_is_held_back_it_is_given_back_earlier() {
-        let rounds_before = |people| {
-            let schedule = TrainingSchedule::from_options(
-                &TrainingOptions::default(),
-                PopulationStats { people, pairs: people * 10 },
-            );
-            let rounds = (0..200).filter(|done| schedule.holdout_of_round(*done).is_some());
-            (rounds.count(), schedule.holdout_of_round(0).map(|holdout| holdout.user_fraction))
-        };
-        let (few, half) = rounds_before(600);
-        let (many, part) = rounds_before(80_000);
-        assert_eq!((few, half), (85, Some(0.5)));
-        assert_eq!((many, part), (125, Some(0.1)));
+    fn a_test_without_a_gain_leaves_a_quarter_more_rounds_with_falling_steps() {
+        let options = TrainingOptions { stops_early: true, ..TrainingOptions::default() };
+        let mut schedule = TrainingSchedule::new(&options);
+        schedule.record_test(15, 0.2);
+        schedule.record_test(23, 0.21);
+        schedule.record_test(31, 0.21);
+        assert_eq!(schedule.count_rounds(&options), options.rounds);
+        let before = schedule.learning_rate(&options, 40);
+        schedule.record_test(39, 0.209);
+        assert_eq!(schedule.count_rounds(&options), 50);
+        let rates = [40, 45, 49].map(|done| schedule.learning_rate(&options, done) / before);
+        assert!(rates.iter().zip([1.0, 0.5, 0.1]).all(|(a, b)| (a - b).abs() < 1e-9), "{rates:?}");
+        assert_eq!(schedule.task_of_round(&options, 47), RoundTask::Contrastive);
     }
 }

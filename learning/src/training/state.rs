@@ -2,14 +2,11 @@
 
 use std::borrow::Cow;
 
-use bailiwick_core::ranking::ScoreWeights;
-
 use super::adam::{AdamOptimizer, GradientMoments};
-use crate::training::schedule::TrainingSchedule;
-use crate::training::spectral::{PowerIteration, basis_columns, spectral_rank};
+use super::schedule::TrainingSchedule;
 use crate::{
     ContrastiveParams, DomainBalancing, EmbeddingModel, LearningError, Matrix, PopulationStats,
-    QuantizationStep, SpectralDecay, TrainingOptions, TrainingRun, WeightSearchResult,
+    QuantizationStep, TrainingOptions, TrainingRun,
 };
 
 /// The state of a [`TrainingRun`] without its options. `V` holds its values.
@@ -28,33 +25,21 @@ pub struct TrainingState<V> {
     /// - target vectors, history vectors, and the lengths of the target vectors
     /// - means and squares of the gradients by target vectors, then by history vectors
     /// - with a privacy budget, the sum of all history gradients
-    /// - from the first spectral round on, the basis, item scales and eigenvalues
-    /// - from the weight search on, the five score weights, the decay, the number of users, NDCG and recall
-    ///
-    /// The last nine are 0 if too few users took part in the search.
+    /// - in a run that stops early, the rounds before its cool-down, and the NDCG of its last two tests
     pub values: Vec<V>,
 }
-
-/// Number of values of a weight search result.
-const SEARCH_RESULT_VALUES: usize = 9;
 
 fn incompatible_state(why: &'static str) -> LearningError {
     LearningError::IncompatibleState { why }
 }
 
 impl TrainingOptions {
-    /// Number of values in each part of a [`TrainingState`] after `done` rounds over `items` items. The population is
-    /// the one at the start.
-    pub fn state_layout(&self, population: PopulationStats, items: usize, done: u32) -> Vec<usize> {
-        let schedule = TrainingSchedule::from_options(self, population);
+    /// Number of values in each part of a [`TrainingState`] over `items` items.
+    pub fn state_layout(&self, items: usize) -> Vec<usize> {
         let block = items.saturating_mul(self.dimensions);
         let mut layout = vec![block, block, items, block, block, block, block];
         layout.extend(self.budget.map(|_| block));
-        if schedule.has_spectrum(done) {
-            let rank = spectral_rank(items, self.dimensions);
-            layout.extend([items.saturating_mul(basis_columns(rank)), items, rank]);
-        }
-        layout.extend(schedule.has_weight_search_result(done).then_some(SEARCH_RESULT_VALUES));
+        layout.extend(self.stops_early.then_some(3));
         layout
     }
 
@@ -63,6 +48,7 @@ impl TrainingOptions {
         let Self {
             dimensions,
             rounds,
+            stops_early,
             round_examples,
             group_examples,
             contrastive,
@@ -90,7 +76,8 @@ impl TrainingOptions {
         let (epsilon, delta) = budget.map_or((0.0, 0.0), |b| (b.epsilon(), b.delta()));
         let more = [learning_rate, dropout, DomainBalancing::exponent(balance), epsilon, delta];
         let real = real.into_iter().chain(more).map(f64::to_bits);
-        counts.map(|count| count as u64).chain(whole).chain([seed]).chain(real).collect()
+        let bits = counts.map(|count| count as u64).chain(whole).chain([seed]).chain(real);
+        bits.chain(stops_early.then_some(1)).collect()
     }
 }
 
@@ -112,15 +99,11 @@ impl TrainingRun {
             values.extend([means.values(), squares.values()]);
         }
         values.extend(self.history_sum.as_ref().map(Matrix::values));
-        if let Some(PowerIteration { basis, item_scales, eigenvalues }) = &self.spectrum {
-            values.extend([basis.values(), item_scales, eigenvalues]);
-        }
         let mut values: Vec<Cow<'_, [f32]>> = values.into_iter().map(Cow::Borrowed).collect();
-        values.extend(
-            self.schedule()
-                .has_weight_search_result(self.rounds_done)
-                .then(|| Cow::Owned(search_result_to_values(self.weight_search_result))),
-        );
+        if self.options.stops_early {
+            let TrainingSchedule { cooling_start, last_ndcgs: [older, newer] } = self.schedule;
+            values.push(vec![cooling_start as f32, older, newer].into());
+        }
         TrainingState {
             population: self.population,
             rounds_done: self.rounds_done,
@@ -148,10 +131,7 @@ impl TrainingRun {
             let found = population.people as f64;
             return Err(LearningError::TooFewContributors { found, least: options.people_min });
         }
-        if rounds_done > options.rounds {
-            return Err(incompatible_state("it has more rounds than there are"));
-        }
-        if !values.iter().map(Vec::len).eq(options.state_layout(population, items, rounds_done)) {
+        if !values.iter().map(Vec::len).eq(options.state_layout(items)) {
             return Err(wrong_value_count());
         }
         let mut reader =
@@ -169,13 +149,16 @@ impl TrainingRun {
             decay_powers: (decay_powers[0], decay_powers[1]),
         };
         adam.validate()?;
-        let schedule = TrainingSchedule::from_options(&options, population);
-        let spectrum = schedule.has_spectrum(rounds_done).then(|| reader.read_spectrum());
-        let weight_search_result = schedule
-            .has_weight_search_result(rounds_done)
-            .then(|| values_to_search_result(&reader.read_values()?))
-            .transpose()?
-            .flatten();
+        let mut schedule = TrainingSchedule::new(&options);
+        if let Some(&[cooling_start, older, newer]) = reader.values.next().as_deref() {
+            schedule = TrainingSchedule {
+                cooling_start: cooling_start as u32,
+                last_ndcgs: [older, newer],
+            };
+        }
+        if rounds_done > schedule.count_rounds(&options) {
+            return Err(incompatible_state("it has more rounds than there are"));
+        }
         let [Some(targets), Some(history)] = quantization_steps.map(QuantizationStep::new) else {
             return Err(incompatible_state("its steps are none"));
         };
@@ -186,8 +169,7 @@ impl TrainingRun {
             adam,
             rounds_done,
             history_sum,
-            spectrum: spectrum.transpose()?,
-            weight_search_result,
+            schedule,
             quantization_steps: [targets, history],
         })
     }
@@ -212,53 +194,10 @@ impl StateReader {
     fn read_moments(&mut self) -> Result<GradientMoments, LearningError> {
         Ok(GradientMoments { means: self.read_vectors()?, squares: self.read_vectors()? })
     }
-
-    fn read_spectrum(&mut self) -> Result<PowerIteration, LearningError> {
-        let columns = basis_columns(spectral_rank(self.items, self.dimensions));
-        let basis = Matrix::new(self.items, columns, self.read_values()?)?;
-        let item_scales = self.read_values()?;
-        let eigenvalues = self.read_values()?;
-        PowerIteration { basis, item_scales, eigenvalues }.validate()
-    }
 }
 
 fn wrong_value_count() -> LearningError {
     incompatible_state("its values are not as many as they should be")
-}
-
-/// Converts a weight search result to values. They are 0 without a result.
-fn search_result_to_values(result: Option<WeightSearchResult>) -> Vec<f32> {
-    let of = |WeightSearchResult { weights, decay, people, ndcg, recall }: WeightSearchResult| {
-        let rest = [decay.index() as f32, people as f32, ndcg, recall];
-        weights.to_array().into_iter().chain(rest).collect()
-    };
-    result.map_or_else(|| vec![0.0; SEARCH_RESULT_VALUES], of)
-}
-
-fn values_to_search_result(values: &[f32]) -> Result<Option<WeightSearchResult>, LearningError> {
-    let invalid = || incompatible_state("its score weights are invalid");
-    let Some((weights, &[decay, people, ndcg, recall])) = values.split_first_chunk() else {
-        return Err(invalid());
-    };
-    let weights = ScoreWeights::from_array(*weights);
-    if !weights.is_usable() || !values.iter().all(|value| value.is_finite()) {
-        return Err(invalid());
-    }
-    let decay = SpectralDecay::list_all().nth(decay as usize).ok_or_else(invalid)?;
-    let people = people as u64;
-    Ok((people > 0).then_some(WeightSearchResult { weights, decay, people, ndcg, recall }))
-}
-
-impl PowerIteration {
-    /// Refuses negative scales and eigenvalues, which no sum gives.
-    fn validate(self) -> Result<Self, LearningError> {
-        let usable = |value: &f32| value.is_finite() && *value >= 0.0;
-        if self.item_scales.iter().chain(&self.eigenvalues).all(usable) {
-            Ok(self)
-        } else {
-            Err(incompatible_state("its eigenvalues are invalid"))
-        }
-    }
 }
 
 impl AdamOptimizer {

@@ -74,12 +74,6 @@ impl QuantizationStep {
         .min(Self::FINEST)
     }
 
-    /// The step for sums of up to `most`.
-    pub(crate) fn from_sum_max(most: f64) -> Self {
-        Self::from_clamped_bits(30_i32.saturating_sub(most.max(1.0).log2().ceil() as i32))
-            .min(Self::FINEST)
-    }
-
     /// The step for values with noise of this deviation. The noise is rounded together with the update, which reveals
     /// nothing more. To 1 part in e^(10^5), the part rounded off is evenly distributed over a step, whatever the
     /// update was.

@@ -57,9 +57,8 @@ fn share(seed: u64) -> QuantizedUpdate {
     let training = TrainingRun::start(options, ITEMS, population).unwrap();
     let mut round: TrainingRound = training.next_round().unwrap();
     round.contrastive.negatives = 20;
-    let update = round
-        .compute_update(&people, training.contrastive_model(), &round.split_into_groups(&people))
-        .unwrap();
+    let update =
+        round.compute_update(&people, training.model(), &round.split_into_groups(&people)).unwrap();
     update.quantize(fineness())
 }
 

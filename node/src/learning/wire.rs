@@ -32,8 +32,7 @@ fn refused_failure(message: impl Into<String>) -> Failure {
 pub(crate) fn task_to_proto(task: RoundTask) -> LearnTask {
     match task {
         RoundTask::Contrastive => LearnTask::Contrast,
-        RoundTask::Spectral => LearnTask::Spectrum,
-        RoundTask::WeightSearch => LearnTask::Judging,
+        RoundTask::Test => LearnTask::Test,
     }
 }
 
@@ -41,8 +40,7 @@ pub(crate) fn task_to_proto(task: RoundTask) -> LearnTask {
 pub(crate) fn task_from_proto(task: LearnTask) -> RoundTask {
     match task {
         LearnTask::Contrast => RoundTask::Contrastive,
-        LearnTask::Spectrum => RoundTask::Spectral,
-        LearnTask::Judging => RoundTask::WeightSearch,
+        LearnTask::Test => RoundTask::Test,
     }
 }
 

@@ -16,6 +16,22 @@ use crate::world::learning::{
 };
 use crate::world::{HOMES, TestCluster, unevenness, until};
 
+/// Two clear tastes are soon learned. 150 people are enough to test that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_without_rounds_stops_when_it_gains_no_more() {
+    let world = loaded(OPEN_BORDERS).await;
+    for at in HOMES {
+        for person in 20..50 {
+            world.put_person(&format!("{}-{person}", at.0), at, &taken(person)).await;
+        }
+    }
+    world.start_run(v1::StartLearningRequest { rounds: None, ..asked(1) }).await;
+    let status = world.until_served("the model", |status| status.active.is_some()).await;
+    let run = status.run.unwrap();
+    assert!((50..168).contains(&run.done), "{run:?}");
+    assert_eq!([run.rounds, status.active.unwrap().rounds], [run.done; 2]);
+}
+
 /// Checks a whole run: the masked updates on the network, the recommendations, and the rollback of a later model.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_learned_together_is_served_everywhere() {
@@ -34,13 +50,10 @@ async fn what_is_learned_together_is_served_everywhere() {
     // One of the 3 domains coordinates. Each of the other two sends a census and 40 masked updates to it.
     let tapped: Vec<_> = tap.lock().iter().filter_map(TappedFrame::masked_part).collect();
     assert!(tapped.len() >= 2 * 41, "{}", tapped.len());
-    // An update has two blocks of 32-bit integers, each sent as its own part, and a few numbers. Of the 40 rounds,
-    // six train the spectral part, whose basis has 44 columns, and one evaluates the model.
-    let parts_of = |bytes: usize| tapped.iter().filter(move |part| part.len() == bytes);
-    let contrastive = || parts_of(40 * 16 * 4);
-    let spectral = || parts_of(40 * 22 * 4);
-    assert_eq!((contrastive().count(), spectral().count()), (2 * 2 * 33, 2 * 2 * 6));
-    for part in contrastive().chain(spectral()) {
+    // An update has two blocks of 32-bit integers, each sent as its own part, and a few numbers.
+    let blocks = || tapped.iter().filter(|part| part.len() == 40 * 16 * 4);
+    assert_eq!(blocks().count(), 2 * 2 * 40);
+    for part in blocks() {
         // The limit is 8 standard deviations above the mean of uniform bytes. An unmasked part is above 10,000,
         // because most of its values are zero.
         assert!(unevenness(part) < 440.0, "an update is readable: {}", unevenness(part));

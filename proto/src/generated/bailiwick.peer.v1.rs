@@ -923,8 +923,6 @@ pub struct SharedLists {
     /// Each kind of list, as `ItemNeighbors::to_bytes` writes it.
     #[prost(bytes = "vec", tag = "6")]
     pub together: ::prost::alloc::vec::Vec<u8>,
-    #[prost(bytes = "vec", tag = "7")]
-    pub filter: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "8")]
     pub next: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "9")]
@@ -1016,11 +1014,8 @@ pub struct ProbeSearchAnswer {
 pub enum LearnTask {
     /// A step of contrastive training.
     Contrast = 0,
-    /// A step of the spectral part. The model holds the block to multiply: one half of the columns as target vectors,
-    /// and the other half as history vectors. The last column of the update counts the users of each item.
-    Spectrum = 1,
-    /// The choice of the score weights. The model has both parts, and the update has two rows of sums.
-    Judging = 2,
+    /// A test of the vectors on the held-back items. The update has only counts.
+    Test = 3,
 }
 impl LearnTask {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1030,16 +1025,14 @@ impl LearnTask {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Contrast => "LEARN_TASK_CONTRAST",
-            Self::Spectrum => "LEARN_TASK_SPECTRUM",
-            Self::Judging => "LEARN_TASK_JUDGING",
+            Self::Test => "LEARN_TASK_TEST",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "LEARN_TASK_CONTRAST" => Some(Self::Contrast),
-            "LEARN_TASK_SPECTRUM" => Some(Self::Spectrum),
-            "LEARN_TASK_JUDGING" => Some(Self::Judging),
+            "LEARN_TASK_TEST" => Some(Self::Test),
             _ => None,
         }
     }

@@ -383,6 +383,9 @@ pub struct LearningOptions {
     /// True if the schedule started the run, so that any other run may replace it. From log version 7 on.
     #[prost(bool, tag = "8")]
     pub automatic: bool,
+    /// True if the run ends before `rounds` once held-out items gain no more. From log version 15 on.
+    #[prost(bool, tag = "9")]
+    pub stops_early: bool,
 }
 /// Spends the privacy budget of sums that the coordinator of a run is about to request. It stays spent, whatever
 /// becomes of the sums.

@@ -2494,7 +2494,7 @@ pub struct MemberStatus {
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartLearningRequest {
-    /// The number of sums over the domains. The other defaults of learning were chosen with this default.
+    /// The number of sums over the domains. Without it and without `epsilon`, the run stops when it gains no more.
     #[prost(uint32, optional, tag = "1")]
     pub rounds: ::core::option::Option<u32>,
     /// The number of dimensions of the vectors.
@@ -2879,7 +2879,7 @@ pub struct LearnedModel {
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub card: ::core::option::Option<ModelCard>,
 }
-/// The weights of the parts of a model's score. The domains evaluated them on their own users' data.
+/// The weights by which a model was reviewed. Since release 0.6 they are fixed, and no evaluation chooses them.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]

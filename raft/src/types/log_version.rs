@@ -147,6 +147,8 @@ impl LogVersion {
     pub const EVENT_DAYS: Self = Self(15);
     /// An item's vector has more than 2,048 values.
     pub const LONG_VECTORS: Self = Self(15);
+    /// A run of learning ends once held-out items gain no more.
+    pub const EARLY_STOP: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

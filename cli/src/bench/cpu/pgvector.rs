@@ -31,16 +31,14 @@ fn read_model(layout: &StateLayout) -> Option<EmbeddingModel> {
 }
 
 fn write_script(model: &EmbeddingModel, items: &[u32]) -> String {
-    let dimensions = model.indexed_dimensions();
-    let format_vector =
-        |vector: &[f32]| format!("{:?}", vector.get(..dimensions).unwrap_or_default());
+    let dimensions = model.dimensions();
     let mut script = format!(
         "CREATE EXTENSION IF NOT EXISTS vector;\nCREATE TEMP TABLE items (id int, v vector({dimensions}));\n\
          COPY items FROM stdin;\n"
     );
     for item in items {
         let vector = model.target_vectors().row(*item as usize).unwrap_or_default();
-        let _ = writeln!(script, "{item}\t{}", format_vector(vector));
+        let _ = writeln!(script, "{item}\t{vector:?}");
     }
     let _ = writeln!(
         script,
@@ -51,7 +49,7 @@ fn write_script(model: &EmbeddingModel, items: &[u32]) -> String {
         let history = (0..HISTORY_ITEMS)
             .filter_map(|at| items.get(draws.draw_below(at, items.len() as u64) as usize));
         let query = model.pool_history(history.map(|item| (*item, 1.0))).unwrap_or_default();
-        let _ = writeln!(script, "EXECUTE search('{}');", format_vector(&query));
+        let _ = writeln!(script, "EXECUTE search('{query:?}');");
     }
     script + READ_TIME
 }
@@ -78,5 +76,5 @@ pub(super) fn measure_search(url: &str, layout: &StateLayout) -> Result<SearchCo
         return Err(BenchError::Cpu(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
     };
     let cpu_ms = (after - before) / 1e6 / f64::from(SEARCHES);
-    Ok(SearchCost { cpu_ms, vectors: items.len(), dimensions: model.indexed_dimensions() })
+    Ok(SearchCost { cpu_ms, vectors: items.len(), dimensions: model.dimensions() })
 }

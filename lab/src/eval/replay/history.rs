@@ -132,12 +132,17 @@ impl ReplayHistory {
         Ok(Self { items, user_count: users.len(), events, time_scale: 1.0 })
     }
 
-    /// Sorts the events, and moves them so that the last one is at `end_ms`.
-    pub(super) fn ending_at(mut self, end_ms: i64) -> Result<Self, EvalError> {
-        // Files are sorted by item. Chance orders the events of one moment, or the file's order could be learned.
+    /// Lets chance order the events of one moment. Files are sorted by item, and that order could be learned.
+    pub(super) fn shuffle_ties(mut self) -> Self {
         let draw =
             |event: &ReplayEvent| CounterRng::new(event.user.into()).draw_u64(event.item.into());
         self.events.sort_by_cached_key(|event| (event.at, draw(event)));
+        self
+    }
+
+    /// Sorts the events, and moves them so that the last one is at `end_ms`.
+    pub(super) fn ending_at(mut self, end_ms: i64) -> Result<Self, EvalError> {
+        self.events.sort_by_key(|event| event.at);
         let (first, last) = self.span();
         if first == last {
             return Err(EvalError::NoTimes);

@@ -6,10 +6,12 @@
 mod baselines;
 mod fading_site;
 mod history;
+mod last_items;
 mod live_cluster;
 mod orders;
 mod report;
 
+pub use last_items::judge_last_items;
 pub use orders::{OrdersReport, judge_orders};
 pub use report::ReplayReport;
 
@@ -22,7 +24,7 @@ use self::fading_site::SiteSize;
 use self::history::{EventChoice, ReplayEvent, ReplayHistory};
 use self::live_cluster::LiveCluster;
 use self::report::ReplayTally;
-use super::{EvalArgs, EvalError};
+use super::{EvalArgs, EvalError, SLATE_LEN};
 
 /// The times a day at which the cluster gets the events of all users.
 const STEPS_PER_DAY: i64 = 48;
@@ -56,7 +58,7 @@ pub fn replay_history(
         Some("small") => fading_site::make_history(SiteSize::SMALL, args.seed),
         _ => ReplayHistory::read(file, args.items.as_deref(), EventChoice::All, &mut say)?,
     };
-    let history = history.ending_at(choose_end_ms())?;
+    let history = history.shuffle_ties().ending_at(choose_end_ms())?;
     LiveCluster::run_task(&history, args, async |cluster| {
         replay_days(&history, cluster, args, &mut say).await
     })
@@ -107,7 +109,7 @@ async fn replay_days(
         }
         say(&format!("day {} of {}: {} events", day + 1, args.days, events.len()));
     }
-    tally.into_report(history).ok_or(EvalError::NoTestItems)
+    tally.into_report(history, SLATE_LEN).ok_or(EvalError::NoTestItems)
 }
 
 /// Returns the requests that could come before an event, each with the items that it knows, oldest first.

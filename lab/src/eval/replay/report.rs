@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use super::history::ReplayHistory;
 use super::{RequestKind, baselines};
-use crate::eval::SLATE_LEN;
 
 pub(super) const PRODUCT: &str = "Bailiwick";
 
@@ -42,6 +41,8 @@ pub struct ReplayReport {
     pub events: usize,
     /// The number of its items.
     pub items: usize,
+    /// The length of the judged slates.
+    pub slate_len: usize,
     /// The days of the history that make one day of the replay.
     pub days_per_day: f64,
     /// The figures of each kind of request that has cases.
@@ -58,11 +59,17 @@ impl ReplayTally {
     }
 
     /// Returns `None` if there was no case.
-    pub(super) fn into_report(self, history: &ReplayHistory) -> Option<ReplayReport> {
+    pub(super) fn into_report(
+        self,
+        history: &ReplayHistory,
+        slate_len: usize,
+    ) -> Option<ReplayReport> {
         let summarize = |(kind, cases): (RequestKind, Vec<_>)| {
             let names = std::iter::once(PRODUCT).chain(baselines::list_names());
-            let all: Vec<_> =
-                names.enumerate().map(|(column, name)| measure(name, &cases, column)).collect();
+            let all: Vec<_> = names
+                .enumerate()
+                .map(|(column, name)| measure(name, &cases, column, slate_len))
+                .collect();
             let best = |settings: &[ReplayFigures]| {
                 settings.iter().max_by(|a, b| a.hit_rate.total_cmp(&b.hit_rate)).cloned()
             };
@@ -78,16 +85,27 @@ impl ReplayTally {
         let events = history.events.len();
         let items = history.items.len();
         let days_per_day = history.time_scale.recip();
-        (!requests.is_empty()).then_some(ReplayReport { events, items, days_per_day, requests })
+        (!requests.is_empty()).then_some(ReplayReport {
+            events,
+            items,
+            slate_len,
+            days_per_day,
+            requests,
+        })
     }
 }
 
-fn measure(name: &'static str, cases: &[(u16, Vec<usize>)], column: usize) -> ReplayFigures {
+fn measure(
+    name: &'static str,
+    cases: &[(u16, Vec<usize>)],
+    column: usize,
+    slate_len: usize,
+) -> ReplayFigures {
     let mean = |cases: &[(u16, Vec<usize>)], gain: fn(f64) -> f64| {
         let hits = cases
             .iter()
             .filter_map(|(_, places)| places.get(column))
-            .filter(|place| **place < SLATE_LEN);
+            .filter(|place| **place < slate_len);
         hits.fold(0.0, |sum, place| sum + gain(*place as f64)) / cases.len() as f64
     };
     ReplayFigures {
@@ -100,7 +118,11 @@ fn measure(name: &'static str, cases: &[(u16, Vec<usize>)], column: usize) -> Re
 
 impl fmt::Display for ReplayReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} events about {} items, slates of {SLATE_LEN}", self.events, self.items)?;
+        write!(
+            f,
+            "{} events about {} items, slates of {}",
+            self.events, self.items, self.slate_len
+        )?;
         if self.days_per_day > 1.0 {
             write!(f, "; a day stands for {:.1} days of the history", self.days_per_day)?;
         }

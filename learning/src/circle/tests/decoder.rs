@@ -60,7 +60,6 @@ fn draw_world(rng: &mut SplitMix64) -> PlantedWorld {
 /// The vectors that a round asked with, and the last domain's share without its masks. The other domains together can
 /// work that out.
 struct TappedRound {
-    task: RoundTask,
     asked: EmbeddingModel,
     targets: Matrix,
     history: Matrix,
@@ -82,7 +81,7 @@ fn tap_run(
             others.add_noise(deviation * 2_f64.sqrt(), &mut normal);
         }
         let [targets, history, _] = share.matrices().map(|block| block.to_scaled_matrix(1.0));
-        tapped.push(TappedRound { task: round.task, asked: asked.clone(), targets, history });
+        tapped.push(TappedRound { asked: asked.clone(), targets, history });
         others.add(&share).map(|()| others)
     };
     let model = train_model(&world.domains, options, sum, |_, _, _| {}).unwrap();
@@ -129,26 +128,18 @@ fn decode_blocks(
     })
 }
 
-/// Returns the advantage by target gradients, history gradients, spectral answers, spectral blocks, and the model.
-fn decode_run(seed: u64, options: TrainingOptions) -> [f64; 5] {
+/// Returns the advantage by target gradients, history gradients, and the model.
+fn decode_run(seed: u64, options: TrainingOptions) -> [f64; 3] {
     let mut rng = SplitMix64::new(seed);
     let world = draw_world(&mut rng);
     let (tapped, model) = tap_run(&world, TrainingOptions { seed, ..options }, &mut rng);
-    let select = |task, pair: fn(&TappedRound) -> (Matrix, Matrix)| -> Vec<_> {
-        tapped.iter().filter(|round| round.task == task).map(pair).collect()
-    };
-    let by_targets = select(RoundTask::Contrastive, |round| {
-        (round.targets.clone(), round.asked.history_vectors().clone())
-    });
-    let by_history =
-        select(RoundTask::Contrastive, |round| (round.history.clone(), round.history.clone()));
-    let by_answers = select(RoundTask::Spectral, |round| {
-        let block = round.asked.target_vectors().concat_columns(round.asked.history_vectors());
-        (round.targets.concat_columns(&round.history).unwrap(), block.unwrap())
-    });
-    let by_blocks: Vec<_> =
-        by_answers.iter().cloned().map(|(answer, block)| (block, answer)).collect();
-    let scorer = CatalogScorer::new(&model, model.score_weights());
+    let mut by_targets = Vec::new();
+    let mut by_history = Vec::new();
+    for TappedRound { asked, targets, history } in tapped {
+        by_targets.push((targets, asked.history_vectors().clone()));
+        by_history.push((history.clone(), history));
+    }
+    let scorer = CatalogScorer::new(&model, ScoreWeights::DEFAULT);
     [
         decode_blocks(&world, &by_targets, |block, known| {
             let mut away = sum_rows(block, known, |_| -1.0);
@@ -158,15 +149,13 @@ fn decode_run(seed: u64, options: TrainingOptions) -> [f64; 5] {
         decode_blocks(&world, &by_history, |block, known| {
             sum_rows(block, known, |row| 1.0 / l2_norm(row).max(1e-9))
         }),
-        decode_blocks(&world, &by_answers, |block, known| sum_rows(block, known, |_| 1.0)),
-        decode_blocks(&world, &by_blocks, |block, known| sum_rows(block, known, |_| 1.0)),
         measure_advantage(&world, |known| {
             scorer.score_user(UserItems { taken: known, seen: known, neighbors: None })
         }),
     ]
 }
 
-fn decode_runs(seeds: u64, options: TrainingOptions) -> [f64; 5] {
+fn decode_runs(seeds: u64, options: TrainingOptions) -> [f64; 3] {
     let runs: Vec<_> = (0..seeds).map(|seed| decode_run(seed, options)).collect();
     let means =
         std::array::from_fn(|score| runs.iter().map(|run| run[score]).sum::<f64>() / seeds as f64);
@@ -189,7 +178,7 @@ fn plain_options(rounds: u32, dimensions: usize) -> TrainingOptions {
 fn the_decoder_finds_nothing_under_the_least_noise_of_a_wide_circle() {
     let budget = PrivacyBudget::new(WIDE_COST_MAX.to_epsilon(1e-6), 1e-6).unwrap();
     // Few rounds and dimensions put the least noise into one sum.
-    for (rounds, dimensions) in [(20, 32), (1, 8), (MULTI_TASK_ROUNDS_MIN, 8)] {
+    for (rounds, dimensions) in [(20, 32), (1, 8), (40, 8)] {
         let options = TrainingOptions {
             noise_copies: 3,
             ..plain_options(rounds, dimensions).with_budget(budget)
@@ -202,11 +191,7 @@ fn the_decoder_finds_nothing_under_the_least_noise_of_a_wide_circle() {
 #[test]
 #[ignore = "slow"]
 fn the_decoder_is_not_blind_without_noise() {
-    let [_, by_history, ..] = decode_runs(SEEDS, plain_options(20, 32));
-    assert!(by_history > 0.3, "{by_history}");
-    let with_spectral_rounds = decode_runs(1, plain_options(MULTI_TASK_ROUNDS_MIN, 32));
-    assert!(
-        with_spectral_rounds.iter().all(|advantage| *advantage > 0.05),
-        "{with_spectral_rounds:?}"
-    );
+    let found = decode_runs(SEEDS, plain_options(20, 32));
+    let [_, by_history, _] = found;
+    assert!(by_history > 0.3 && found.iter().all(|advantage| *advantage > 0.05), "{found:?}");
 }

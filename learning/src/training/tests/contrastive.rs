@@ -332,10 +332,10 @@ fn bad_input_is_refused_and_changes_nothing() {
     assert!(start(|o| o.people_min = 3).unwrap_err().starts_with("2 people contributed"));
 
     let mut training = TrainingRun::start(options(), ITEMS, population).unwrap();
-    let before = training.contrastive_model().clone();
+    let before = training.model().clone();
     assert!(training.apply_update(&DomainUpdate::zeros(ITEMS, 3)).is_err());
     assert!(training.apply_update(&DomainUpdate::zeros(ITEMS, DIMENSIONS)).is_err());
-    assert_eq!((training.contrastive_model(), training.progress()), (&before, (0, 30)));
+    assert_eq!((training.model(), training.progress()), (&before, (0, 30)));
     assert!(round(1).compute_update(&InteractionMatrix::new(3), &before, &[]).is_err());
     assert!(EmbeddingModel::new(Matrix::zeros(2, 3), Matrix::zeros(3, 2)).is_err());
     assert!(

@@ -26,7 +26,7 @@ fn advance(training: &mut TrainingRun, rounds: u32) {
     let people = [people(60)];
     for _ in 0..rounds {
         let round = training.next_round().unwrap();
-        let total = sum_updates(&people, &round, &training.model_for_round().unwrap()).unwrap();
+        let total = sum_updates(&people, &round, &training.model_for_round()).unwrap();
         training.apply_update(&total).unwrap();
     }
 }

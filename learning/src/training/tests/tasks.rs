@@ -1,8 +1,7 @@
-//! Tests of whole runs: both parts of the vectors, and the search for score weights.
+//! Tests of whole runs: their sums, their tests on held-out items, and their end.
 
 use std::collections::BTreeSet;
 
-use bailiwick_core::ranking::ScoreWeights;
 use bailiwick_core::rng::CounterRng;
 
 use crate::*;
@@ -28,28 +27,26 @@ fn dealt(people: &[Vec<u32>], domains: usize) -> Vec<InteractionMatrix> {
 }
 
 fn options() -> TrainingOptions {
-    TrainingOptions { dimensions: 16, rounds: MULTI_TASK_ROUNDS_MIN, ..TrainingOptions::default() }
+    TrainingOptions { dimensions: 16, stops_early: true, ..TrainingOptions::default() }
 }
 
 /// Trains until the next round has the task `until`, or to the end.
 fn advance(training: &mut TrainingRun, domains: &[InteractionMatrix], until: Option<RoundTask>) {
     while let Some(round) = training.next_round().filter(|round| Some(round.task) != until) {
-        let total = sum_updates(domains, &round, &training.model_for_round().unwrap()).unwrap();
+        let total = sum_updates(domains, &round, &training.model_for_round()).unwrap();
         training.apply_update(&total).unwrap();
     }
 }
 
-/// Trains until the weight search. In each round, sums over the same users in other domains must agree. Sums over
+/// Trains to the end. In each round, sums over the same users in other domains must agree. Sums over
 /// history vectors are bit-identical. Sums over target vectors differ by at most 1e-6 of the largest value.
 fn advance_beside(
     training: &mut TrainingRun,
     domains: &[InteractionMatrix],
     others: &[Vec<InteractionMatrix>],
 ) {
-    while let Some(round) =
-        training.next_round().filter(|round| round.task != RoundTask::WeightSearch)
-    {
-        let model = training.model_for_round().unwrap();
+    while let Some(round) = training.next_round() {
+        let model = training.model_for_round();
         let total = sum_updates(domains, &round, &model).unwrap();
         for other in others {
             let other = sum_updates(other, &round, &model).unwrap();
@@ -82,8 +79,7 @@ fn kept(training: &TrainingRun) -> TrainingState<Vec<f32>> {
     TrainingState { population, rounds_done, quantization_steps, decay_powers, values }
 }
 
-/// Until the weight search, both parts equal those of pooled data. From then on each domain has its own neighbor
-/// lists. A domain without users changes nothing.
+/// The vectors equal those of pooled data. A domain without users changes nothing.
 ///
 /// Values are rounded to 16 bits on their way to the domains, and some may fall to either side. So a few values
 /// differ by one such step, and none by more.
@@ -99,14 +95,13 @@ fn a_run_in_domains_is_a_run_on_pooled_data() {
         &dealt(&people, 1),
         &[dealt(&people, 3), with_nobody.clone()],
     );
-    advance(&mut central, &dealt(&people, 1), Some(RoundTask::WeightSearch));
-    advance(&mut apart, &dealt(&people, 3), Some(RoundTask::WeightSearch));
-    advance(&mut beside_nobody, &with_nobody, Some(RoundTask::WeightSearch));
-    assert_eq!(central.next_round().unwrap().task, RoundTask::WeightSearch);
+    advance(&mut central, &dealt(&people, 1), Some(RoundTask::Test));
+    advance(&mut apart, &dealt(&people, 3), Some(RoundTask::Test));
+    advance(&mut beside_nobody, &with_nobody, Some(RoundTask::Test));
+    assert_eq!(central.next_round().unwrap().task, RoundTask::Test);
     for other in [&apart, &beside_nobody] {
-        let one = central.model_for_round().unwrap();
-        let other = other.model_for_round().unwrap();
-        assert_eq!(one.contrastive_dimensions(), 16);
+        let one = central.model_for_round();
+        let other = other.model_for_round();
         for (a, b) in [
             (one.target_vectors(), other.target_vectors()),
             (one.history_vectors(), other.history_vectors()),
@@ -122,7 +117,7 @@ fn a_run_in_domains_is_a_run_on_pooled_data() {
     }
 }
 
-/// The holdout changes no bit before the weight search. Later rounds learn from it.
+/// The holdout changes no bit before a test. The last rounds learn from it.
 #[test]
 fn what_judges_was_not_learned_from() {
     let whole = people(60);
@@ -135,21 +130,17 @@ fn what_judges_was_not_learned_from() {
     }
     // The population is known to all. The rest looks as if users had never taken the held-out items.
     let mut without = training.clone();
-    advance(&mut training, &domains, Some(RoundTask::WeightSearch));
-    advance(&mut without, &[rest], Some(RoundTask::WeightSearch));
+    advance(&mut training, &domains, Some(RoundTask::Test));
+    advance(&mut without, &[rest], Some(RoundTask::Test));
     assert_eq!(kept(&training), kept(&without));
-    let round = training.next_round().unwrap();
-    assert!(round.holdout.is_some());
-    let total = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
-    training.apply_update(&total).unwrap();
-    while let Some(round) = training.next_round() {
-        assert_eq!(round.holdout, None);
-        let total = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
+    while let Some(round) = training.next_round().filter(|round| round.holdout.is_some()) {
+        let total = sum_updates(&domains, &round, &training.model_for_round()).unwrap();
         training.apply_update(&total).unwrap();
     }
+    assert_eq!(training.next_round().unwrap().task, RoundTask::Contrastive);
 }
 
-/// A run can be resumed at any round. It then computes the same bits and finds the same score weights.
+/// A run can be resumed at any round. It then computes the same bits and ends at the same round.
 #[test]
 fn a_run_goes_on_to_the_bit_through_all_tasks() {
     let domains = dealt(&people(60), 2);
@@ -159,93 +150,38 @@ fn a_run_goes_on_to_the_bit_through_all_tasks() {
         tasks.insert(round.task as u8);
         let resumed = TrainingRun::resume(options(), ITEMS, kept(&whole)).unwrap();
         assert_eq!(kept(&resumed), kept(&whole));
-        assert_eq!(
-            (resumed.next_round(), resumed.weight_search_result()),
-            (whole.next_round(), whole.weight_search_result())
-        );
-        let total = sum_updates(&domains, &round, &resumed.model_for_round().unwrap()).unwrap();
+        assert_eq!(resumed.next_round(), whole.next_round());
+        assert_eq!(resumed.progress(), whole.progress());
+        let total = sum_updates(&domains, &round, &resumed.model_for_round()).unwrap();
         whole.apply_update(&total).unwrap();
     }
-    assert_eq!(tasks.len(), 3);
-    let mut state = kept(&whole);
-    let last = state.values.len() - 1;
-    state.values[last][1] = f32::NAN;
-    assert!(TrainingRun::resume(options(), ITEMS, state).is_err());
+    assert_eq!(tasks.len(), 2);
 }
 
-/// With users of clear tastes, most held-out items are found. The served model has the score weights that found them.
-#[test]
-fn the_blend_that_is_served_was_judged() {
-    let domains = dealt(&people(90), 3);
-    let mut training = started(&domains, options());
-    advance(&mut training, &domains, Some(RoundTask::WeightSearch));
-    let round = training.next_round().unwrap();
-    let total = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
-    let best = WeightGrid::find_best(&total, options().people_min).unwrap();
+fn count_rounds(users: u32, options: TrainingOptions) -> u32 {
+    let domains = dealt(&people(users), 3);
+    let mut training = started(&domains, options);
     advance(&mut training, &domains, None);
-    assert_eq!(training.weight_search_result(), best);
-    let result = best.unwrap();
-    assert!(result.people > 20 && result.recall > 0.6, "{result:?}");
-    let model = training.into_model();
-    assert_eq!(model.score_weights(), result.weights);
-    let rank = if result.weights.spectral > 0.0 { ITEMS } else { 0 };
-    assert_eq!((model.contrastive_dimensions(), model.dimensions()), (16, 16 + rank));
+    training.progress().0
 }
 
-/// With too few users for a weight search, the default weights hold and the run continues.
+/// Three clear tastes are learned in a few rounds. Half of the users have a holdout, so 30 users can't tell that.
 #[test]
-fn too_few_judges_choose_nothing() {
-    // Half of them would have a holdout.
-    let domains = dealt(&people(30), 2);
-    let mut training = started(&domains, TrainingOptions { people_min: 25, ..options() });
-    advance(&mut training, &domains, None);
-    assert_eq!(training.weight_search_result(), None);
-    assert_eq!(training.into_model().score_weights(), ScoreWeights::DEFAULT);
-}
-
-/// The spectral vectors are the leading eigenvectors of all users' interactions.
-#[test]
-fn the_spectral_part_is_made_of_eigenvectors() {
-    let domains = dealt(&people(90), 3);
-    let mut training = started(&domains, options());
-    advance(&mut training, &domains, None);
-    let spectrum = training.spectrum.as_ref().unwrap();
-    let leading = &spectrum.basis.split_columns(8)[0];
-    // By column and item.
-    let mut answer = vec![vec![0.0_f64; ITEMS]; 8];
-    for taken in domains.iter().flat_map(InteractionMatrix::rows) {
-        let weight = f64::from((taken.len() as f32).powf(-0.5));
-        let scale = |item: u32| f64::from(spectrum.item_scales[item as usize]);
-        for (at, column) in answer.iter_mut().enumerate() {
-            let of = |&item: &u32| scale(item) * f64::from(leading.row(item as usize).unwrap()[at]);
-            let pooled: f64 = taken.iter().map(of).sum();
-            for &item in taken {
-                column[item as usize] += weight * scale(item) * pooled;
-            }
-        }
-    }
-    // Three tastes give three eigenvalues far above the rest. A few rounds find them well.
-    for (at, (column, &value)) in answer.iter().zip(&spectrum.eigenvalues).take(3).enumerate() {
-        for (row, found) in leading.rows().zip(column) {
-            let expected = f64::from(row[at]) * f64::from(value);
-            assert!((found - expected).abs() < 0.02 * f64::from(value), "{found} {expected}");
-        }
-    }
+fn a_run_stops_when_enough_users_gain_no_more() {
+    assert!(count_rounds(90, options()) <= 100);
+    assert_eq!(count_rounds(30, options()), options().rounds);
+    assert_eq!(count_rounds(90, TrainingOptions { stops_early: false, ..options() }), 168);
 }
 
 /// A privacy budget pays for every sum, so every round trains the vectors.
 #[test]
 fn under_a_budget_every_round_is_contrastive() {
     let domains = dealt(&people(60), 2);
-    let options = options().with_budget(PrivacyBudget::new(50.0, 1e-6).unwrap());
-    let training = started(&domains, options);
-    let round = training.next_round().unwrap();
-    assert_eq!((round.task, round.holdout), (RoundTask::Contrastive, None));
-    let schedule = training.schedule();
-    assert!(
-        !schedule.has_spectrum(MULTI_TASK_ROUNDS_MIN)
-            && !schedule.has_weight_search_result(MULTI_TASK_ROUNDS_MIN)
-    );
+    let mut training =
+        started(&domains, options().with_budget(PrivacyBudget::new(50.0, 1e-6).unwrap()));
+    assert_eq!(training.next_round().unwrap().holdout, None);
+    advance(&mut training, &domains, Some(RoundTask::Test));
+    assert_eq!(training.progress(), (168, 168));
 }
 
 /// A sum that honest domains can't give is refused, and changes nothing.
@@ -253,14 +189,12 @@ fn under_a_budget_every_round_is_contrastive() {
 fn a_sum_of_a_task_that_cannot_be_is_refused() {
     let domains = dealt(&people(60), 2);
     let mut training = started(&domains, options());
-    advance(&mut training, &domains, Some(RoundTask::Spectral));
+    advance(&mut training, &domains, Some(RoundTask::Test));
     let round = training.next_round().unwrap();
     let before = kept(&training);
-    let valid = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
+    let valid = sum_updates(&domains, &round, &training.model_for_round()).unwrap();
     let mut greater = valid.clone();
-    for item in 0..ITEMS as u32 {
-        greater.add_target(item, &[9000.0; 32], 1.0);
-    }
+    greater.add_counts(9000, 0, 0.0);
     assert!(matches!(training.apply_update(&greater), Err(LearningError::BoundExceeded { .. })));
     assert!(matches!(
         training.apply_update(&DomainUpdate::zeros(ITEMS, 16)),
@@ -270,64 +204,22 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
     training.apply_update(&valid).unwrap();
 }
 
-/// The weight search tests what users get. At every point, it has the scores of [`CatalogScorer`].
-#[test]
-fn a_blend_is_judged_by_the_scores_that_it_serves() {
-    let item = |number: usize| bailiwick_core::ranking::ItemMetadata {
-        creator: Some(format!("creator {}", number % 7)),
-        ..bailiwick_core::ranking::ItemMetadata::new(number.to_string().parse().unwrap())
-    };
-    let items: Vec<_> = (0..ITEMS).map(item).collect();
-    let texts = TextIndex::default().with_items(items.iter().map(Some));
-    let domains = [dealt(&people(90), 1).remove(0).with_texts(texts.clone().into())];
-    let mut training = started(&domains, options());
-    advance(&mut training, &domains, Some(RoundTask::WeightSearch));
-    let round = training.next_round().unwrap();
-    let model = training.model_for_round().unwrap();
-    let total = sum_updates(&domains, &round, &model).unwrap();
-    let holdout = round.holdout.unwrap();
-    let neighbors = HomeNeighbors::build(&holdout.training_part(&domains[0]));
-    let [ndcgs, _, _] = total.matrices().map(|block| block.to_scaled_matrix(1.0));
-    let gain = |place: usize| 1.0 / (place as f32 + 2.0).log2();
-    let points = WeightGrid::list_points().into_iter().zip(ndcgs.values());
-    for ((decay, weights), found) in points.step_by(37) {
-        let factors = [vec![1.0; 16], decay.factors(ITEMS)].concat();
-        let served = model.clone().scale_dimensions(&factors).unwrap();
-        let served = served.with_contrastive_dimensions(16).unwrap();
-        let scorer = CatalogScorer::new(&served, weights);
-        let mut expected = 0.0;
-        for (tag, taken) in domains[0].tagged_rows() {
-            let (kept, held) = holdout.split_items(tag, taken);
-            let user =
-                UserItems { taken: &kept, seen: &kept, neighbors: Some((&neighbors, &texts)) };
-            let slate = top_items(&scorer.score_user(user), 20, |_| true).into_iter().enumerate();
-            let hits = slate.filter(|(_, (item, _))| held.contains(item));
-            let ideal: f32 = (0..held.len().max(1)).map(gain).sum();
-            expected += hits.map(|(place, _)| gain(place)).sum::<f32>() / ideal;
-        }
-        assert!((found - expected).abs() < 1e-2, "{decay:?} {weights:?}: {found} {expected}");
-    }
-}
-
-/// With `balance`, a user of a small language counts as several users in both parts of the vectors.
+/// With `balance`, a user of a small language counts as several users.
 #[test]
 fn a_user_of_triple_weight_gives_three_times_the_update() {
     let plain = dealt(&people(60), 1);
     let heavy = [plain[0].clone().with_user_weights(vec![3.0; 60])];
     let balance = DomainBalancing::new(1.0).unwrap();
-    let mut training = started(&plain, TrainingOptions { balance, ..options() });
-    for task in [RoundTask::Contrastive, RoundTask::Spectral] {
-        advance(&mut training, &heavy, Some(task));
-        let round = training.next_round().unwrap();
-        let model = training.model_for_round().unwrap();
-        let [one, three] =
-            [&plain[..], &heavy].map(|users| sum_updates(users, &round, &model).unwrap());
-        for (one, three) in one.matrices().into_iter().zip(three.matrices()).take(2) {
-            let one = one.to_scaled_matrix(3.0);
-            let three = three.to_scaled_matrix(1.0);
-            let most = one.values().iter().fold(0.0_f32, |most, value| most.max(value.abs()));
-            let near = |(a, b): (&f32, &f32)| (a - b).abs() <= 1e-5 * most;
-            assert!(most > 0.0 && one.values().iter().zip(three.values()).all(near), "{task:?}");
-        }
+    let training = started(&plain, TrainingOptions { balance, ..options() });
+    let round = training.next_round().unwrap();
+    let model = training.model_for_round();
+    let [one, three] =
+        [&plain[..], &heavy].map(|users| sum_updates(users, &round, &model).unwrap());
+    for (one, three) in one.matrices().into_iter().zip(three.matrices()).take(2) {
+        let one = one.to_scaled_matrix(3.0);
+        let three = three.to_scaled_matrix(1.0);
+        let most = one.values().iter().fold(0.0_f32, |most, value| most.max(value.abs()));
+        let near = |(a, b): (&f32, &f32)| (a - b).abs() <= 1e-5 * most;
+        assert!(most > 0.0 && one.values().iter().zip(three.values()).all(near));
     }
 }

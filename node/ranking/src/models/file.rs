@@ -3,8 +3,7 @@
 use bailiwick_ann::AnnError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{IdError, ItemId};
-use bailiwick_core::ranking::ScoreWeights;
-use bailiwick_learning::{EmbeddingModel, ItemNumbering, LearningError, Matrix, SpectralScale};
+use bailiwick_learning::{EmbeddingModel, ItemNumbering, LearningError, Matrix, ScoreWeights};
 use bailiwick_proto::store::ModelOrigin;
 use prost::Message as _;
 
@@ -15,11 +14,10 @@ const MAGIC: &[u8; 8] = b"BWMODEL1";
 const VERSION: u32 = 4;
 /// The first version with an origin.
 const ORIGIN_VERSION_MIN: u32 = 4;
-/// The first version with weights for the filter and the texts, and with [`SpectralScale::OwnItems`].
-const HOME_RECIPE_VERSION_MIN: u32 = 4;
 /// The first version with an index.
 const INDEX_VERSION_MIN: u32 = 2;
-/// The first version with score weights and a spectral part.
+/// The first version with a spectral part behind the vectors, and with three score weights. Later ones have five. Only
+/// releases up to 0.5 use them.
 const WEIGHTS_VERSION_MIN: u32 = 3;
 const CHECKSUM_BYTES: usize = 4;
 const VALUE_BYTES: usize = 4;
@@ -105,8 +103,9 @@ impl ModelFile {
         out.extend(self.origin.encode_to_vec());
         write_count(&mut out, self.numbering.len());
         write_count(&mut out, self.model.dimensions());
-        write_count(&mut out, self.model.contrastive_dimensions());
-        out.extend(self.model.score_weights().to_array().into_iter().flat_map(f32::to_le_bytes));
+        write_count(&mut out, self.model.dimensions());
+        let ScoreWeights { embedding, together, texts } = ScoreWeights::DEFAULT;
+        out.extend([embedding, 0.0, together, 0.0, texts].into_iter().flat_map(f32::to_le_bytes));
         for item in self.numbering.item_ids() {
             // An id has at most 128 bytes.
             out.push(u8::try_from(item.as_str().len()).unwrap_or(u8::MAX));
@@ -148,28 +147,23 @@ impl ModelFile {
         let (version, origin) = rest.read_head()?;
         let items = rest.read_count()?;
         let dimensions = rest.read_count()?;
-        let (contrastive_dimensions, weights) = if version < WEIGHTS_VERSION_MIN {
-            (dimensions, ScoreWeights::DEFAULT)
-        } else {
-            (rest.read_count()?, rest.read_weights(version)?)
-        };
-        let is_earlier = version < HOME_RECIPE_VERSION_MIN && contrastive_dimensions < dimensions;
-        let scale = if is_earlier { SpectralScale::UnitLength } else { SpectralScale::OwnItems };
+        let mut used_dimensions = dimensions;
+        if version >= WEIGHTS_VERSION_MIN {
+            used_dimensions = rest.read_count()?;
+            rest.read_bytes(VALUE_BYTES * if version == WEIGHTS_VERSION_MIN { 3 } else { 5 })?;
+        }
         let mut ids = Vec::new();
         for _ in 0..items {
             ids.push(rest.read_item()?);
         }
-        let targets = rest.read_matrix(items, dimensions)?;
-        let history = rest.read_matrix(items, dimensions)?;
+        let targets = rest.read_matrix(items, dimensions)?.into_leading_columns(used_dimensions);
+        let history = rest.read_matrix(items, dimensions)?.into_leading_columns(used_dimensions);
         let index = if version < INDEX_VERSION_MIN { Vec::new() } else { rest.read_index()? };
         let numbering = ItemNumbering::new(ids.clone());
-        if !rest.0.is_empty() || numbering.item_ids() != ids {
+        if !rest.0.is_empty() || numbering.item_ids() != ids || used_dimensions > dimensions {
             return Err(ModelFileError::Torn("its parts do not fit"));
         }
-        let model = EmbeddingModel::from_raw_vectors(targets, history)?
-            .with_contrastive_dimensions(contrastive_dimensions)?
-            .with_spectral_scale(scale)
-            .with_score_weights(weights);
+        let model = EmbeddingModel::from_raw_vectors(targets, history)?;
         Ok(Self { origin, numbering, model, index })
     }
 }
@@ -206,17 +200,6 @@ impl<'a> ModelFileReader<'a> {
 
     fn read_count(&mut self) -> Result<usize, ModelFileError> {
         Ok(usize::try_from(self.read_u32()?).unwrap_or(usize::MAX))
-    }
-
-    /// Reads the weights. Those that an earlier version lacks are 0.
-    fn read_weights(&mut self, version: u32) -> Result<ScoreWeights, ModelFileError> {
-        let mut weights = [0.0; 5];
-        let stored = if version < HOME_RECIPE_VERSION_MIN { 3 } else { weights.len() };
-        for weight in weights.iter_mut().take(stored) {
-            *weight = f32::from_bits(self.read_u32()?);
-        }
-        let usable = Some(ScoreWeights::from_array(weights)).filter(ScoreWeights::is_usable);
-        usable.ok_or(ModelFileError::Torn("its score weights are invalid"))
     }
 
     fn read_item(&mut self) -> Result<ItemId, ModelFileError> {

@@ -1,4 +1,4 @@
-//! The vector index over the leading dimensions of a model's target vectors. One node builds it, and the others read
+//! The vector index over a model's target vectors. One node builds it, and the others read
 //! it from the model's file.
 
 use bailiwick_ann::{AnnError, IndexOptions, LiveIndex, Metric, VectorPrecision, VectorSpace};
@@ -13,13 +13,7 @@ const MERGE_THRESHOLD: usize = 131_072;
 const ROUNDING_ERROR_MAX: f32 = 1.0 / (127.0 * 29.0);
 
 fn vector_space(model: &EmbeddingModel) -> Result<VectorSpace, AnnError> {
-    // Contrastive vectors have length 1. Spectral vectors count by their length too.
-    let metric = if model.contrastive_dimensions() == model.dimensions() {
-        Metric::Cosine
-    } else {
-        Metric::InnerProduct
-    };
-    VectorSpace::new("learned", model.indexed_dimensions(), metric)
+    VectorSpace::new("learned", model.dimensions(), Metric::Cosine)
 }
 
 fn index_options() -> IndexOptions {
@@ -61,7 +55,5 @@ pub(crate) fn read(bytes: &[u8], model: &EmbeddingModel) -> Option<LiveIndex> {
 }
 
 fn known_embeddings(model: &EmbeddingModel) -> impl Iterator<Item = (u32, &[f32])> {
-    let rows =
-        model.target_vectors().rows().filter_map(|row| row.get(..model.indexed_dimensions()));
-    (0..).zip(rows).filter(|(number, _)| model.has_embedding(*number))
+    (0..).zip(model.target_vectors().rows()).filter(|(number, _)| model.has_embedding(*number))
 }

@@ -2,8 +2,7 @@
 
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::ranking::ScoreWeights;
-use bailiwick_learning::{EmbeddingModel, ItemNumbering, Matrix, SpectralScale};
+use bailiwick_learning::{EmbeddingModel, ItemNumbering, Matrix};
 use bailiwick_proto::store::ModelManifest;
 
 use super::*;
@@ -33,27 +32,6 @@ fn a_model_survives_its_file_bit_by_bit() {
     assert_eq!(ModelFile::decode(&file.encode()).unwrap(), file);
 }
 
-/// A model with a spectral part and with its own score weights.
-fn in_two_parts() -> ModelFile {
-    let first = small(1);
-    let second =
-        EmbeddingModel::from_raw_vectors(Matrix::from_seed(7, 4, 8), Matrix::from_seed(7, 4, 9))
-            .unwrap();
-    let weights = ScoreWeights::from_array([1.0, 0.25, 0.4, 0.3, 0.2]);
-    let model = first.model.with_spectral_part(&second).unwrap().with_score_weights(weights);
-    ModelFile { model, ..first }
-}
-
-/// The file holds both parts and the score weights. So every model is served with its own, even after a rollback.
-#[test]
-fn parts_and_weights_survive_the_file() {
-    let file = in_two_parts();
-    let read = ModelFile::decode(&file.encode()).unwrap();
-    assert_eq!(read, file);
-    assert_eq!((read.model.contrastive_dimensions(), read.model.dimensions()), (8, 12));
-    assert!((read.model.score_weights().co_occurrence - 0.4).abs() < 1e-6);
-}
-
 /// Changes a file's bytes and corrects its checksum.
 fn resealed(mut bytes: Vec<u8>, change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     bytes.truncate(bytes.len() - 4);
@@ -63,72 +41,41 @@ fn resealed(mut bytes: Vec<u8>, change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     bytes
 }
 
-/// Position of the contrastive dimensions. Magic number, version, origin, items and dimensions come before them.
+/// Position of the dimensions before a spectral part. Magic number, version, origin, items and dimensions come before them.
 const SPLIT_AT: usize = 24;
 
 #[test]
-fn a_model_of_an_older_build_is_served_by_the_defaults() {
+fn a_model_of_an_older_build_is_read() {
     let bytes = resealed(small(1).encode(), |bytes| {
         bytes.drain(SPLIT_AT..SPLIT_AT + 24);
         bytes.drain(12..16);
         bytes[8..12].copy_from_slice(&2_u32.to_le_bytes());
     });
-    let read = ModelFile::decode(&bytes).unwrap();
-    assert_eq!(read, small(1));
-    assert_eq!(read.model.score_weights(), ScoreWeights::DEFAULT);
+    assert_eq!(ModelFile::decode(&bytes).unwrap(), small(1));
 }
 
 #[test]
-fn a_model_of_the_first_release_keeps_its_weights_and_its_scale() {
-    let bytes = resealed(in_two_parts().encode(), |bytes| {
+fn a_model_with_a_spectral_part_is_served_without_it() {
+    let whole = small(1).with_index().unwrap();
+    let of_version_4 = resealed(whole.encode(), |bytes| bytes[SPLIT_AT] = 5);
+    let of_version_3 = resealed(of_version_4.clone(), |bytes| {
         bytes.drain(SPLIT_AT + 16..SPLIT_AT + 24);
         bytes.drain(12..16);
-        bytes[8..12].copy_from_slice(&3_u32.to_le_bytes());
+        bytes[8] = 3;
     });
-    let model = ModelFile::decode(&bytes).unwrap().model;
-    assert_eq!(model.score_weights().to_array(), [1.0, 0.25, 0.4, 0.0, 0.0]);
-    assert_eq!(model.spectral_scale(), SpectralScale::UnitLength);
+    for bytes in [of_version_4, of_version_3] {
+        let served = ServedModel::from_file(vec![1], ModelFile::decode(&bytes).unwrap()).unwrap();
+        assert_eq!(served.embeddings().embedding(6), whole.model.embedding(6).unwrap().get(..5));
+        assert_eq!((served.index().space().dimensions, served.index().len()), (5, 7));
+    }
 }
 
 #[test]
-fn the_index_of_a_wide_model_holds_its_leading_dimensions() {
-    let first = small(1);
-    let wide = Matrix::from_seed(7, 200, 8);
-    let spectral = EmbeddingModel::from_raw_vectors(wide.clone(), wide).unwrap();
-    let file = ModelFile { model: first.model.with_spectral_part(&spectral).unwrap(), ..first };
-    let file = file.with_index().unwrap();
-    assert_eq!(super::index::read(&file.index, &file.model).unwrap().space().dimensions, 8 + 64);
-}
-
-#[test]
-fn a_model_of_a_newer_build_and_one_of_no_weights_are_refused() {
+fn a_model_of_a_newer_build_and_one_with_too_few_dimensions_are_refused() {
     let newer = resealed(small(1).encode(), |bytes| bytes[8] = 9);
     assert!(matches!(ModelFile::decode(&newer), Err(ModelFileError::Newer { found: 9 })));
-    for weight in [f32::NAN, -1.0, 1e9] {
-        let odd = resealed(small(1).encode(), |bytes| {
-            bytes[SPLIT_AT + 8..SPLIT_AT + 12].copy_from_slice(&weight.to_le_bytes());
-        });
-        assert!(matches!(ModelFile::decode(&odd), Err(ModelFileError::Torn(_))), "{weight}");
-    }
     let wide = resealed(small(1).encode(), |bytes| bytes[SPLIT_AT] = 9);
     assert!(ModelFile::decode(&wide).is_err(), "a first part of more values than there are");
-}
-
-/// With two parts the index finds the greatest inner product, whatever the length of the spectral part.
-#[test]
-fn the_index_of_two_parts_finds_inner_products() {
-    let file = in_two_parts().with_index().unwrap();
-    assert!(super::index::read(&file.index, &file.model).is_some());
-    assert!(super::index::read(&file.index, &small(1).model).is_none(), "of other dimensions");
-    let served = ServedModel::from_file(vec![1], file.clone()).unwrap();
-    let query = Matrix::from_seed(1, 12, 77).values().to_vec();
-    let score = |number: u32| {
-        let row = file.model.target_vectors().row(number as usize).unwrap();
-        row.iter().zip(&query).map(|(a, b)| a * b).sum::<f32>()
-    };
-    let best = (0..7).max_by(|a, b| score(*a).total_cmp(&score(*b)));
-    let hits = served.index().search(&query, 1, 16, bailiwick_ann::Filter::All).unwrap();
-    assert_eq!(hits.first().map(|hit| hit.row), best);
 }
 
 #[test]

@@ -3,11 +3,9 @@
 //! INVARIANT: sources read the lists only through [`Evidence`], and compare no count with a floor. The lists keep the
 //! domain's floors. A visitor's packs, a new law or a newly sensitive item can ask for more.
 
-use std::sync::OnceLock;
-
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::CountFloors;
-use bailiwick_core::ranking::{Blends, FitScales, RowId, ScoreWeights};
+use bailiwick_core::ranking::{Blends, FitScales, RowId};
 use bailiwick_learning::{
     DomainLists, DomainSales, ItemNeighbors, ItemTrend, ItemTrends, NeighborScores, RoughCounts,
 };
@@ -65,7 +63,7 @@ impl<'a> ReleasedLists<'a> {
             NeighborKind::Adjacent => &lists.adjacent,
             NeighborKind::Orders => &lists.orders,
             NeighborKind::Baskets => &lists.baskets,
-            NeighborKind::Taste => &lists.taste.filter,
+            NeighborKind::Taste => &lists.taste,
         }
     }
 
@@ -76,6 +74,10 @@ impl<'a> ReleasedLists<'a> {
         item: u32,
     ) -> impl Iterator<Item = (u32, f32)> {
         self.select_kind(kind).supported_neighbors(item, self.users_min)
+    }
+
+    pub(super) fn mean_first_weight(self, kind: NeighborKind) -> f32 {
+        self.select_kind(kind).mean_first_weight()
     }
 
     pub(super) fn has_neighbors(self, kind: NeighborKind, row: RowId) -> bool {
@@ -89,19 +91,6 @@ impl<'a> ReleasedLists<'a> {
         taken: impl Iterator<Item = (u32, f32)>,
     ) -> NeighborScores {
         NeighborScores::sum_lists(self.select_kind(kind), taken, self.users_min)
-    }
-
-    /// Scores items by both lists of taste. `kept` holds their sums for the next request.
-    pub(super) fn score_taste(
-        self,
-        weights: ScoreWeights,
-        taken: impl Iterator<Item = (u32, f32)> + Clone,
-        kept: &OnceLock<Vec<(NeighborScores, f32)>>,
-        shown: impl Fn(u32) -> bool,
-    ) -> NeighborScores {
-        let taste = &self.served.lists.taste;
-        let parts = kept.get_or_init(|| taste.sum_lists(weights, taken, self.users_min));
-        taste.mix_sums(weights, parts, shown)
     }
 }
 
@@ -194,12 +183,6 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn model_number(&self, row: RowId) -> Option<u32> {
         self.catalog.model_number(row, self.floors.support.item_min).filter(|_| self.can_use_model)
-    }
-
-    /// Returns the weights that were learned with the model.
-    pub(super) fn model_weights(&self) -> ScoreWeights {
-        let model = self.catalog.served_model();
-        model.map_or(ScoreWeights::DEFAULT, |model| model.embeddings().score_weights())
     }
 
     /// Returns whether anything relates other items to this one.

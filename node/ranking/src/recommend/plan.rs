@@ -133,7 +133,7 @@ impl<'a> RankingPlan<'a> {
     /// Returns the weight of a part whose source has no seeds of its own.
     pub(super) fn weigh_part(&self, part: BlendPart, blends: &Blends) -> f32 {
         match self.occasion() {
-            Occasion::Session if RepeatSource::PARTS.contains(&part) => {
+            Occasion::Session if part == BlendPart::Repeats => {
                 BESIDE_SESSION_SHARE * blends.get(Occasion::Profile).weight(part)
             }
             leading => blends.get(leading).weight(part),
@@ -242,15 +242,9 @@ impl<'a> RankingPlan<'a> {
         if has_weight(BlendPart::Sales) {
             sources.push(Box::new(SalesSource(self.evidence)));
         }
-        for part in RepeatSource::PARTS {
-            if !self.purchases.is_empty() && has_weight(part) {
-                let only_scores = self.occasion() == Occasion::InView;
-                sources.push(Box::new(RepeatSource {
-                    part,
-                    purchases: &self.purchases,
-                    only_scores,
-                }));
-            }
+        if !self.purchases.is_empty() && has_weight(BlendPart::Repeats) {
+            let only_scores = self.occasion() == Occasion::InView;
+            sources.push(Box::new(RepeatSource { purchases: &self.purchases, only_scores }));
         }
         if let Some(session) = self.seed_sets.first().filter(|_| self.returning.is_some()) {
             sources.push(Box::new(ReturnSource(session)));

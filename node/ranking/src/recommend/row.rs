@@ -195,7 +195,7 @@ impl<'a> RequestedRow<'a> {
         }
         let weights = match (self.kind, leading) {
             (RowKind::Similar, Occasion::InView) => BlendPart::list_weights(&[
-                (Model, 0.1),
+                (Model, 0.2),
                 (Vectors, 1.0),
                 (RecentTexts, 0.1),
                 (Adjacent, 0.08),

@@ -197,10 +197,12 @@ impl BlendScorer<'_> {
         } else {
             1.0
         };
-        by_kind
-            * by_turn
-            * by_scales
-            * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
+        let by_age = if self.blend.stale < 1.0 {
+            self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
+        } else {
+            1.0
+        };
+        by_kind * by_turn * by_scales * by_age
     }
 
     /// Returns the weight of a source, as one of the fits or one of the others.

@@ -47,7 +47,6 @@ source_kinds! {
     SAME_KIND "same_kind" Kinship, "similar_to_in_view";
     COMPLETES "completes" Learned(BlendPart::Kinds), "completes";
     REPEATS "repeats" Learned(BlendPart::Repeats), "bought_before";
-    RECENT_REPEATS "recent_repeats" Learned(BlendPart::RecentRepeats), "bought_before";
     SALES "sales" Learned(BlendPart::Sales), "popular";
     POPULAR "popular" Learned(BlendPart::Popular), "popular";
     /// The items that no editor chose.

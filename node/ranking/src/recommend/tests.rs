@@ -10,14 +10,14 @@ use bailiwick_core::policy::{
 };
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, Blend, Blends, CandidateScorer as _, CandidateSource,
-    CategoryDistribution, ItemLookup as _, Occasion, RankingResult, RowFilter, RowId, ScoreWeights,
-    ScoredItem, SlateObjectives, SourceScore,
+    CategoryDistribution, ItemLookup as _, Occasion, RankingResult, RowFilter, RowId, ScoredItem,
+    SlateObjectives, SourceScore,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_languages::TextCatalog;
 use bailiwick_learning::{
-    CatalogScorer, DomainLists, EmbeddingModel, ItemNumbering, Matrix, OrderCounts, TimedHistory,
-    UserItems,
+    CatalogScorer, DomainLists, EmbeddingModel, ItemNumbering, Matrix, OrderCounts, ScoreWeights,
+    TimedHistory, UserItems,
 };
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::EventKind;
@@ -72,16 +72,7 @@ fn model() -> EmbeddingModel {
         values[known_len..].fill(0.0);
         Matrix::new(ITEMS as usize, 8, values).unwrap()
     };
-    let first = EmbeddingModel::new(block(1), block(2)).unwrap();
-    // In the second part, the lengths of the vectors matter. The weights differ from all defaults.
-    let second = EmbeddingModel::from_raw_vectors(block(3), block(4)).unwrap();
-    first.with_spectral_part(&second).unwrap().with_score_weights(ScoreWeights {
-        embedding: 1.0,
-        spectral: 0.7,
-        co_occurrence: 0.2,
-        filter: 0.1,
-        texts: 0.15,
-    })
+    EmbeddingModel::new(block(1), block(2)).unwrap()
 }
 
 /// Returns the lists of users who took these items, one after the other.
@@ -103,13 +94,13 @@ fn two_series() -> ServedLists {
     lists_of(&series(0).chain(series(100)).collect::<Vec<_>>())
 }
 
-/// Returns the lists of 1,200 users. A profile is ranked by taste alone, with the model's weights.
+/// Returns the lists of 1,200 users. A profile is ranked by taste alone, with the weights of `eval`.
 fn lists() -> ServedLists {
     let take = |user: u32| (0..9).map(|at| (user * 37 + at * at * 11) % (ITEMS - 1)).collect();
     let mut lists = lists_of(&(0..1200).map(take).collect::<Vec<_>>());
-    let own = model().score_weights();
+    let own = ScoreWeights::DEFAULT;
     let mut weights = [0.0; bailiwick_core::ranking::BlendPart::ALL.len()];
-    weights[..4].copy_from_slice(&[own.embedding, 0.0, own.taken_together(), own.texts]);
+    weights[..4].copy_from_slice(&[own.embedding, 0.0, own.together, own.texts]);
     lists.blends.0[Occasion::Profile as usize] =
         Blend { weights, stale: 1.0, powers: Default::default() };
     lists
@@ -199,7 +190,7 @@ fn judged(taken: &[u32]) -> Vec<(u32, f32)> {
     let catalog = catalog.view();
     let user =
         UserItems { taken, seen: taken, neighbors: Some((&lists.lists.taste, catalog.texts())) };
-    let scores = CatalogScorer::new(&model, model.score_weights()).score_user(user);
+    let scores = CatalogScorer::new(&model, ScoreWeights::DEFAULT).score_user(user);
     let mut best: Vec<(u32, f32)> = (0..).zip(scores).collect();
     best.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
     best.truncate(20);
@@ -224,7 +215,7 @@ fn what_is_served_scores_what_is_judged() {
         for ((_, shown), (_, judged)) in shown.iter().zip(&expected) {
             assert!((shown - judged).abs() < 1e-6, "{shown} {judged}");
         }
-        let lists = lists().lists.taste.filter;
+        let lists = lists().lists.taste;
         for item in &ranking.items {
             let named = item.contributions.iter().find(|(score, _)| score.source == "profile");
             let is_joined =

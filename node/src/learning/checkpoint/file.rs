@@ -134,7 +134,7 @@ pub(super) fn read_checkpoint(
     let rounds_done = rounds_done.map_err(|_| CheckpointError::Torn("it has too many rounds"))?;
     let decay_powers = [from.read_u64()?, from.read_u64()?].map(f64::from_bits);
     let quantization_steps = from.read_array()?;
-    let layout = options.state_layout(population, numbering.len(), rounds_done);
+    let layout = options.state_layout(numbering.len());
     let values =
         layout.into_iter().map(|count| from.read_values(count)).collect::<Result<_, _>>()?;
     if from.0.read(&mut [0])? != 0 {

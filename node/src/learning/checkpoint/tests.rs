@@ -39,7 +39,7 @@ fn training(options: TrainingOptions, rounds: u32) -> TrainingRun {
     let people = [people];
     for _ in 0..rounds {
         let round = training.next_round().unwrap();
-        let total = sum_updates(&people, &round, training.contrastive_model()).unwrap();
+        let total = sum_updates(&people, &round, training.model()).unwrap();
         training.apply_update(&total).unwrap();
     }
     training

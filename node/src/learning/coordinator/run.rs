@@ -11,10 +11,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::ScoreWeights;
-use bailiwick_learning::{
-    CircleTerms, ItemNumbering, TrainingOptions, TrainingRun, WeightSearchResult,
-};
+use bailiwick_learning::{CircleTerms, ItemNumbering, ScoreWeights, TrainingOptions, TrainingRun};
 use bailiwick_node_ranking::models::ModelFile;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
@@ -43,16 +40,6 @@ pub(crate) async fn coordinate_run(learning: &Arc<FederatedLearning>, run: Learn
         tracing::warn!(%failure, "a run of learning failed");
         coordinator.report_progress(LearningPhase::Failed, &failure.message).await;
     }
-}
-
-fn weights_to_proto(
-    weights: ScoreWeights,
-    search_result: Option<WeightSearchResult>,
-) -> ModelBlend {
-    let ScoreWeights { embedding: pooled, spectral, co_occurrence: lists, filter, texts } = weights;
-    let (judges, ndcg, recall) =
-        search_result.map(|result| (result.people, result.ndcg, result.recall)).unwrap_or_default();
-    ModelBlend { pooled, spectral, lists, judges, ndcg, recall, filter, texts }
 }
 
 /// The state of a run in progress.
@@ -241,7 +228,7 @@ impl RunCoordinator {
             items: self.run.items,
             learned_ms: (self.learning.clock)().0,
             people: self.user_count,
-            rounds: self.options.rounds,
+            rounds: training.progress().0,
             run: self.run.run.clone(),
             domains: self.run.domains.clone(),
             terms: self.run.terms.clone(),
@@ -253,9 +240,9 @@ impl RunCoordinator {
             || self.run.domains.len() == self.terms.circle.domains().len();
         let item_support_min = if is_whole { self.item_support_min.unwrap_or_default() } else { 0 };
         let written = self.learning.run_blocking(move |learning| {
-            let search_result = training.weight_search_result();
             let model = training.into_model();
-            let blend = Some(weights_to_proto(model.score_weights(), search_result));
+            let ScoreWeights { embedding: pooled, together: lists, texts } = ScoreWeights::DEFAULT;
+            let blend = Some(ModelBlend { pooled, lists, texts, ..ModelBlend::default() });
             let origin = ModelOrigin { terms: manifest.terms.clone(), blend, item_support_min };
             let dimensions = count_to_u32(model.dimensions());
             let file = ModelFile { origin, ..ModelFile::new((*numbering).clone(), model) };

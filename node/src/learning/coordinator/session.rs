@@ -229,13 +229,13 @@ impl RunCoordinator {
         Ok(())
     }
 
-    /// Runs one round. Returns whether there is another.
+    /// Runs one round. Returns false if none was left.
     async fn run_round(&mut self, parties: &mut SessionParties) -> Result<bool, SessionError> {
         let Some(training) = &self.training else { return Ok(false) };
         let Some(round) = training.next_round() else { return Ok(false) };
         let (done, rounds) = training.progress();
         let at = self.attempt_for_round(done + 1);
-        let model = Arc::new(training.model_for_round()?);
+        let model = Arc::new(training.model_for_round());
         let work = RoundWork { attempt: at, round, model, user_count: self.user_count };
         self.reserve_next_sum().await?;
         self.learning.check_run(&self.run)?;
@@ -250,7 +250,7 @@ impl RunCoordinator {
         if self.run.done.is_multiple_of((rounds / PROGRESS_REPORTS_PER_RUN).max(1)) {
             self.report_progress(LearningPhase::Running, "").await;
         }
-        Ok(self.run.done < rounds)
+        Ok(true)
     }
 
     /// Takes a training step by a sum. Returns false if the sum overflowed. The round must then be repeated with

@@ -33,6 +33,8 @@ impl FederatedLearning {
         allowed_by: &str,
     ) -> Result<(), Failure> {
         self.control_group()?.require_log_version(LogVersion::CIRCLES)?;
+        let can_stop = self.control_group()?.reader().log_version() >= LogVersion::EARLY_STOP;
+        let options = LearningOptions { stops_early: options.stops_early && can_stop, ..options };
         let view = self.circle_view();
         let budget = privacy_budget(&options);
         let is_joint =
@@ -121,8 +123,12 @@ impl FederatedLearning {
         let Some(terms) = own.filter(|terms| terms.circle.domains().iter().all(is_free)) else {
             return Ok(());
         };
-        let options =
-            LearningOptions { automatic: version >= LogVersion::AUTOMATIC_RUNS, ..options };
+        let options = LearningOptions {
+            automatic: version >= LogVersion::AUTOMATIC_RUNS,
+            stops_early: version >= LogVersion::EARLY_STOP
+                && options.rounds == default_options().rounds,
+            ..options
+        };
         self.start_run(terms, options, "the schedule of learning").await?;
         watch.record_start(uptime);
         Ok(())

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::{Blend, Blends, FitScales};
+use bailiwick_core::ranking::{Blend, BlendPart, Blends, FitScales};
 use bailiwick_learning::{
-    DomainLists, DomainSales, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend,
-    ItemTrends, PopularItem, PopularList, RoughCounts,
+    DomainLists, DomainSales, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend, ItemTrends,
+    PopularItem, PopularList, RoughCounts,
 };
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_node_ranking::models::ServedLists;
@@ -29,6 +29,8 @@ const OVERLAP_MS_MAX: i64 = 30_000;
 
 /// The version of the lists and of the meaning of their weights.
 const FORMAT: u32 = 2;
+/// The place of a weight that only releases up to 0.5 have. It belongs to [`BlendPart::Repeats`].
+const RECENT_REPEATS_PLACE: usize = 14;
 const NO_KIND: u32 = u32::MAX;
 const CHUNK_BYTES: usize = 1 << 20;
 /// The time after which a silent peer is given up.
@@ -143,8 +145,7 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         item_support_min: floor.item_min,
         pair_support_min: floor.pair_min,
         user_counts: user_counts.clone(),
-        together: taste.together.to_bytes(),
-        filter: taste.filter.to_bytes(),
+        together: taste.to_bytes(),
         next: next.to_bytes(),
         adjacent: adjacent.to_bytes(),
         orders: orders.to_bytes(),
@@ -154,15 +155,7 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         kinds: kinds.iter().map(|kind| kind.unwrap_or(NO_KIND)).collect(),
         kind_pairs: kind_pairs.to_bytes(),
         trends: served.trends.as_slice().iter().map(to_trend).collect(),
-        blends: served
-            .blends
-            .0
-            .map(|Blend { weights, stale, powers }| SharedBlend {
-                weights: weights.into(),
-                stale,
-                powers: powers.0.into(),
-            })
-            .into(),
+        blends: served.blends.0.map(blend_to_proto).into(),
     }
 }
 
@@ -193,8 +186,17 @@ fn trend_from_proto(shared: SharedTrend) -> ItemTrend {
     ItemTrend { item, users, rate, liveliness, novelty }
 }
 
+fn blend_to_proto(Blend { weights, stale, powers }: Blend) -> SharedBlend {
+    let mut weights = weights.to_vec();
+    weights.insert(RECENT_REPEATS_PLACE, 0.0);
+    SharedBlend { weights, stale, powers: powers.0.into() }
+}
+
 fn blend_from_proto(shared: SharedBlend) -> Option<Blend> {
-    let SharedBlend { weights, stale, powers } = shared;
+    let SharedBlend { mut weights, stale, powers } = shared;
+    let recent = *weights.get(RECENT_REPEATS_PLACE)?;
+    weights.remove(RECENT_REPEATS_PLACE);
+    *weights.get_mut(BlendPart::Repeats as usize)? += recent;
     Some(Blend {
         weights: weights.try_into().ok()?,
         stale,
@@ -226,10 +228,7 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
                 pair_min: shared.pair_support_min,
             },
             user_counts: shared.user_counts,
-            taste: HomeNeighbors {
-                together: read(&shared.together)?,
-                filter: read(&shared.filter)?,
-            },
+            taste: read(&shared.together)?,
             next: read(&shared.next)?,
             adjacent: read(&shared.adjacent)?,
             orders: read(&shared.orders)?,

@@ -98,7 +98,7 @@ impl FederatedLearning {
                 }
                 Ask::Round(asked) => {
                     let round = round_from_proto(&asked, &participant)?;
-                    let model = Arc::new(receive_model(rx, &round, items, dimensions).await?);
+                    let model = Arc::new(receive_model(rx, items, dimensions).await?);
                     let at = RoundAttempt { round: asked.round, attempt: asked.attempt };
                     let update = participant.compute_update(at, round, model, asked.people).await?;
                     send_update(tx, &update).await?;
@@ -184,21 +184,15 @@ async fn receive_items(rx: &mut FrameReceiver, count: u32) -> Result<ItemNumberi
 
 async fn receive_model(
     rx: &mut FrameReceiver,
-    round: &TrainingRound,
     items: usize,
     dimensions: usize,
 ) -> Result<bailiwick_learning::EmbeddingModel, Failure> {
-    let shape = round.model_shape(items, dimensions);
-    let mut assembler = ModelAssembler::new(shape);
+    let mut assembler = ModelAssembler::new((items, dimensions));
     while assembler.is_incomplete() {
         let Some(Ask::Model(part)) = receive_request(rx).await? else {
             return Err(invalid_failure("the model must come now"));
         };
         assembler.push_chunk(&part)?;
     }
-    let contrastive_dimensions = dimensions.min(shape.1);
-    assembler
-        .finish()?
-        .with_contrastive_dimensions(contrastive_dimensions)
-        .map_err(|error| invalid_failure(error.to_string()))
+    assembler.finish()
 }

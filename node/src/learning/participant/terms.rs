@@ -22,6 +22,7 @@ pub fn training_options(run: &LearningRun) -> TrainingOptions {
     let options = TrainingOptions {
         dimensions: long(asked.dimensions),
         rounds: asked.rounds,
+        stops_early: asked.stops_early,
         seed: asked.seed,
         people_min: asked.people_min,
         balance: DomainBalancing::new(asked.balance).unwrap_or_default(),

@@ -196,9 +196,6 @@ impl FederatedLearning {
             let groups: Vec<_> = users.iter().map(|user| items.group_user(user)).collect();
             matrix = matrix.with_user_weights(options.balance.user_weights(&groups));
         }
-        if options.has_weight_search() {
-            matrix = matrix.with_texts(Arc::new(self.index_texts(numbering)));
-        }
         Ok(Pinned::new(self.domain().clone(), matrix))
     }
 

@@ -1,11 +1,11 @@
-//! Tests two models on this domain's users. Each is scored as it would be served, with the domain's item neighbors.
+//! Tests two models on this domain's users. Each is scored beside the domain's item neighbors and the texts.
 
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_learning::{
-    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, HomeNeighbors, ItemNumbering,
-    ProbeSampler, RankingQuality, UserComparison, UserItems, compare_by_group,
+    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, ItemNumbering, ProbeSampler,
+    RankingQuality, ScoreWeights, UserComparison, UserItems, build_taste_lists, compare_by_group,
 };
 use bailiwick_node_ranking::models::{NumberedItems as _, ServedModel};
 use bailiwick_node_users::training::{UserHistory, build_matrix};
@@ -128,9 +128,9 @@ impl FederatedLearning {
             .map(|split| renumber_items(&split.known, &numbers).flatten().collect::<Vec<_>>());
         let users = build_matrix(model.numbering(), (0..).zip(known))?;
         let users = users.with_support_floor(self.domain_floors().support);
-        let neighbors = self.block_on_background(|| HomeNeighbors::build(&users))?;
+        let neighbors = self.block_on_background(|| build_taste_lists(&users))?;
         let texts = self.index_texts(model.numbering());
-        let scorer = CatalogScorer::new(model.embeddings(), model.embeddings().score_weights());
+        let scorer = CatalogScorer::new(model.embeddings(), ScoreWeights::DEFAULT);
         let tested: Vec<_> = splits.iter().filter(|split| !split.hidden.is_empty()).collect();
         self.block_on_background(|| {
             let mut results = Vec::with_capacity(tested.len());

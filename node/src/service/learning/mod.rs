@@ -94,6 +94,7 @@ impl TrainingService {
             delta: asked.epsilon.map(|_| asked.delta.unwrap_or(DELTA_DEFAULT)),
             balance: asked.balance.unwrap_or_default(),
             automatic: false,
+            stops_early: asked.rounds.is_none() && asked.epsilon.is_none(),
         };
         if asked.epsilon.is_none() && asked.delta.is_some() {
             return Err(Failure::invalid_field("delta", "it goes with epsilon, which is missing"));

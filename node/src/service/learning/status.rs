@@ -131,12 +131,13 @@ fn run_to_proto(run: &store::LearningRun) -> v1::LearningRun {
         LearningPhase::Failed => "failed",
     };
     let why = if run.candidate.is_some() { "the domain reviews the model" } else { &run.why };
+    let has_model = run.candidate.is_some() || run.phase() == LearningPhase::Done;
     let budget = run.options.as_ref().and_then(privacy_budget);
     v1::LearningRun {
         run: HEXLOWER.encode(&run.run),
         phase: phase.into(),
         done: run.done,
-        rounds: run.options.unwrap_or_default().rounds,
+        rounds: if has_model { run.done } else { run.options.unwrap_or_default().rounds },
         attempts: run.attempts,
         items: run.items,
         domains: run.domains.clone(),

@@ -90,7 +90,7 @@ impl TentShop {
             ("sales", lists.sales.best_sellers().contains(&GAS)),
             ("pair", lists.orders.count_pairs() + lists.baskets.count_pairs() > 0),
             ("kind", !lists.rough.complements_of(TENT).is_empty()),
-            ("neighbor", lists.adjacent.count_pairs() + lists.taste.filter.count_pairs() > 0),
+            ("neighbor", lists.adjacent.count_pairs() + lists.taste.count_pairs() > 0),
         ];
         traces
             .into_iter()

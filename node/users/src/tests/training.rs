@@ -135,9 +135,7 @@ fn share(people: &InteractionMatrix) -> DomainUpdate {
     let population = bailiwick_learning::PopulationStats { people: 30, pairs: 180 };
     let training = TrainingRun::start(options, 20, population).unwrap();
     let round: TrainingRound = training.next_round().unwrap();
-    round
-        .compute_update(people, training.contrastive_model(), &round.split_into_groups(people))
-        .unwrap()
+    round.compute_update(people, training.model(), &round.split_into_groups(people)).unwrap()
 }
 
 #[test]

@@ -138,9 +138,6 @@ impl BlendLesson<'_> {
                 self.ask_case(&evidence, &popular, occasion, *case, trial);
             }
         }
-        let catalog = catalog.view();
-        let model = catalog.served_model().map(|model| model.embeddings().score_weights());
-        drop(catalog);
         let mut blends = Blends::default();
         for (occasion, trial) in OCCASIONS.into_iter().zip(trials) {
             let prior = if has_short_lives {
@@ -148,8 +145,8 @@ impl BlendLesson<'_> {
             } else {
                 Blend::prior(occasion)
             };
-            let taste = if occasion == Occasion::Profile { model } else { None };
-            let mut learned = trial.search_blend(prior, taste.map(Blend::for_taste).as_slice());
+            let taste = (occasion == Occasion::Profile).then(Blend::for_taste);
+            let mut learned = trial.search_blend(prior, taste.as_slice());
             if has_short_lives {
                 // Cases end a visit, while most requests begin one. The neighbors of their seeds are long past.
                 learned.stale = learned.stale.min(prior.stale);

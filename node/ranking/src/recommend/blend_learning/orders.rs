@@ -16,7 +16,6 @@ use crate::models::ServedLists;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::plan::RankingPlan;
 use crate::recommend::seeds::SeedItems;
-use crate::recommend::sources::RepeatSource;
 use crate::recommend::{PastInteraction, items_to_rows};
 
 /// The lines of one order that each give a case of `together` and of `cart`.
@@ -131,7 +130,7 @@ impl OrderTrial {
 
     fn add_case(&mut self, plan: &RankingPlan<'_>, hidden: Vec<RowId>, taken: &[RowId]) {
         let is_asked = |part| match self.occasion {
-            Occasion::Again => RepeatSource::PARTS.contains(&part),
+            Occasion::Again => part == BlendPart::Repeats,
             _ => !INFORMED_PARTS.contains(&part),
         };
         let weights = BlendPart::ALL.map(|part| f32::from(is_asked(part)));

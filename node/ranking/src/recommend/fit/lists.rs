@@ -1,10 +1,9 @@
 //! Scores by the lists of this domain.
 
-use std::borrow::Cow;
 use std::sync::OnceLock;
 
 use bailiwick_ann::AnnError;
-use bailiwick_core::ranking::{BlendPart, RowFilter, RowId, ScoreWeights};
+use bailiwick_core::ranking::{BlendPart, RowFilter, RowId};
 use bailiwick_learning::{BestItems, NeighborScores};
 
 use super::RowScores;
@@ -15,7 +14,6 @@ use crate::recommend::seeds::SeedItems;
 const SORTED_ITEMS: usize = 140;
 
 /// The sum of some lists, with its best items.
-#[derive(Clone)]
 struct SortedSums {
     all: NeighborScores,
     best: BestItems,
@@ -38,23 +36,21 @@ pub(super) struct ListSums {
     adjacent: OnceLock<SortedSums>,
     orders: OnceLock<SortedSums>,
     baskets: OnceLock<SortedSums>,
-    taste: OnceLock<Vec<(NeighborScores, f32)>>,
+    taste: OnceLock<SortedSums>,
 }
 
 impl ListSums {
     pub(super) fn count_bytes(&self) -> usize {
-        let latest = [&self.next, &self.adjacent, &self.orders, &self.baskets]
-            .into_iter()
-            .filter_map(OnceLock::get);
-        let taste = self.taste.get().into_iter().flatten().map(|(sums, _)| sums.count_bytes());
-        latest.map(|sums| sums.all.count_bytes() + sums.best.count_bytes()).chain(taste).sum()
+        let all = [&self.next, &self.adjacent, &self.orders, &self.baskets, &self.taste];
+        let sums = all.into_iter().filter_map(OnceLock::get);
+        sums.map(|sums| sums.all.count_bytes() + sums.best.count_bytes()).sum()
     }
 }
 
 /// The sum of the seeds' lists of one kind.
 pub(super) struct ListScores<'a> {
     lists: ReleasedLists<'a>,
-    sums: Cow<'a, SortedSums>,
+    sums: &'a SortedSums,
     /// The sum that scores 1.
     unit: f32,
 }
@@ -68,28 +64,25 @@ impl<'a> ListScores<'a> {
     ) -> Option<Self> {
         let served = evidence.lists?;
         let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
-        let (sums, unit) = if let Some(sums) = sum_latest_lists(part, served, seeds) {
-            let best = sums.select_shown(1, &shown).pop();
-            (Cow::Borrowed(sums), best.map_or(f32::INFINITY, |(_, sum)| sum))
-        } else {
-            let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
-            let weights = learned.unwrap_or(ScoreWeights::DEFAULT);
-            let taken = rows_to_numbers(served, seeds.weighted_rows());
-            let mix = served.score_taste(weights, taken, &seeds.sums.lists.taste, shown);
-            (Cow::Owned(SortedSums::new(mix, seeds)), 1.0)
+        let sums = sum_seed_lists(part, served, seeds);
+        let (_, best) = sums.select_shown(1, &shown).pop()?;
+        // If the last seed has no list, the faint sums of earlier ones must not count as much as its list would.
+        let unit_min = match part {
+            BlendPart::Next => served.mean_first_weight(NeighborKind::Next),
+            BlendPart::Adjacent => served.mean_first_weight(NeighborKind::Adjacent),
+            _ => 0.0,
         };
-        // An infinite unit makes every score 0.
-        unit.is_finite().then_some(Self { lists: served, sums, unit })
+        Some(Self { lists: served, sums, unit: best.max(unit_min) })
     }
 }
 
-/// Returns the sum of the latest seeds' lists, or `None` for a part that reads the whole taste.
-fn sum_latest_lists<'a>(
+/// Returns the sum of the lists of those seeds that a part reads.
+fn sum_seed_lists<'a>(
     part: BlendPart,
     served: ReleasedLists<'_>,
     seeds: &'a SeedItems,
-) -> Option<&'a SortedSums> {
-    let ListSums { next, adjacent, orders, baskets, .. } = &seeds.sums.lists;
+) -> &'a SortedSums {
+    let ListSums { next, adjacent, orders, baskets, taste } = &seeds.sums.lists;
     let (cache, kind, latest) = match part {
         BlendPart::Next => (
             next,
@@ -97,7 +90,7 @@ fn sum_latest_lists<'a>(
             seeds.latest_rows(30, |place| 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()),
         ),
         BlendPart::Adjacent => {
-            (adjacent, NeighborKind::Adjacent, seeds.latest_rows(10, |place| (-2.0 * place).exp()))
+            (adjacent, NeighborKind::Adjacent, seeds.latest_rows(10, |place| (-place).exp()))
         }
         BlendPart::Orders => {
             (orders, NeighborKind::Orders, seeds.latest_rows(10, |place| (-place / 2.0).exp()))
@@ -105,10 +98,15 @@ fn sum_latest_lists<'a>(
         BlendPart::Baskets => {
             (baskets, NeighborKind::Baskets, seeds.latest_rows(usize::MAX, |_| 1.0))
         }
-        _ => return None,
+        _ => {
+            let taken = rows_to_numbers(served, seeds.weighted_rows());
+            return taste.get_or_init(|| {
+                SortedSums::new(served.sum_lists(NeighborKind::Taste, taken), seeds)
+            });
+        }
     };
     let latest = rows_to_numbers(served, latest);
-    Some(cache.get_or_init(|| SortedSums::new(served.sum_lists(kind, latest), seeds)))
+    cache.get_or_init(|| SortedSums::new(served.sum_lists(kind, latest), seeds))
 }
 
 /// Gives weighted rows their numbers in the lists, and drops those without one.

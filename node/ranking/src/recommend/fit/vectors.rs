@@ -90,7 +90,7 @@ impl RowScores for ModelScores<'_> {
         let to_row =
             |number| self.model.number_to_row(number).filter(|row| to_number(*row).is_some());
         let index = self.model.index();
-        let query = self.scorer.index_query();
+        let query = self.scorer.query_vector();
         let catalog = self.evidence.catalog;
         let cache = &self.query.hits;
         IndexSearch { catalog, index, query, cache, bounds: self.bounds, to_number, to_row }

@@ -7,7 +7,7 @@ use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{Blend, CandidateSource, RowFilter, RowId, SourceScore};
 use bailiwick_proto::validate::EventKind;
 
-use super::{CandidateResult, RepeatSource};
+use super::CandidateResult;
 use crate::recommend::plan::RankingPlan;
 use crate::recommend::row::can_show_history;
 use crate::recommend::source_table;
@@ -79,9 +79,7 @@ impl AgainSource {
         let weigh = |row, cause| match cause {
             AgainCause::Viewed => f32::NEG_INFINITY,
             AgainCause::BoughtOnce | AgainCause::BoughtOften => {
-                let fits = RepeatSource::PARTS
-                    .map(|part| blend.weight(part) * plan.purchases.score(part, row));
-                fits.iter().sum::<f32>() * blend.scale_factor(plan.find_scales(row))
+                plan.purchases.score(row) * blend.scale_factor(plan.find_scales(row))
             }
             AgainCause::LeftInCart => f32::INFINITY,
         };

@@ -4,30 +4,25 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{BlendPart, CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
 use bailiwick_learning::fade_purchase;
 
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::recommend::evidence::Evidence;
 use crate::recommend::{PastInteraction, source_table};
 
+/// A purchase of today counts a third more. That extra halves in three weeks.
+const RECENT_EXTRA: f32 = 0.33;
 const RECENT_HALF_LIFE_DAYS: f32 = 21.0;
 /// A purchase counts `(RATE_OFFSET + rate)^RATE_EXPONENT`, by the rate at which others repeat it.
 const RATE_OFFSET: f32 = 0.05;
 const RATE_EXPONENT: f32 = 0.3;
 
-/// The weight of a user's purchases of one item.
-#[derive(Clone, Copy, Default)]
-struct PurchaseWeights {
-    all: f32,
-    recent: f32,
-}
-
 /// The items that a user has bought.
 #[derive(Default)]
 pub(in crate::recommend) struct OwnPurchases {
-    weights: BTreeMap<RowId, PurchaseWeights>,
-    largest: PurchaseWeights,
+    weights: BTreeMap<RowId, f32>,
+    largest: f32,
 }
 
 impl OwnPurchases {
@@ -43,13 +38,12 @@ impl OwnPurchases {
                 continue;
             };
             let each = (RATE_OFFSET + evidence.repeat_rate(row)).powf(RATE_EXPONENT);
-            let weights = purchases.weights.entry(row).or_default();
+            let weight = purchases.weights.entry(row).or_default();
             for at in &own.purchase_times {
-                weights.all += each;
-                weights.recent += each * fade_purchase(*at, now, RECENT_HALF_LIFE_DAYS);
+                *weight +=
+                    each * (1.0 + RECENT_EXTRA * fade_purchase(*at, now, RECENT_HALF_LIFE_DAYS));
             }
-            purchases.largest.all = purchases.largest.all.max(weights.all);
-            purchases.largest.recent = purchases.largest.recent.max(weights.recent);
+            purchases.largest = purchases.largest.max(*weight);
         }
         purchases
     }
@@ -58,34 +52,22 @@ impl OwnPurchases {
         self.weights.is_empty()
     }
 
-    /// Returns the score of a row by one of the [`RepeatSource::PARTS`]. The best row has 1.
-    pub(super) fn score(&self, part: BlendPart, row: RowId) -> f32 {
-        self.weights.get(&row).map_or(0.0, |own| match part {
-            BlendPart::RecentRepeats => own.recent / self.largest.recent.max(f32::MIN_POSITIVE),
-            _ => own.all / self.largest.all,
-        })
+    /// Returns the score of a row. The best one has 1.
+    pub(super) fn score(&self, row: RowId) -> f32 {
+        self.weights.get(&row).map_or(0.0, |own| own / self.largest)
     }
 }
 
 /// The user's own purchases.
 pub(in crate::recommend) struct RepeatSource<'a> {
-    pub(in crate::recommend) part: BlendPart,
     pub(in crate::recommend) purchases: &'a OwnPurchases,
     /// Whether it only scores what other sources bring. A purchase has nothing to do with the item in view.
     pub(in crate::recommend) only_scores: bool,
 }
 
-impl RepeatSource<'_> {
-    pub(in crate::recommend) const PARTS: [BlendPart; 2] =
-        [BlendPart::Repeats, BlendPart::RecentRepeats];
-}
-
 impl CandidateSource for RepeatSource<'_> {
     fn name(&self) -> &'static str {
-        match self.part {
-            BlendPart::RecentRepeats => source_table::RECENT_REPEATS,
-            _ => source_table::REPEATS,
-        }
+        source_table::REPEATS
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -103,7 +85,7 @@ impl CandidateSource for RepeatSource<'_> {
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {
-        to_source_score(self.name(), Some(Signal::Behavior), self.purchases.score(self.part, row))
+        to_source_score(self.name(), Some(Signal::Behavior), self.purchases.score(row))
     }
 }
 

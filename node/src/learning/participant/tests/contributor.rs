@@ -139,12 +139,8 @@ fn federated_equals_central() {
     let mut training = TrainingRun::start(options(), ITEMS, population).unwrap();
     while let Some(round) = training.next_round() {
         let at = RoundAttempt { round: training.progress().0 + 1, attempt: 1 };
-        let model = received(&training.model_for_round().unwrap());
-        assert_eq!(
-            model,
-            training.model_for_round().unwrap(),
-            "all domains compute with the same bits"
-        );
+        let model = received(&training.model_for_round());
+        assert_eq!(model, training.model_for_round(), "all domains compute with the same bits");
         let shape = model.target_vectors().shape();
         let total = gathered(&mut parties, at, shape, round.quantization_steps, |contributor| {
             contributor.compute_update(at, &round, &model, population.people).unwrap()
@@ -185,7 +181,7 @@ fn parties_add_the_noise_that_the_budget_asks_for() {
         TrainingRun::start(private, ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
     let round = training.next_round().unwrap();
-    let model = training.model_for_round().unwrap();
+    let model = training.model_for_round();
     let at = RoundAttempt { round: 1, attempt: 1 };
     let shape = model.target_vectors().shape();
     let total = gathered(&mut parties, at, shape, round.quantization_steps, |contributor| {
@@ -213,7 +209,7 @@ fn a_party_gives_no_noisy_share_in_other_steps() {
         TrainingRun::start(private(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
     let round = training.next_round().unwrap();
-    let model = training.model_for_round().unwrap();
+    let model = training.model_for_round();
     let at = |round| RoundAttempt { round, attempt: 1 };
     let coarse =
         TrainingRound { quantization_steps: [QuantizationStep::new(4).unwrap(); 2], ..round };
@@ -231,14 +227,13 @@ fn a_party_gives_no_noisy_share_that_its_noise_would_not_hide() {
     let population = PopulationStats::from_interactions(&people(0..120));
     let training = TrainingRun::start(private(), ITEMS, population).unwrap();
     let round = training.next_round().unwrap();
-    let model = training.model_for_round().unwrap();
+    let model = training.model_for_round();
     let targets = model.target_vectors();
     let history = model.history_vectors();
     let (items, dimensions) = targets.shape();
     let huge = || Matrix::new(items, dimensions, vec![1e30; items * dimensions]).unwrap();
     for (task, targets, history) in [
-        (RoundTask::Spectral, targets.clone(), history.clone()),
-        (RoundTask::WeightSearch, targets.clone(), history.clone()),
+        (RoundTask::Test, targets.clone(), history.clone()),
         (RoundTask::Contrastive, huge(), history.clone()),
         (RoundTask::Contrastive, targets.clone(), huge()),
     ] {
@@ -257,7 +252,7 @@ fn a_sum_that_went_round_is_had_in_greater_steps() {
         TrainingRun::start(options(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
     let round = training.next_round().unwrap();
-    let model = training.model_for_round().unwrap();
+    let model = training.model_for_round();
     let shape = model.target_vectors().shape();
     let mut asked = |attempt, bits| {
         let round = TrainingRound {
@@ -302,7 +297,7 @@ fn a_party_gives_no_more_noisy_shares_than_are_paid_for() {
         TrainingRun::start(private(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
     let round = training.next_round().unwrap();
-    let model = training.contrastive_model().clone();
+    let model = training.model().clone();
     let share = |contributor: &mut MaskedContributor, at: u32| {
         contributor
             .compute_update(RoundAttempt { round: at, attempt: 1 }, &round, &model, 120)
@@ -366,7 +361,7 @@ fn a_small_domain_weighs_its_share() {
         TrainingRun::start(options(), ITEMS, PopulationStats::from_interactions(&people(0..120)))
             .unwrap();
     let round = training.next_round().unwrap();
-    let model = training.contrastive_model().clone();
+    let model = training.model().clone();
     let own = people(0..20);
     let mut expected = round.compute_update(&own, &model, &round.split_into_groups(&own)).unwrap();
     let mut found = expected.clone();
