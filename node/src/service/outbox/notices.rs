@@ -136,8 +136,9 @@ impl UserAccess {
     }
 
     fn list_reach_of_name(&self, name: &Sealed) -> Result<Vec<DomainId>, Failure> {
+        // Without a lease, every reach seems empty. One may begin or end while the law is read.
+        self.context.require_policy_lease()?;
         let reached = self.list_reached_domains(&self.open_name(name)?.home);
-        // Without a lease, every reach seems empty.
         self.context.require_policy_lease().map(|()| reached)
     }
 
