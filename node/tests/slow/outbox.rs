@@ -94,15 +94,17 @@ fn undo_like() -> v1::Event {
     v1::Event { of: Some("like".into()), ..build_event("undo") }
 }
 
-/// Sends the event of a Californian who is in the node's domain.
-async fn send_event(world: &TestCluster, name: &str, node: &str, event: v1::Event) {
+/// Sends the event of a Californian who is in the node's domain. Returns where it is stored.
+async fn send_event(world: &TestCluster, name: &str, node: &str, event: v1::Event) -> String {
     let mut caller = world.caller(name, "US-CA", "events");
     if node != US {
         caller.location = "EU-DE".into();
     }
     let batch = v1::RecordEventsRequest { events: vec![event], receipt: None };
     let answer = world.services(node).events.record(request(caller, batch)).await.unwrap();
-    assert_eq!(answer.into_inner().errors, []);
+    let answer = answer.into_inner();
+    assert_eq!(answer.errors, []);
+    answer.stored
 }
 
 fn count_likes(world: &TestCluster, node: &str, name: &str) -> usize {
@@ -180,7 +182,11 @@ async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
     erased.push("merged".into());
     let id = erase_without_name(&world, "nameless").await;
     erase_without_name(&world, "returning").await;
-    send_event(&world, "regretful", US, undo_like()).await;
+    // A busy node buffers the undo, and a buffer does not outlast the month.
+    let mut attempts = 0..100;
+    while send_event(&world, "regretful", US, undo_like()).await.starts_with("buffer") {
+        attempts.next().expect("the group takes the undo");
+    }
     let backup = list_waiting(&world);
     assert!(backup.len() > TRAVELERS);
     for node in [US, "in-south-1"] {
