@@ -42,6 +42,8 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     },
     // The moment at which a router hears a far domain again, which lost packets decide, and the seconds since its last call.
     FieldException { routes: &["list_edges", "cluster_status"], fields: &["is_down", "routers"] },
+    // Lost packets also decide whether a far leader confirms a read of the catalog in time.
+    FieldException { routes: &[], fields: &["is_unconfirmed"] },
     // A new run races with the answer. The next question sees its end.
     FieldException { routes: &["start_learning"], fields: &["run"] },
     // Learned weights, which rest on released counts.

@@ -43,6 +43,7 @@ const ALONE_DELAY: Duration = Duration::from_secs(22);
 const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
 /// After this time a closed domain has no member in a shared group.
 const HANDOVER_DELAY: Duration = Duration::from_secs(30);
+const OUTBOX_ROUNDS: usize = 3;
 const LINK_LOOKS_MAX: usize = 150;
 const LINK_PAUSE: Duration = Duration::from_millis(100);
 
@@ -113,7 +114,7 @@ impl TwinWorld {
     /// Closes a domain as its operator does, and stops its nodes.
     pub(super) async fn close_domain(&mut self, home: UserHome) -> Result<(), SimError> {
         self.cluster.routers.remove(home.domain);
-        self.run_upkeep().await;
+        self.empty_outboxes().await;
         let signer = &self.find_core(home)?.components().control_client.signer;
         let content = Content::Machine(MachineChange { change: Some(Change::Close(true)) });
         let statements = vec![signer.sign_statement(content, self.now()).encode_to_vec()];
@@ -191,6 +192,13 @@ impl TwinWorld {
         }
     }
 
+    /// Runs several rounds, since an answer can queue the next row, and a packet can be lost.
+    async fn empty_outboxes(&self) {
+        for _ in 0..OUTBOX_ROUNDS {
+            self.run_upkeep().await;
+        }
+    }
+
     pub(super) fn cut_domains(&mut self) {
         cut_off_domain(&self.cluster.links, &self.cluster.list_processes(), GERMANY.domain);
         self.is_cut = true;
@@ -229,6 +237,8 @@ impl TwinWorld {
         self.morning = self.morning.plus_ms(i64::from(days) * DAY_MS);
         advance(Duration::from_millis(self.morning.0.abs_diff(self.now().0))).await;
         self.wait_until_ready().await?;
+        // An erasure that is delivered after the rewrite waits for the next one, and then counts as late.
+        self.empty_outboxes().await;
         // A group's first scan deletes nothing.
         for action in [Action::Expire(true), Action::Expire(true), Action::Rewrite(true)] {
             for node in self.cluster.nodes.values() {
