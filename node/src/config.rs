@@ -23,6 +23,7 @@ pub use self::learning::RawLearning;
 pub use self::ranking::{RankingConfig, RawRanking, ValueBounds};
 pub use self::storage::{RawStorage, StorageSettings};
 use bailiwick_node_cluster::replication::SeedPeer;
+use bailiwick_node_users::PlayWeighting;
 use bailiwick_node_users::crypto::{KeyFolder, VaultTransit};
 
 use crate::learning::LearningSettings;
@@ -183,6 +184,8 @@ pub struct NodeConfig {
     pub learning: LearningSettings,
     /// The objectives for slates besides relevance.
     pub ranking: RankingConfig,
+    /// The way in which popularity counts plays.
+    pub play_weighting: PlayWeighting,
     /// The settings of the cluster's life.
     pub cluster: ClusterSettings,
     /// The settings of expiry, rewrite and backup.
@@ -304,6 +307,11 @@ impl TryFrom<RawConfig> for NodeConfig {
         }
         let learning = learning::parse_learning(&mut errors, &raw.learning);
         let ranking = RankingConfig::from_raw(&mut errors, &raw.ranking);
+        let play_weighting = if raw.ranking.weigh_plays == Some(false) {
+            PlayWeighting::Alike
+        } else {
+            PlayWeighting::ByShare
+        };
         let cluster = cluster::parse_cluster(&mut errors, raw.cluster, raw.vault);
         let storage = storage::parse_storage(&mut errors, raw.storage);
         match (listen_peers, listen_edge, listen_admin, tokens, errors.0.is_empty()) {
@@ -335,6 +343,7 @@ impl TryFrom<RawConfig> for NodeConfig {
                 log_segment_bytes,
                 learning,
                 ranking,
+                play_weighting,
                 cluster,
                 storage,
             }),

@@ -11,6 +11,7 @@ const language = document.documentElement.lang;
 const texts = JSON.parse(find("#my-data").dataset.texts);
 const fillIn = (text, values = {}) => text.replace(/\{(\w+)\}/g, (gap, name) => values[name] ?? gap);
 const formatText = (name, values) => fillIn(texts[`data.${name}`], values);
+const isSkip = ({ kind, progress }) => kind === "play" && (progress ?? 1) < 0.1;
 const formatDay = (at) => new Date(at).toLocaleDateString(language, { dateStyle: "long" });
 const formatList = (names) => new Intl.ListFormat(language).format(names);
 const nameDomain = (domain) => (/^[a-z]{2}$/.test(domain) ? new Intl.DisplayNames(language, { type: "region" }).of(domain.toUpperCase()) : domain);
@@ -178,7 +179,7 @@ async function load() {
   const profile = [data, ...data.guests].flatMap((part) => part.profile).sort((one, other) => new Date(other.at ?? 0) - new Date(one.at ?? 0));
   const disliked = new Set(profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
   const isFirst = ({ item }, at, all) => all.findIndex((other) => other.item === item) === at;
-  const allLiked = profile.filter(({ item, kind }) => DEEDS.includes(kind) && !disliked.has(item)).filter(isFirst);
+  const allLiked = profile.filter((entry) => DEEDS.includes(entry.kind) && !isSkip(entry) && !disliked.has(entry.item)).filter(isFirst);
   const events = [data, ...data.guests].flatMap((part) => part.events);
   const allShown = events.filter(({ kind }) => kind === "impression").sort((one, other) => new Date(other.at) - new Date(one.at));
   const [liked, impressions] = [allLiked, allShown].map((all) => all.slice(0, LISTED_MAX));

@@ -36,8 +36,8 @@ pub use backend::{
     validate_token_request,
 };
 pub use event::{
-    CheckedEvent, EventBatch, FormerIdentity, ImportRow, OrderCurrencies, RATING_MAX, RATING_MIN,
-    UndoTarget, check_guest_events, validate_events, validate_import_row,
+    CheckedEvent, EventBatch, FormerIdentity, ImportRow, OrderCurrencies, PlayOutcome, RATING_MAX,
+    RATING_MIN, UndoTarget, check_guest_events, validate_events, validate_import_row,
 };
 pub use event_json::JsonEvents;
 pub use event_kind::{EventKind, EventKindSet};

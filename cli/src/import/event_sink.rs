@@ -292,6 +292,7 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
         price,
         quantity,
         currency: row.currency.map(str::to_owned),
+        progress: row.progress,
     };
     match row.undone_state {
         Some(_) => v1::ImportedEvent {

@@ -15,6 +15,7 @@ pub(super) enum NamePattern {
 
 pub(super) type Vocabulary = &'static [(ColumnRole, &'static [NamePattern])];
 
+const TIME_UNITS: &str = "ms milliseconds sec secs seconds min mins minutes";
 const PEOPLE: &str = "person user customer cust member buyer reviewer reader listener viewer shopper subscriber \
     player student learner kunde kunden nutzer benutzer mitglieds client cliente utilisateur usuario utente klant \
     gebruiker kund asiakas klient klienta uzytkownika zakaznik zakaznika musteri kullanici клиент клиента \
@@ -211,8 +212,26 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
     (
         PlayTime,
         &[
-            Pair("played listened watched playduration", "ms milliseconds sec secs seconds"),
-            Exact("playduration"),
+            Pair("played listened watched playduration playtime watchtime", TIME_UNITS),
+            Exact("playduration playtime watchtime"),
+        ],
+    ),
+    (
+        Length,
+        &[
+            Pair("duration length runtime", TIME_UNITS),
+            Pair("video track media episode song content item", "duration length"),
+            Exact("duration length runtime"),
+        ],
+    ),
+    (
+        Progress,
+        &[
+            Exact("progress completion completionrate watchratio playratio"),
+            Pair(
+                "played listened watched viewed complete completed progress",
+                "percent percentage pct share",
+            ),
         ],
     ),
     (Clicked, &[Exact("clicked click isclick clk label")]),

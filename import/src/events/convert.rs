@@ -6,7 +6,6 @@ use csv::StringRecord;
 
 use super::identity::{EventSource, read_order_number};
 use super::money::LineAmount;
-use super::plays::check_play;
 use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
@@ -73,7 +72,7 @@ impl<'a> EventConverter<'a> {
             .map(|item| layout.item_ids.parse_id(Some(item.trim())));
         let items = items.collect::<Result<Vec<_>, _>>()?;
         let kind = self.check_action(action, cells)?;
-        check_play(&layout.columns, kind, cells)?;
+        let progress = layout.plays.read_progress(&layout.columns, kind, cells)?;
         let undone_state = self.check_order(kind, cells)?;
         let at = self.read_time(cells)?;
         let age = self.read_value(cells, Age);
@@ -105,6 +104,7 @@ impl<'a> EventConverter<'a> {
                 item,
                 kind,
                 value,
+                progress,
                 at: at.clone(),
                 title,
                 id: String::new(),

@@ -7,7 +7,7 @@ use bailiwick_core::ids::Subject;
 use csv::StringRecord;
 
 use super::EventOptions;
-use super::plays::settle_plays;
+use super::plays::{PlayUnits, settle_plays};
 use crate::ColumnRole::{self, *};
 use crate::columns::{
     ColumnMap, FileContent, PLAY_HINTS, PURCHASE_HINTS, fold_name, has_fitting_values,
@@ -49,6 +49,7 @@ pub(super) struct EventLayout {
     pub(super) has_skus: bool,
     /// Whether the person `0` is a guest, as in the orders of shops.
     pub(super) has_guest_zero: bool,
+    pub(super) plays: PlayUnits,
 }
 
 impl EventLayout {
@@ -125,6 +126,7 @@ impl EventLayout {
         let has_guest_zero = implied_kind == "purchase"
             && fold_text(&name_to_english(columns.name_of(table, Person))).contains("customer");
         Ok(Self {
+            plays: PlayUnits::new(table, &columns, notes),
             has_late_numbers: columns.has_role(Status)
                 && !columns.has_role(Kind)
                 && (former.has_late_numbers(table) || columns.has_late_numbers(table)),
@@ -315,6 +317,9 @@ fn imply_kind(path: &Path, table: &Table, columns: &ColumnMap) -> (&'static str,
         .into_iter()
         .find(|role| columns.has_role(*role))
         .map(|role| ("purchase", columns.name_of(table, role)));
+    if by_role.is_none() && columns.has_role(Progress) {
+        return ("play", format!("of the column `{}`", columns.name_of(table, Progress)));
+    }
     if by_role.is_none() && has_hint("views clicks pageview", &file) && !file.contains("review") {
         return ("view", "of the file's name".to_owned());
     }

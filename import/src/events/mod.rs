@@ -78,6 +78,9 @@ pub struct EventRow {
     pub kind: &'static str,
     /// The rating, from 0.5 to 5.
     pub value: Option<f64>,
+    /// The played share of a play, from 0 to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<f64>,
     /// The time in RFC 3339.
     pub at: Option<String>,
     /// The item's title.

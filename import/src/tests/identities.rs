@@ -129,7 +129,7 @@ fn a_line_carries_the_person_that_an_earlier_import_read() {
 }
 
 #[test]
-fn private_and_skipped_plays_are_left_out() {
+fn a_private_play_is_left_out_and_a_skip_has_no_progress() {
     let track =
         r#""spotify_track_uri":"t","master_metadata_track_name":"Song","episode_name":null"#;
     let plays = [
@@ -142,12 +142,34 @@ fn private_and_skipped_plays_are_left_out() {
     ];
     let file = plays.map(|fields| format!(r#"{{"username":"u",{fields}}}"#)).join("\n");
     check_events(&[
-        (&file, "", "u t play; u e play; !2; !3; !4; !5"),
+        (&file, "", "u t play; u t play; u t play; u t play; u e play; !2"),
         ("user,song,Private Session\na,p,yes\na,q,no", "", "a q play; !2"),
         ("order,user,item,private\n1,a,p,yes", "", "a p purchase"),
     ]);
-    let titles = read_rows(&file, "").into_iter().filter_map(|row| row.title);
-    assert_eq!(titles.collect::<Vec<_>>(), ["Song", "Talk"]);
+    let rows = read_rows(&file, "");
+    let titles: Vec<_> = rows.iter().filter_map(|row| row.title.as_deref()).collect();
+    assert_eq!(titles, ["Song", "Song", "Song", "Song", "Talk"]);
+    let shares: Vec<_> = rows.iter().map(|row| row.progress).collect();
+    assert_eq!(shares, [None, Some(0.0), Some(0.0), Some(0.0), None]);
+}
+
+#[test]
+fn a_play_s_progress_is_a_share_a_percent_or_its_time_beside_a_length() {
+    for (names, values, expected) in [
+        ("progress", "0.25", vec![Some(0.25)]),
+        ("progress", "25\na,q,play,1", vec![Some(0.25), Some(0.01)]),
+        ("percent_watched", "1", vec![Some(0.01)]),
+        ("watch_ratio", "2.5\na,q,play,50%\na,r,play,-1", vec![Some(1.0), Some(0.5)]),
+        ("play_time_ms,duration_ms", "500,2000", vec![Some(0.25)]),
+        ("ms_played,duration_seconds", "30000,120", vec![Some(0.25)]),
+        ("seconds_watched,runtime_minutes", "900,60", vec![Some(0.25)]),
+        ("watch_time,duration", "0:30,0:02:00\na,q,play,5,0", vec![Some(0.25), None]),
+        ("seconds_played,length,skipped", "90,120,true", vec![Some(0.75)]),
+        ("duration", "120", vec![None]),
+    ] {
+        let rows = read_rows(&format!("user,item,event,{names}\na,p,play,{values}"), "");
+        assert_eq!(rows.iter().map(|row| row.progress).collect::<Vec<_>>(), expected, "{names}");
+    }
 }
 
 #[test]

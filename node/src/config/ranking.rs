@@ -50,6 +50,9 @@ pub struct RawRanking {
     /// The largest share of a slate that goes to random new items, so that they get their first events.
     #[schemars(extend("default" = 0.0))]
     pub exploration_share_max: Option<f64>,
+    /// Whether popularity weighs a play by its `progress`, which favors short items. A skip counts in neither case.
+    #[schemars(extend("default" = true))]
+    pub weigh_plays: Option<bool>,
     /// An alert fires if the mean diversity of a week's lists is below this, 0 to 1.
     #[schemars(extend("default" = ValueBounds::default().diversity_min))]
     pub alert_diversity_min: Option<f64>,

@@ -14,6 +14,7 @@ use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::models::ModelStore;
+use bailiwick_node_users::PlayWeighting;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{LearnKey, LearnKeyRequest, Serving, ServingRequest};
 use bailiwick_proto::store::LearningRun;
@@ -75,6 +76,8 @@ pub struct FederatedLearning {
     pub models: ModelStore,
     /// The checkpoints on this node's disk.
     pub checkpoints: CheckpointStore,
+    /// The way in which the lists' popularity counts plays.
+    pub play_weighting: PlayWeighting,
     pub clock: Clock,
     /// Runs work that blocks or computes for long.
     pub offload: BlockingExecutor,

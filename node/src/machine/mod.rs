@@ -16,6 +16,7 @@ use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{IncarnationStore, UpgradeHold};
+use bailiwick_node_users::PlayWeighting;
 use bailiwick_node_users::crypto::{KekRing, SecretKey};
 use bailiwick_proto::address::HostAddress;
 use parking_lot::Mutex;
@@ -128,6 +129,8 @@ impl LocalMachine {
         certificates: Option<Arc<ProcessCertificates>>,
     ) -> Self {
         let MachineKeys { key_ring, cluster_key, replaceable } = keys;
+        // The default has the text of earlier releases.
+        let plays = if config.play_weighting == PlayWeighting::Alike { " plays alike" } else { "" };
         let settings = [
             ("edge", format!("{:?}", config.edge_url)),
             (
@@ -135,7 +138,7 @@ impl LocalMachine {
                 format!("{} {:?}", config.tokens.describe_rules(), config.anonymous_service),
             ),
             ("learning", format!("{:?}", config.learning)),
-            ("ranking", format!("{:?}", config.ranking)),
+            ("ranking", format!("{:?}{plays}", config.ranking)),
             ("storage", format!("{:?}", config.storage)),
             ("cluster_key", format!("{:?}", cluster_key.compute_mac_128(&[b"setting check"]))),
         ];

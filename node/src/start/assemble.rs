@@ -290,6 +290,7 @@ impl StartContext<'_> {
             update_counter: Arc::default(),
             are_lists_wanted: false.into(),
             settings: self.config.learning.clone(),
+            play_weighting: self.config.play_weighting,
         })
     }
 

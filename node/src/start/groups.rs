@@ -169,7 +169,7 @@ impl StartContext<'_> {
     ) -> Result<DerivedViews, StartError> {
         let users = self.config.list_groups(&self.identity.domain).into_iter().filter_map(|id| {
             let cipher = RowCipher::new(id, Arc::clone(ring), secret).ok()?;
-            Some((Arc::new(cipher), Arc::new(ItemPopularity::default())))
+            Some((Arc::new(cipher), Arc::new(ItemPopularity::new(self.config.play_weighting))))
         });
         let control = Arc::clone(&self.control);
         let refusals = Arc::default();

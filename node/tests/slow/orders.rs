@@ -54,7 +54,10 @@ async fn send(world: &TestCluster, user: &str, event: v1::Event) -> v1::RecordEv
 
 fn list_counts(world: &TestCluster) -> Vec<GroupCounts> {
     let shards = world.components(NODE).users.shards().list();
-    shards.iter().map(|shard| read_counts(shard.group.reader(), &shard.cipher).unwrap()).collect()
+    shards
+        .iter()
+        .map(|shard| read_counts(shard.group.reader(), &shard.cipher, Default::default()).unwrap())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

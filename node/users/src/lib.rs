@@ -63,7 +63,7 @@ pub use read::{
 };
 pub use release::{CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, release_popular_items};
 pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
-pub use rows::counters::CountingPolicy;
+pub use rows::counters::{CountingPolicy, PlayWeighting};
 pub use rows::event::{EventKind, UserEvent, check_events};
 pub use rows::facts::StoredRequestFacts;
 pub use rows::outcome::{CommandOutcome, CommandRefusal};

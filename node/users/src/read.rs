@@ -113,6 +113,8 @@ pub struct ProfileEntry {
     pub other_kinds: EventKindSet,
     /// The time of each purchase, oldest first. The last stands twice if only the fact of an earlier one is known.
     pub purchase_times: Vec<UnixMillis>,
+    /// The furthest progress of the item's plays.
+    pub progress: Option<f64>,
 }
 
 /// The profile used for recommendations, newest entries first.
@@ -469,7 +471,7 @@ impl TryFrom<store::Interaction> for ProfileEntry {
         Ok(Self {
             purchase_times: times.into_iter().chain(last).map(UnixMillis).collect(),
             other_kinds: EventKindSet(entry.other_kinds),
-
+            progress: entry.play.map(|play| play.progress),
             item: ItemId::new(entry.item)?,
             weight: entry.weight,
             at: UnixMillis(entry.at_ms),

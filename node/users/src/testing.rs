@@ -61,6 +61,7 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         item: item.parse().unwrap(),
         kind: kind.parse().unwrap(),
         value: (kind == "rate").then_some(5.0),
+        progress: None,
         at: NOW,
         log_id: None,
         position: None,

@@ -12,6 +12,7 @@ use bailiwick_learning::{
     InteractionMatrix, ItemNumbering, LearningError, Purchase, TimedHistory, TrainingOptions,
 };
 use bailiwick_proto::store::{ErasedLearning, UserRole};
+use bailiwick_proto::validate::PlayOutcome;
 
 use crate::crypto::UserKey;
 use crate::read::{ErasureCounts, EventReader, RowReader, ScannedUser, UserReadError, UserScan};
@@ -262,6 +263,10 @@ fn read_return_share(
     let events = page.get_local(local_domain)?.events.iter();
     let mut taken: Vec<_> = events
         .filter(|it| it.undo.is_none() && matches!(it.kind, EventKind::View | EventKind::Play))
+        // A player reports one play many times, and only its end tells a second play.
+        .filter(|it| {
+            it.progress.is_none_or(|at| PlayOutcome::from_progress(at) == PlayOutcome::Finished)
+        })
         .map(|event| (event.at, &event.item, event.kind == EventKind::Play))
         .collect();
     taken.sort_unstable();

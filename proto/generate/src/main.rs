@@ -21,8 +21,10 @@ const INTERNAL: [&str; 5] = [
 /// The messages whose JSON form is in `proto/src/attribute_json.rs`.
 const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
 /// Routers of earlier releases refuse these fields, even if they are null.
-const LATER_REQUEST_FIELDS: [&str; 7] = [
+const LATER_REQUEST_FIELDS: [&str; 9] = [
     "Consent.purposes",
+    "Event.progress",
+    "ImportedEvent.progress",
     "PutConsentRequest.purposes",
     "ImportedEvent.former",
     "Item.is_unconfirmed",

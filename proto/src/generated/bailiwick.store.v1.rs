@@ -2138,6 +2138,9 @@ pub struct AggregateEvent {
     pub order_line: ::core::option::Option<u64>,
     #[prost(bytes = "vec", optional, tag = "15")]
     pub claim_mark: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// From log version 15 on: the share of `weight` that a play has left out.
+    #[prost(double, tag = "16")]
+    pub unplayed: f64,
 }
 /// The purchases of one order so far, sealed under the day's salt. Up to log version 13.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2253,6 +2256,13 @@ pub struct PackedProfile {
     /// From log version 14 on, a bit for each of `items`: the reason of an impression has named it.
     #[prost(bytes = "vec", tag = "12")]
     pub reason_bits: ::prost::alloc::vec::Vec<u8>,
+    /// From log version 15 on: the places of the entries that have a play, and its progress and time.
+    #[prost(uint32, repeated, tag = "13")]
+    pub play_places: ::prost::alloc::vec::Vec<u32>,
+    #[prost(double, repeated, tag = "14")]
+    pub play_progress: ::prost::alloc::vec::Vec<f64>,
+    #[prost(sint64, repeated, tag = "15")]
+    pub play_times: ::prost::alloc::vec::Vec<i64>,
 }
 /// Some events of a user, in columns, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2284,6 +2294,11 @@ pub struct BucketRow {
     /// Bit 7: the reason's item follows the event's other texts.
     #[prost(bytes = "vec", tag = "10")]
     pub reasons: ::prost::alloc::vec::Vec<u8>,
+    /// The places of the events that have a `progress`, and those shares. From log version 15 on.
+    #[prost(uint32, repeated, tag = "11")]
+    pub progress_places: ::prost::alloc::vec::Vec<u32>,
+    #[prost(double, repeated, tag = "12")]
+    pub progress: ::prost::alloc::vec::Vec<f64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealedRow {
@@ -2396,6 +2411,9 @@ pub struct EventRow {
     pub reason: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "16")]
     pub reason_item: ::core::option::Option<::prost::alloc::string::String>,
+    /// From log version 15 on.
+    #[prost(double, optional, tag = "17")]
+    pub progress: ::core::option::Option<f64>,
 }
 /// The profile that recommendations read. When it grows past its limit, the oldest entries are dropped.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2470,6 +2488,17 @@ pub struct Interaction {
     /// From log version 14 on: the times of the purchases before the last, oldest first. They expire with their events.
     #[prost(int64, repeated, tag = "8")]
     pub earlier_bought_ms: ::prost::alloc::vec::Vec<i64>,
+    /// From log version 15 on. It expires with its event.
+    #[prost(message, optional, tag = "9")]
+    pub play: ::core::option::Option<FurthestPlay>,
+}
+/// The play of an item with the greatest `progress`.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct FurthestPlay {
+    #[prost(double, tag = "1")]
+    pub progress: f64,
+    #[prost(int64, tag = "2")]
+    pub at_ms: i64,
 }
 /// The record of a user's choices, which outlasts the rows. Data from before an erasure or a reset no longer count, however
 /// late they arrive.
@@ -2641,6 +2670,9 @@ pub struct CounterRow {
     /// The weight halves in 30 days until this day, and in 10 days after it. From log version 15 on.
     #[prost(int64, optional, tag = "14")]
     pub slow_until_day: ::core::option::Option<i64>,
+    /// The part of `weight` that plays have left out. It decays with the weight. From log version 15 on.
+    #[prost(double, tag = "15")]
+    pub unplayed: f64,
 }
 /// The descent of a users group that a restore has divided. From log version 13 on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

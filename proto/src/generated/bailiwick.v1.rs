@@ -1170,6 +1170,10 @@ pub struct Event {
     /// The `from` of that reason. It is stored only while that item is in the user's history.
     #[prost(string, optional, tag = "15")]
     pub reason_item: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a play: the played share of the item, 0 to 1. Below 0.1 the play is a skip, and from 0.9 on it is finished.
+    #[prost(double, optional, tag = "16")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: ::core::option::Option<f64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1273,6 +1277,10 @@ pub struct ImportedEvent {
     #[serde(deserialize_with = "crate::json_field::read_message")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub former: ::core::option::Option<FormerIdentity>,
+    /// For a play: the played share of the item, 0 to 1.
+    #[prost(double, optional, tag = "17")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: ::core::option::Option<f64>,
 }
 /// The identity that an earlier import may have given to an event, for example before its order had a number.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1642,7 +1650,7 @@ pub struct ResetResponse {
 /// The strongest or newest of a user's events about an item.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProfileItem {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -1653,6 +1661,9 @@ pub struct ProfileItem {
     /// RFC 3339.
     #[prost(string, optional, tag = "3")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
+    /// The furthest `progress` of the item's stored plays.
+    #[prost(double, optional, tag = "4")]
+    pub progress: ::core::option::Option<f64>,
 }
 /// A decision about a user, with the facts that it rested on.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

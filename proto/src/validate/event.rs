@@ -29,6 +29,36 @@ pub const RATING_MIN: f64 = 0.5;
 /// The upper end of the scale.
 pub const RATING_MAX: f64 = 5.0;
 
+/// The least progress of a play that is no skip.
+const STARTED_PROGRESS_MIN: f64 = 0.1;
+/// The least progress of a finished play. The rest is often the credits.
+const FINISHED_PROGRESS_MIN: f64 = 0.9;
+
+/// The meaning of a play's progress.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PlayOutcome {
+    /// The user left at once. That speaks neither for the item nor against it.
+    Skipped,
+    /// The user may want to go on.
+    Unfinished,
+    /// The user got to the end.
+    Finished,
+}
+
+impl PlayOutcome {
+    /// Returns the outcome of a played share from 0 to 1.
+    #[must_use]
+    pub fn from_progress(progress: f64) -> Self {
+        if progress < STARTED_PROGRESS_MIN {
+            Self::Skipped
+        } else if progress < FINISHED_PROGRESS_MIN {
+            Self::Unfinished
+        } else {
+            Self::Finished
+        }
+    }
+}
+
 /// The checked events of one user.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EventBatch {
@@ -49,8 +79,10 @@ pub struct CheckedEvent {
     pub item: ItemId,
     /// The kind of the event.
     pub kind: EventKind,
-    /// A finite number: the stars of a rating, the seconds of a play.
+    /// A finite number. Only the stars of a rating have a meaning.
     pub value: Option<f64>,
+    /// The played share of a play, 0 to 1.
+    pub progress: Option<f64>,
     /// The time of the event. If it is absent, the time of receipt counts.
     pub at: Option<UnixMillis>,
     /// The id of the response that showed the item.
@@ -175,6 +207,7 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
         quantity,
         currency,
         former,
+        progress,
     } = row;
     let is_order_line = matches!(kind.parse(), Ok(EventKind::Purchase))
         && order.as_ref().is_some_and(|order| !order.is_empty());
@@ -204,6 +237,7 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
                 price,
                 quantity,
                 currency,
+                progress,
                 ..v1::Event::default()
             },
         )?,
@@ -232,6 +266,7 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
         item,
         kind,
         value: validate_value(&field("value"), kind, found.value)?,
+        progress: validate_progress(prefix, kind, found.progress)?,
         at: parse_time(&field("at"), found.at.as_deref())?.filter(|at| *at >= EVENT_TIME_MIN),
         log_id: validate_optional(found.log_id, |text| {
             validate_text(&field("log_id"), text, limits::LOG_ID_BYTES_MAX)
@@ -327,11 +362,39 @@ fn validate_value(
     Err(Failure::invalid_field(path, message))
 }
 
+fn validate_progress(
+    prefix: &str,
+    kind: EventKind,
+    progress: Option<f64>,
+) -> ValidationResult<Option<f64>> {
+    let rule = match progress {
+        Some(_) if kind != EventKind::Play => "belongs only to the kind play",
+        Some(share) if !(0.0..=1.0).contains(&share) => "must be 0 to 1, such as 0.37 for 37 %",
+        _ => return Ok(progress),
+    };
+    Err(Failure::invalid_field(format!("{prefix}progress"), format!("{prefix}progress {rule}")))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn progress_is_a_share_and_belongs_to_a_play() {
+        let check = |kind: &str, progress: f64| {
+            let event = json!({"id": "1", "item": "jaws", "kind": kind, "progress": progress});
+            let checked = validate_event("", serde_json::from_value(event).unwrap());
+            checked.map(|event| event.progress).map_err(|failure| failure.message)
+        };
+        assert_eq!(check("play", 0.0), Ok(Some(0.0)));
+        assert_eq!(check("play", 1.0), Ok(Some(1.0)));
+        for percent in [37.0, -1.0] {
+            assert!(check("play", percent).unwrap_err().starts_with("progress must be 0 to 1"));
+        }
+        assert_eq!(check("purchase", 0.5).unwrap_err(), "progress belongs only to the kind play");
+    }
 
     #[test]
     fn a_wrong_price_is_named_and_the_rest_of_its_order_goes_on() {

@@ -149,6 +149,8 @@ impl LogVersion {
     pub const LONG_VECTORS: Self = Self(15);
     /// A run of learning ends once held-out items gain no more.
     pub const EARLY_STOP: Self = Self(15);
+    /// The progress of plays.
+    pub const PLAY_PROGRESS: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

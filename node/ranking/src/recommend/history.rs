@@ -17,6 +17,8 @@ pub struct PastInteraction {
     pub other_kinds: EventKindSet,
     /// The time of each purchase.
     pub purchase_times: Vec<UnixMillis>,
+    /// The furthest progress of the item's plays.
+    pub progress: Option<f64>,
 }
 
 impl PastInteraction {
@@ -29,11 +31,17 @@ impl PastInteraction {
             at,
             other_kinds: EventKindSet::default(),
             purchase_times: (kind == EventKind::Purchase).then_some(at).into_iter().collect(),
+            progress: None,
         }
     }
 
     pub(super) fn kinds(&self) -> EventKindSet {
         self.other_kinds.with(self.kind)
+    }
+
+    /// Returns whether the user has only skipped the item. It is then seen, and nothing else.
+    pub(super) fn is_skip(&self) -> bool {
+        self.kind == EventKind::Play && self.weight == 0.0
     }
 }
 

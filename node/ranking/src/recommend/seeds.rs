@@ -51,7 +51,7 @@ impl SeedItems {
         now: UnixMillis,
     ) -> Self {
         let mut rows = Vec::new();
-        for taken in interactions {
+        for taken in interactions.filter(|taken| !taken.is_skip()) {
             if let Some(row) = catalog.find_row(&taken.item) {
                 rows.push((row, taken.weight, taken.at));
             }

@@ -50,7 +50,7 @@ impl FederatedLearning {
         for UserShard { group, cipher, .. } in shards {
             let read = |rows: RowReader| {
                 let cipher = Arc::clone(cipher);
-                self.run_blocking(move |_| Ok(read_counts(&rows, &cipher)?))
+                self.run_blocking(move |node| Ok(read_counts(&rows, &cipher, node.play_weighting)?))
             };
             all.push(group.scan(read).await?);
         }

@@ -471,6 +471,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         item: event.item,
         kind: event.kind,
         value: event.value,
+        progress: event.progress,
         at: event.at.map_or(now, |at| at.min(now)),
         log_id: event.log_id,
         position: event.position,

@@ -239,6 +239,7 @@ fn profile_to_proto(profile: &UserProfile) -> Vec<v1::ProfileItem> {
         item: entry.item.to_string(),
         kind: Some(entry.kind.clone()),
         at: time_to_rfc3339(entry.at),
+        progress: entry.progress,
     });
     listed
         .chain(
@@ -256,6 +257,7 @@ fn event_to_proto(event: &UserEvent) -> v1::Event {
         item: event.item.to_string(),
         kind: event.kind.as_str().to_owned(),
         value: event.value,
+        progress: event.progress,
         at: time_to_rfc3339(event.at),
         log_id: event.log_id.clone(),
         position: event.position,

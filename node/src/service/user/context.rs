@@ -339,6 +339,7 @@ fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
         at: entry.at,
         other_kinds: entry.other_kinds,
         purchase_times: entry.purchase_times.clone(),
+        progress: entry.progress,
     };
     // Profiles from before log version 4 hold blocks. A block only takes its own item away.
     entries.iter().filter(|entry| entry.kind != EventKind::Block.as_str()).map(touch).collect()

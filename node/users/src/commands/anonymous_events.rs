@@ -18,6 +18,7 @@ use crate::crypto::{DataKey, UserKey};
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::counters::{
     CountedUser, CounterChange, CountingPolicy, count_user, day_of, locate_counter,
+    progress_to_unplayed,
 };
 use crate::rows::event::{EventKind, UserEvent, check_event_count};
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
@@ -126,13 +127,43 @@ impl EventCounter<'_> {
                 let has_days = batch.log_version() >= LogVersion::ORDER_PAIRS;
                 CountedUser::Anonymous { day, event_day: has_days.then_some(event_day) }
             }
-            None if !is_new_day => return Ok(()),
             _ => CountedUser::Unknown,
         };
+        let is_repeat = news.is_none() && !is_new_day;
+        let unplayed = self.note_unplayed(batch, event, &day_hash, is_repeat)?;
+        if is_repeat && unplayed == 0.0 {
+            return Ok(());
+        }
+        let weight = if is_repeat { 0.0 } else { event.weight };
         let witness = news.unwrap_or(self.witness);
         let at = UnixMillis(i64::from(counted_day) * DAY_MS);
         let key = locate_counter(batch, item.as_str())?;
-        count_user(batch, key, &CounterChange { user, witness, weight: event.weight, at })
+        count_user(batch, key, &CounterChange { user, witness, weight, unplayed, at })
+    }
+
+    /// Keeps for the day how much of an item a person has left unplayed, so that a later report can lower it. Returns the
+    /// change of the counter.
+    fn note_unplayed(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        event: &AggregateEvent,
+        day_hash: &[u8],
+        is_repeat: bool,
+    ) -> Result<f64, ApplyError> {
+        if batch.log_version() < LogVersion::PLAY_PROGRESS || !is_repeat && event.unplayed == 0.0 {
+            return Ok(0.0);
+        }
+        let key = dedup_hash_key(self.day, &self.salt.keyed_hash("unplayed", &[day_hash]));
+        let mut before = 0.0;
+        if is_repeat {
+            let stored = batch.get(&key).and_then(|row| row.first_chunk().copied());
+            before = stored.map_or(0.0, f64::from_le_bytes);
+            if event.unplayed >= before {
+                return Ok(0.0);
+            }
+        }
+        batch.put(key, event.unplayed.to_le_bytes().into())?;
+        Ok(event.unplayed - before)
     }
 }
 
@@ -296,7 +327,7 @@ fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
     if event.person_mark.len() != DEDUP_HASH_BYTES || event.event_mark.len() != DEDUP_HASH_BYTES {
         return Err(CommandRefusal::malformed(format!("a mark has {DEDUP_HASH_BYTES} bytes")));
     }
-    if !(0.0..=1.0).contains(&event.weight) {
+    if ![event.weight, event.unplayed].iter().all(|share| (0.0..=1.0).contains(share)) {
         return Err(CommandRefusal::malformed("a weight is not within 0 and 1"));
     }
     ItemId::new(event.item.as_str()).map_err(|error| CommandRefusal::malformed(error.to_string()))
@@ -362,6 +393,7 @@ pub(super) fn anonymize_event(
         } else {
             0.0
         },
+        unplayed: event.progress.map_or(0.0, progress_to_unplayed),
         person_mark: dedup_hash("person", event.item.as_str().as_bytes()),
         event_mark: match order_line {
             Some(line) => dedup_hash("line", &line.to_be_bytes()),

@@ -8,7 +8,7 @@ use bailiwick_raft::store::machine::KeyValue;
 
 use super::user_writer::UserWriter;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{count_linked_user, day_of, uncount_user};
+use crate::rows::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
 use crate::rows::event::{UserEvent, event_row_key};
 use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::schema::UsersRowKind;
@@ -28,9 +28,9 @@ pub(super) fn put_event(
     event: &UserEvent,
     counted_at: Option<UnixMillis>,
 ) -> Result<(), ApplyError> {
-    if let Some(now) = counted_at {
+    if let Some(day) = counted_at.and_then(day_of) {
         batch.put(item_user_key(writer, event), Vec::new())?;
-        count_linked_user(batch, event.item.as_str(), now)?;
+        count_linked_user(batch, event.item.as_str(), LinkedCount { day, unplayed: 0.0 })?;
     }
     let row = EventRow { counted_day: counted_at.and_then(day_of), ..event.to_row() };
     batch.put_sealed(&writer.key, event_row_key(&writer.user, &writer.key, &event.id), &row)
@@ -100,7 +100,9 @@ pub(super) fn uncount_events(
         if let Some(key) = counted_key {
             batch.delete(key);
         }
-        counted_day.map_or(Ok(()), |day| uncount_user(batch, event.item.as_str(), day))?;
+        counted_day.map_or(Ok(()), |day| {
+            uncount_user(batch, event.item.as_str(), LinkedCount { day, unplayed: 0.0 })
+        })?;
     }
     Ok(found)
 }

@@ -1,5 +1,7 @@
 //! Deletes what is past its time. The command brings all limits, since a group reads neither packs nor a clock.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::PersonalizationToggle;
 use bailiwick_proto::store::{BlocksRow, Expire, ExpireUser, ProfileRow, SaltRow, ScanRow};
@@ -125,7 +127,7 @@ fn expire_user(
         record.expired_undo_ms = record.expired_undo_ms.max(undos.map(|undo| undo.at.0).max());
     }
     if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer, due) {
-        writer.update_counters(batch, &Default::default())?;
+        writer.update_counters(batch, &BTreeMap::new())?;
         writer.record.iter().try_for_each(|record| note_departure(batch, record, now))?;
         delete_user(batch, user);
         return Ok(());
@@ -146,9 +148,7 @@ fn expire_user(
     if let Some(record) = writer.record.as_mut().filter(|record| record.has_expired_items(limits)) {
         record.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
         record.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
-        for entry in &mut record.profile.behaviour {
-            entry.earlier_bought_ms.retain(|at_ms| *at_ms >= limits.events_before_ms);
-        }
+        record.expire_event_details(limits.events_before_ms);
         record.expire_older_items(limits.unused_before_ms);
     }
     writer.finish(batch, now).map(|()| progress.outcome.is_unfinished |= !is_finished)

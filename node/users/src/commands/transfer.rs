@@ -27,6 +27,9 @@ pub(super) fn add_profile(
         part.iter().try_for_each(|entry| check_entry(entry).map(drop))?;
         part.retain_mut(|entry| {
             entry.at_ms = entry.at_ms.min(now.0);
+            if let Some(play) = &mut entry.play {
+                play.at_ms = play.at_ms.min(entry.at_ms);
+            }
             undos.trim_entry(entry)
                 && unheard_ms.is_none_or(|until_ms| trim_entry(entry, |at_ms| at_ms <= until_ms))
         });
@@ -64,6 +67,7 @@ fn check_entry(entry: &Interaction) -> Result<EventKind, CommandRefusal> {
     let is_valid = ItemId::new(entry.item.as_str()).is_ok()
         && (-1.0..=1.0).contains(&entry.weight)
         && entry.earlier_bought_ms.iter().chain([&entry.at_ms]).all(|at_ms| *at_ms >= 0)
+        && entry.play.is_none_or(|play| (0.0..=1.0).contains(&play.progress) && play.at_ms >= 0)
         && (entry.is_bought_again || entry.earlier_bought_ms.is_empty());
     let kind = entry.kind.parse().ok().filter(|_| is_valid);
     kind.ok_or_else(|| CommandRefusal::malformed("an entry of the profile is not valid"))

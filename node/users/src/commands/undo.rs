@@ -85,7 +85,11 @@ impl StoredUndos {
             own.iter().any(|undo| at_ms == undo.at.0 || at_ms < undo.at.0 && !undo.is_undone())
         };
         let is_left = own.is_empty() || trim_entry(entry, is_gone);
-        entry.other_kinds &= !EventKindSet::from_iter(undos.iter().map(UserEvent::meant_kind)).0;
+        let undone_kinds: EventKindSet = undos.iter().map(UserEvent::meant_kind).collect();
+        if EventKindSet(entry.other_kinds & undone_kinds.0).contains(EventKind::Play) {
+            entry.play = None;
+        }
+        entry.other_kinds &= !undone_kinds.0;
         is_left
     }
 }

@@ -32,6 +32,7 @@ pub(super) fn parse_events(
         is_by_order: event.is_by_order && has_sales,
         order_line: event.order_line.filter(|_| log_version >= LogVersion::ORDER_CLAIMS),
         reason: event.reason.filter(|_| log_version >= LogVersion::CARD_REASONS),
+        progress: event.progress.filter(|_| log_version >= LogVersion::PLAY_PROGRESS),
         ..event
     };
     events.events.iter().map(|row| UserEvent::from_row(row).map(clamped)).collect()

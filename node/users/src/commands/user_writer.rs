@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bailiwick_core::ids::{EventId, UnixMillis};
-use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
     ChangeOrigin, ConsentRow, DecisionFacts, FactsRow, Interaction, KeyRow, ProfileRow,
     TombstoneRow, UserRole, WrappedKey,
@@ -22,7 +21,7 @@ use crate::crypto::{DataKey, UserKey};
 use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
-use crate::rows::counters::{count_linked_user, day_of, uncount_user};
+use crate::rows::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
 use crate::rows::departures::note_departure;
 use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
 use crate::rows::outcome::ApplyError;
@@ -480,7 +479,7 @@ impl UserWriter {
                 record.restated_ms = Some(now.0);
             }
         }
-        self.update_counters(batch, &record.counted_days)?;
+        self.update_counters(batch, &record.list_counts())?;
         if self.origin != ChangeOrigin::Link
             && outbox::has_new_choice(self.stored_record.as_ref(), &record)
         {
@@ -498,20 +497,20 @@ impl UserWriter {
     pub(super) fn update_counters(
         &self,
         batch: &mut CommandBatch<'_, '_>,
-        after: &BTreeMap<String, u32>,
+        after: &BTreeMap<&str, LinkedCount>,
     ) -> Result<(), ApplyError> {
-        let before = self.stored_record.as_ref().map(|record| &record.counted_days);
-        for (item, day) in
-            before.into_iter().flatten().filter(|(item, day)| after.get(*item) != Some(day))
-        {
-            uncount_user(batch, item, *day)?;
+        let before = self.list_stored_counts();
+        for (item, count) in before.iter().filter(|(item, it)| after.get(*item) != Some(it)) {
+            uncount_user(batch, item, *count)?;
         }
-        for (item, day) in
-            after.iter().filter(|(item, day)| before.and_then(|it| it.get(*item)) != Some(day))
-        {
-            count_linked_user(batch, item, UnixMillis(i64::from(*day) * DAY_MS))?;
+        for (item, count) in after.iter().filter(|(item, it)| before.get(*item) != Some(it)) {
+            count_linked_user(batch, item, *count)?;
         }
         Ok(())
+    }
+
+    fn list_stored_counts(&self) -> BTreeMap<&str, LinkedCount> {
+        self.stored_record.as_ref().map(StoredUserRecord::list_counts).unwrap_or_default()
     }
 }
 
@@ -522,14 +521,17 @@ pub(crate) fn delete_user(batch: &mut CommandBatch<'_, '_>, user: &UserKey) {
     }
 }
 
-/// Takes a user out of the items' counters. Returns each item that counted the user, with the day of that count.
+/// Takes a user out of the items' counters. Returns each item that counted the user, with that count.
 pub(crate) fn withdraw_counts(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-) -> Result<Vec<(String, u32)>, ApplyError> {
+) -> Result<Vec<(String, LinkedCount)>, ApplyError> {
     let Some(writer) = UserWriter::open(batch, user)? else { return Ok(Vec::new()) };
     writer.update_counters(batch, &BTreeMap::new())?;
-    let of_rows = event_rows::uncount_events(batch, &writer, usize::MAX)?.into_iter();
-    let of_rows = of_rows.filter_map(|(event, day)| Some((event.item.to_string(), day?)));
-    Ok(writer.record.into_iter().flat_map(|record| record.counted_days).chain(of_rows).collect())
+    let of_record = writer.list_stored_counts().into_iter();
+    let mut counts: Vec<_> = of_record.map(|(item, count)| (item.to_owned(), count)).collect();
+    for (event, day) in event_rows::uncount_events(batch, &writer, usize::MAX)? {
+        counts.extend(day.map(|day| (event.item.to_string(), LinkedCount { day, unplayed: 0.0 })));
+    }
+    Ok(counts)
 }

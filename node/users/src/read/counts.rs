@@ -7,6 +7,7 @@ use bailiwick_proto::store::CounterRow;
 
 use super::baskets::{CountedBasket, read_baskets};
 use super::{RowReader, UserReadError, scan_all};
+use crate::rows::counters::PlayWeighting;
 use crate::rows::row_cipher::{RowCipher, decode_row};
 use crate::rows::schema::{SEALED_NAME_MARK, UsersRowKind, kind_key_to_kinds, pair_key_to_items};
 
@@ -73,16 +74,24 @@ impl GroupCounts {
 }
 
 /// Reads all counters of a group. Blocks on the disk.
-pub fn read_counts(reader: &RowReader, cipher: &RowCipher) -> Result<GroupCounts, UserReadError> {
+pub fn read_counts(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    weighting: PlayWeighting,
+) -> Result<GroupCounts, UserReadError> {
     let mut counts = GroupCounts::default();
     // Sealed rows come first, so that a counter which is sealed meanwhile does not count twice.
     read_baskets(reader, cipher, &mut counts)?;
     for kind in [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter] {
         for (key, value) in scan_all(reader, &kind.prefix())? {
             let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
-            let count = GroupCount::from_row(&row);
+            let weigh = |row: &CounterRow| GroupCount {
+                weight: weighting.weigh_counter(row) as f32,
+                ..GroupCount::from_row(row)
+            };
+            let count = weigh(&row);
             if let Some(item) = cipher.open_counter_key(&key) {
-                let confirmed = row.confirmed.as_deref().map_or(count, GroupCount::from_row);
+                let confirmed = row.confirmed.as_deref().map_or(count, weigh);
                 counts.confirmed_items.push((
                     item.clone(),
                     GroupCount { joint_users: count.joint_users, ..confirmed },

@@ -290,7 +290,8 @@ mod tests {
             crate::testing::NOW,
         );
         replica.apply(command.unwrap()).unwrap();
-        let read = |reader: &RowReader| read_counts(reader, &replica.cipher).ok();
+        let read =
+            |reader: &RowReader| read_counts(reader, &replica.cipher, Default::default()).ok();
         assert_eq!(read_fetched(&replica.reader(), read).unwrap().baskets.len(), 1);
     }
 
@@ -306,7 +307,11 @@ mod tests {
             let events = events.and_then(|events| events.count_signals()).ok()?;
             let all = reader.scan_prefix(&[], None, usize::MAX).ok()?;
             let all: Vec<_> = all.into_iter().map(|row| (row.key, row.value)).collect();
-            Some((events, read_counts(reader, &replica.cipher).ok()?.items, all))
+            Some((
+                events,
+                read_counts(reader, &replica.cipher, Default::default()).ok()?.items,
+                all,
+            ))
         };
         let expected = read(&replica.reader()).unwrap();
         assert_eq!((expected.0, expected.1.len()), (100, 100));

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::read::RowReader;
-use crate::rows::counters::{HALF_LIFE_DAYS, fade_count};
+use crate::rows::counters::{HALF_LIFE_DAYS, PlayWeighting, fade_count};
 use crate::rows::row_cipher::{RowCipher, decode_row};
 use crate::rows::schema::UsersRowKind;
 
@@ -57,6 +57,7 @@ pub fn release_popular_items<'a>(
 #[derive(Default)]
 pub struct ItemPopularity {
     ranking: RwLock<PopularityRanking>,
+    weighting: PlayWeighting,
 }
 
 impl std::fmt::Debug for ItemPopularity {
@@ -95,7 +96,7 @@ struct ItemCounter {
 struct PopularityRank(i64);
 
 impl ItemCounter {
-    fn from_row(row: &CounterRow) -> Self {
+    fn from_row(row: &CounterRow, weighting: PlayWeighting) -> Self {
         let linked = row.people;
         let counted = row.day_best;
         let joint = row.joint_people;
@@ -113,7 +114,7 @@ impl ItemCounter {
             confirmed,
             former_confirmed,
             joint,
-            weight: row.weight,
+            weight: weighting.weigh_counter(row),
             day,
         }
     }
@@ -164,6 +165,15 @@ impl PopularityRanking {
 }
 
 impl ItemPopularity {
+    /// Creates the popularity of a group whose counters are yet to be read.
+    pub fn new(weighting: PlayWeighting) -> Self {
+        Self { ranking: RwLock::default(), weighting }
+    }
+
+    fn decode_counter(&self, value: &[u8]) -> Option<ItemCounter> {
+        decode_row::<CounterRow>(value).ok().map(|row| ItemCounter::from_row(&row, self.weighting))
+    }
+
     /// Returns the `most` popular items of a domain that has this group alone.
     #[cfg(test)]
     pub(crate) fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
@@ -175,7 +185,10 @@ impl ItemPopularity {
         let mut counters: Vec<_> = rows
             .iter()
             .filter_map(|(key, value)| {
-                Some((cipher.open_counter_key(key)?, value.as_deref().and_then(decode_counter)))
+                Some((
+                    cipher.open_counter_key(key)?,
+                    value.as_deref().and_then(|row| self.decode_counter(row)),
+                ))
             })
             .collect();
         // A counter that moves to its sealed key is deleted under the plain one.
@@ -217,16 +230,12 @@ impl ItemPopularity {
             after = Some(last.key.clone());
             for row in &rows {
                 if let Some(item) = cipher.open_counter_key(&row.key) {
-                    ranking.set_counter(item, decode_counter(&row.value));
+                    ranking.set_counter(item, self.decode_counter(&row.value));
                 }
             }
         }
         *self.ranking.write() = ranking;
     }
-}
-
-fn decode_counter(value: &[u8]) -> Option<ItemCounter> {
-    decode_row::<CounterRow>(value).ok().map(|row| ItemCounter::from_row(&row))
 }
 
 #[cfg(test)]

@@ -79,7 +79,18 @@ fn pack(events: &[UserEvent]) -> BucketRow {
     for (
         place,
         UserEvent {
-            id, item, kind, value, log_id, position, undo, sale, order_line, reason, ..
+            id,
+            item,
+            kind,
+            value,
+            log_id,
+            position,
+            undo,
+            sale,
+            order_line,
+            reason,
+            progress,
+            ..
         },
     ) in (0..).zip(events)
     {
@@ -102,6 +113,8 @@ fn pack(events: &[UserEvent]) -> BucketRow {
         row.sales.extend(sale.clone().map(|sale| (place, sale)));
         row.order_places.extend(order_line.map(|_| place));
         row.order_lines.extend(order_line);
+        row.progress_places.extend(progress.map(|_| place));
+        row.progress.extend(progress);
         if let Some(CardReason { key, item }) = reason {
             row.reasons.resize(place as usize, 0);
             row.reasons.push(key.to_number() | item.as_ref().map_or(0, |_| HAS_REASON_ITEM));
@@ -118,6 +131,7 @@ pub(crate) fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
     let mut values = row.values.iter();
     let mut positions = row.positions.iter();
     let mut lines = row.order_places.iter().zip(&row.order_lines).peekable();
+    let mut shares = row.progress_places.iter().zip(&row.progress).peekable();
     let unpack_event = |(place, (flags, at_ms)): (u32, (&u8, i64))| {
         let has = |flag: u8| flags & flag != 0;
         let mut event = UserEvent {
@@ -126,6 +140,7 @@ pub(crate) fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
             kind: *EventKind::ALL.get(usize::from(flags & KIND_BITS))?,
             at: UnixMillis(at_ms),
             value: has(HAS_VALUE).then(|| values.next().copied()).flatten(),
+            progress: shares.next_if(|(own, _)| **own == place).map(|(_, share)| *share),
             position: has(HAS_POSITION).then(|| positions.next().copied()).flatten(),
             log_id: has(HAS_LOG_ID).then(|| take_text(texts)).flatten(),
             order: None,
@@ -164,6 +179,7 @@ mod tests {
             .map(|(number, kind)| UserEvent {
                 at: NOW.plus_ms(number),
                 value: (number % 2 == 0).then_some(4.5),
+                progress: (number % 4 == 2).then_some(0.37),
                 position: (number % 3 == 0).then_some(7),
                 order_line: (number % 5 == 1).then_some(number.cast_unsigned()),
                 reason: ReasonKey::from_number(number as u8 % 3).map(|key| CardReason {

@@ -21,6 +21,40 @@ pub(crate) const HALF_LIFE_DAYS: i64 = 10;
 /// The same for orders, and for all counters before log version 15.
 const SLOW_HALF_LIFE_DAYS: i64 = 30;
 
+/// A played share counts in steps of 1/64. Their sums are exact, so a user who is taken out leaves no trace.
+const SHARE_STEPS: f64 = 64.0;
+
+/// The way in which popularity counts plays. A counter has both sums, so a change of the setting holds at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum PlayWeighting {
+    /// A play counts by its progress. That favors short items.
+    #[default]
+    ByShare,
+    /// Each play that is no skip counts in full.
+    Alike,
+}
+
+impl PlayWeighting {
+    pub(crate) fn weigh_counter(self, row: &CounterRow) -> f64 {
+        match self {
+            Self::ByShare => (row.weight - row.unplayed).max(0.0),
+            Self::Alike => row.weight,
+        }
+    }
+}
+
+/// Returns the share of one count that a play leaves out.
+pub(crate) fn progress_to_unplayed(progress: f64) -> f64 {
+    1.0 - (progress * SHARE_STEPS).round() / SHARE_STEPS
+}
+
+/// The part of an item's counter that a user with linked events has added.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct LinkedCount {
+    pub(crate) day: u32,
+    pub(crate) unplayed: f64,
+}
+
 /// Returns the number of the day, counted from 1970-01-01 UTC. Returns `None` before that day and in the far
 /// future.
 pub(crate) fn day_of(at: UnixMillis) -> Option<u32> {
@@ -126,13 +160,15 @@ pub(crate) struct CounterChange {
     pub(crate) user: CountedUser,
     pub(crate) witness: EventWitness,
     pub(crate) weight: f64,
+    /// The part of the weight that a play leaves out. It is negative if an earlier play has got further.
+    pub(crate) unplayed: f64,
     pub(crate) at: UnixMillis,
 }
 
 impl CounterChange {
     /// Returns the change by a user who counts below `k_min` too.
     pub(crate) fn confirmed(user: CountedUser, at: UnixMillis) -> Self {
-        Self { user, witness: EventWitness::Shop, weight: 1.0, at }
+        Self { user, witness: EventWitness::Shop, weight: 1.0, unplayed: 0.0, at }
     }
 }
 
@@ -140,10 +176,12 @@ impl CounterChange {
 pub(crate) fn count_linked_user(
     batch: &mut CommandBatch<'_, '_>,
     item: &str,
-    at: UnixMillis,
+    LinkedCount { day, unplayed }: LinkedCount,
 ) -> Result<(), ApplyError> {
     let key = locate_counter(batch, item)?;
-    count_user(batch, key, &CounterChange::confirmed(CountedUser::Linked, at))
+    let at = UnixMillis(i64::from(day) * DAY_MS);
+    let change = CounterChange { unplayed, ..CounterChange::confirmed(CountedUser::Linked, at) };
+    count_user(batch, key, &change)
 }
 
 /// Adds one user to the counter of an item or a pair. An event adds once to the whole, and once to its confirmed part.
@@ -208,6 +246,8 @@ fn add_user(row: &mut CounterRow, change: &CounterChange) {
         }
     }
     add_weight(row, change.weight, change.at);
+    let left = fade_between(row, change.at.0.div_euclid(DAY_MS), row.at_ms.div_euclid(DAY_MS));
+    row.unplayed = (row.unplayed + change.unplayed * left).max(0.0);
 }
 
 /// Closes the counts of aggregate events when a group is divided. Their users will count again in the new groups. The
@@ -233,23 +273,32 @@ pub(crate) fn drop_expired_users(key: &[u8], value: &[u8], limits: &Expire) -> O
     let CounterRow { format, people, weight, at_ms, slow_until_day, .. } = row;
     let has_crowd = row.day_best > 0 || row.former_best > 0 || row.confirmed.is_some();
     let weight = weight.min(people.into());
-    let linked =
-        CounterRow { format, people, weight, at_ms, slow_until_day, ..CounterRow::default() };
+    let unplayed =
+        if row.unplayed > 0.0 { weight * (row.unplayed / row.weight).min(1.0) } else { 0.0 };
+    let linked = CounterRow {
+        format,
+        people,
+        weight,
+        unplayed,
+        at_ms,
+        slow_until_day,
+        ..CounterRow::default()
+    };
     (has_crowd && at_ms < limits.counters_before_ms).then_some(linked)
 }
 
-/// Removes from an item's counter what a user with linked events added on `day`. A counter without users is
+/// Removes from an item's counter what a user with linked events has added. A counter without users is
 /// deleted, so that no trace of the user remains.
 pub(crate) fn uncount_user(
     batch: &mut CommandBatch<'_, '_>,
     item: &str,
-    day: u32,
+    count: LinkedCount,
 ) -> Result<(), ApplyError> {
     let key = locate_counter(batch, item)?;
     let Some(mut row) = batch.get_plain::<CounterRow>(&key)? else { return Ok(()) };
-    remove_user(&mut row, day);
+    remove_user(&mut row, count);
     if let Some(confirmed) = &mut row.confirmed {
-        remove_user(confirmed, day);
+        remove_user(confirmed, count);
     } else if row.people == 0
         && row.day_best == 0
         && row.former_best == 0
@@ -261,10 +310,11 @@ pub(crate) fn uncount_user(
     batch.put_plain(key, &row)
 }
 
-fn remove_user(row: &mut CounterRow, day: u32) {
+fn remove_user(row: &mut CounterRow, LinkedCount { day, unplayed }: LinkedCount) {
     row.people = row.people.saturating_sub(1);
     let left = fade_between(row, day.into(), row.at_ms.div_euclid(DAY_MS));
     row.weight = (row.weight - left).max(0.0);
+    row.unplayed = (row.unplayed - unplayed * left).max(0.0);
 }
 
 /// Adds an event to the count that halves each day. Halving is exact on every machine.
@@ -280,7 +330,9 @@ fn add_weight(row: &mut CounterRow, weight: f64, at: UnixMillis) {
     let day = at.0.div_euclid(DAY_MS);
     let row_day = row.at_ms.div_euclid(DAY_MS);
     if day >= row_day {
-        row.weight = row.weight * fade_between(row, row_day, day) + weight;
+        let left = fade_between(row, row_day, day);
+        row.weight = row.weight * left + weight;
+        row.unplayed *= left;
         row.at_ms = day.saturating_mul(DAY_MS);
     } else {
         row.weight += weight * fade_between(row, day, row_day);
@@ -339,8 +391,8 @@ mod tests {
         switch_half_life(&mut row, LogVersion::NEWEST);
         add_weight(&mut row, 1.0, day(40));
         assert_eq!(row.weight, 1.75);
-        remove_user(&mut row, 20_000);
-        remove_user(&mut row, 20_030);
+        remove_user(&mut row, LinkedCount { day: 20_000, unplayed: 0.0 });
+        remove_user(&mut row, LinkedCount { day: 20_030, unplayed: 0.0 });
         assert_eq!(row.weight, 1.0);
     }
 

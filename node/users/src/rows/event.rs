@@ -8,7 +8,9 @@ use super::schema::UsersRowKind;
 use crate::crypto::{DataKey, UserKey};
 
 pub use bailiwick_proto::validate::EventKind;
-use bailiwick_proto::validate::{CardReason, RATING_MAX, RATING_MIN, ReasonKey, UndoTarget};
+use bailiwick_proto::validate::{
+    CardReason, PlayOutcome, RATING_MAX, RATING_MIN, ReasonKey, UndoTarget,
+};
 
 use super::outcome::CommandRefusal;
 use super::schema::FORMAT;
@@ -48,6 +50,8 @@ pub struct UserEvent {
     pub kind: EventKind,
     /// The rating of an [`EventKind::Rate`]. Other kinds keep the value, but it has no meaning.
     pub value: Option<f64>,
+    /// The played share of an [`EventKind::Play`], 0 to 1.
+    pub progress: Option<f64>,
     /// The time of the event. A time after the command's own time counts as the command's time.
     pub at: UnixMillis,
     /// The id of the answer that showed the item.
@@ -92,6 +96,7 @@ impl UserEvent {
             item: ItemId::new(row.item.as_str()).map_err(bad)?,
             kind: row.kind.parse().map_err(|_| CommandRefusal::unknown_change())?,
             value: row.value,
+            progress: row.progress,
             at: UnixMillis(row.at_ms),
             log_id: Some(row.log_id.clone()).filter(|id| !id.is_empty()),
             position: row.position,
@@ -118,6 +123,7 @@ impl UserEvent {
             item: self.item.as_str().to_owned(),
             kind: self.kind.as_str().to_owned(),
             value: self.value,
+            progress: self.progress,
             at_ms: self.at.0,
             log_id: self.log_id.clone().unwrap_or_default(),
             position: self.position,
@@ -140,11 +146,14 @@ impl UserEvent {
     /// Checks the event.
     ///
     /// # Errors
-    /// [`CommandRefusal`]: a value that is not finite, a rating without one or outside 0.5 to 5, or an
-    /// oversized `log_id`.
+    /// [`CommandRefusal`]: a value that is not finite, a rating without one or outside 0.5 to 5, a progress outside
+    /// 0 to 1, or an oversized `log_id`.
     pub fn validate(&self) -> Result<(), CommandRefusal> {
         if self.value.is_some_and(|value| !value.is_finite()) {
             return Err(CommandRefusal::malformed("an event's value is not finite"));
+        }
+        if self.progress.is_some_and(|progress| !(0.0..=1.0).contains(&progress)) {
+            return Err(CommandRefusal::malformed("a progress is not within 0 and 1"));
         }
         if self.log_id.as_ref().is_some_and(|id| id.len() > LOG_ID_BYTES_MAX) {
             return Err(CommandRefusal::malformed(format!(
@@ -164,6 +173,7 @@ impl UserEvent {
         match self.kind {
             EventKind::Impression | EventKind::Unblock | EventKind::Undo => 0.0,
             EventKind::View => 0.3,
+            EventKind::Play if self.progress.is_some_and(is_skip) => 0.0,
             EventKind::Play => 0.5,
             EventKind::Cart => 0.7,
             EventKind::Purchase | EventKind::Like | EventKind::Follow => 1.0,
@@ -191,6 +201,10 @@ impl UserEvent {
     pub fn is_positive(&self) -> bool {
         self.weight() > 0.0
     }
+}
+
+pub(crate) fn is_skip(progress: f64) -> bool {
+    PlayOutcome::from_progress(progress) == PlayOutcome::Skipped
 }
 
 #[allow(clippy::cast_possible_truncation)] // -1 to 1 fits
@@ -267,6 +281,7 @@ mod tests {
                 item: "318".parse().unwrap(),
                 kind,
                 value: Some(4.0),
+                progress: Some(0.37),
                 at: UnixMillis(5),
                 log_id: Some("l".into()),
                 position: Some(0),

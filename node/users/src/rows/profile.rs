@@ -6,12 +6,12 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use bailiwick_proto::store::{Interaction, ProfileRow};
+use bailiwick_proto::store::{FurthestPlay, Interaction, ProfileRow};
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::event::{EventKind, ProfileSection, UserEvent, profile_section};
+use super::event::{EventKind, ProfileSection, UserEvent, is_skip, profile_section};
 use super::schema::FORMAT;
 
 /// The most entries in each of the two lists.
@@ -57,6 +57,10 @@ impl ProfileBuilder {
                 entry.other_kinds &= !EventKindSet::from_iter([kind]).0;
                 self.changed = true;
             }
+            if kind == EventKind::Play && entry.play.is_some() {
+                entry.play = find_furthest(left.iter().filter_map(event_to_play));
+                self.changed = true;
+            }
             return false;
         }
         let before = part.len() + self.row.older.len();
@@ -79,13 +83,15 @@ impl ProfileBuilder {
             weight: event.weight(),
             at_ms: event.at.0,
             kind: event.kind.as_str().to_owned(),
+            play: event_to_play(event),
             ..Interaction::default()
         };
         self.add_entry(entry, event.kind);
     }
 
     /// Adds an entry of this kind. The same entry again changes nothing.
-    pub(crate) fn add_entry(&mut self, new: Interaction, kind: EventKind) {
+    pub(crate) fn add_entry(&mut self, mut new: Interaction, kind: EventKind) {
+        new.play.take_if(|_| self.log_version < LogVersion::PLAY_PROGRESS);
         let part = match profile_section(kind) {
             ProfileSection::Excluded => return,
             ProfileSection::Explicit => &mut self.row.explicit,
@@ -95,8 +101,10 @@ impl ProfileBuilder {
         match part.iter_mut().find(|old| old.item == new.item) {
             Some(old) if self.log_version >= LogVersion::PURCHASE_TIMES => {
                 let earlier = list_earlier_purchases(old, &new);
+                let play = find_furthest(old.play.into_iter().chain(new.play));
                 merge_with_kinds(old, new, kind);
                 old.earlier_bought_ms = earlier;
+                old.play = play;
             }
             Some(old) if self.log_version >= LogVersion::PROFILE_KINDS => {
                 merge_with_kinds(old, new, kind)
@@ -185,6 +193,15 @@ fn encoded_id_len(item: &str) -> usize {
     item.len() + 3
 }
 
+fn event_to_play(event: &UserEvent) -> Option<FurthestPlay> {
+    Some(FurthestPlay { progress: event.progress?, at_ms: event.at.0 })
+}
+
+/// Returns the play that got furthest, and of those the last. So a player may report one play as often as it likes.
+fn find_furthest(plays: impl Iterator<Item = FurthestPlay>) -> Option<FurthestPlay> {
+    plays.max_by(|a, b| a.progress.total_cmp(&b.progress).then(a.at_ms.cmp(&b.at_ms)))
+}
+
 /// Returns the time of an entry's last purchase.
 pub(crate) fn last_purchase_ms(entry: &Interaction) -> Option<i64> {
     (entry.kind == EventKind::Purchase.as_str()).then(|| entry.bought_ms.unwrap_or(entry.at_ms))
@@ -198,16 +215,21 @@ fn list_purchases(entry: &Interaction) -> impl Iterator<Item = i64> {
 /// left. An entry does not date its other kinds, so only events that are still stored can bring those back.
 pub(crate) fn trim_entry(entry: &mut Interaction, is_gone: impl Fn(i64) -> bool) -> bool {
     let is_mixed = std::mem::take(&mut entry.other_kinds) != 0;
+    // Beside a skip, the weight comes from a play without a progress, whose time is not kept.
+    let has_unsure_play = entry
+        .play
+        .is_some_and(|play| is_gone(play.at_ms) || entry.weight > 0.0 && is_skip(play.progress));
     if last_purchase_ms(entry).is_none() {
         // The strongest observation has the time of the newest.
         let is_observed =
             entry.kind.parse().is_ok_and(|kind| profile_section(kind) == ProfileSection::Behavior);
-        return !(is_gone(entry.at_ms) || is_mixed && is_observed);
+        return !(is_gone(entry.at_ms) || has_unsure_play || is_mixed && is_observed);
     }
     let mut times: Vec<_> = list_purchases(entry).filter(|at_ms| !is_gone(*at_ms)).collect();
     let Some(last_ms) = times.pop() else { return false };
     entry.at_ms = last_ms;
     entry.bought_ms = None;
+    entry.play = None;
     entry.is_bought_again = !times.is_empty();
     entry.earlier_bought_ms = times;
     true
@@ -293,6 +315,7 @@ mod tests {
             item: item.parse().unwrap(),
             kind,
             value: Some(4.0),
+            progress: None,
             at: UnixMillis(at),
             log_id: None,
             position: None,

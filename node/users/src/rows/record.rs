@@ -6,13 +6,14 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    ConsentRow, DecisionFacts, HeadRow, Interaction, PackedProfile, ProfileRow, UserRole,
+    ConsentRow, DecisionFacts, FurthestPlay, HeadRow, Interaction, PackedProfile, ProfileRow,
+    UserRole,
 };
 use bailiwick_raft::types::LogVersion;
 
 use super::consent::ConsentState;
-use super::counters::day_of;
-use super::event::EventKind;
+use super::counters::{LinkedCount, day_of, progress_to_unplayed};
+use super::event::{EventKind, is_skip};
 use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::schema::FORMAT;
 use crate::UserAnswer as _;
@@ -158,7 +159,21 @@ impl StoredUserRecord {
     pub(crate) fn has_expired_items(&self, limits: RetentionLimits) -> bool {
         let mut times = self.entries().map(|entry| entry.at_ms).chain(self.older_ms);
         times.any(|at_ms| at_ms < limits.unused_before_ms)
-            || self.list_earlier_purchases().any(|at_ms| at_ms < limits.events_before_ms)
+            || self.list_detail_times().any(|at_ms| at_ms < limits.events_before_ms)
+    }
+
+    /// Lists the times of the details that expire with their events.
+    fn list_detail_times(&self) -> impl Iterator<Item = i64> {
+        let plays = self.entries().filter_map(|entry| entry.play).map(|play| play.at_ms);
+        self.list_earlier_purchases().chain(plays)
+    }
+
+    /// Deletes those details. An entry that has only a skip goes whole.
+    pub(crate) fn expire_event_details(&mut self, before_ms: i64) {
+        self.profile.behaviour.retain_mut(|entry| {
+            entry.earlier_bought_ms.retain(|at_ms| *at_ms >= before_ms);
+            entry.play.take_if(|play| play.at_ms < before_ms).is_none() || entry.weight > 0.0
+        });
     }
 
     fn list_earlier_purchases(&self) -> impl Iterator<Item = i64> {
@@ -180,6 +195,30 @@ impl StoredUserRecord {
         }
     }
 
+    /// Returns what the user adds to each item's counter. Any sign of interest beside a play counts in full.
+    pub(crate) fn list_counts(&self) -> BTreeMap<&str, LinkedCount> {
+        let mut counts = BTreeMap::new();
+        for (item, &day) in &self.counted_days {
+            counts.insert(item.as_str(), LinkedCount { day, unplayed: 0.0 });
+        }
+        for entry in &self.profile.behaviour {
+            if let Some(play) = entry.play
+                && !is_skip(play.progress)
+                && entry.kind == EventKind::Play.as_str()
+                && entry.other_kinds == 0
+                && let Some(count) = counts.get_mut(entry.item.as_str())
+            {
+                count.unplayed = progress_to_unplayed(play.progress);
+            }
+        }
+        for opinion in self.profile.explicit.iter().filter(|opinion| opinion.weight > 0.0) {
+            if let Some(count) = counts.get_mut(opinion.item.as_str()) {
+                count.unplayed = 0.0;
+            }
+        }
+        counts
+    }
+
     /// Moves each count back that is later than its item's last event. An undo leaves such a count, and earlier releases
     /// counted an imported event on the day of its import.
     pub(crate) fn backdate_counts(&mut self) {
@@ -197,9 +236,11 @@ impl StoredUserRecord {
         }
     }
 
-    /// Ends the counts of items that have left the profile.
+    /// Ends the counts of items that have left the profile, or of which only a skip is left.
     pub(crate) fn drop_unlisted_counts(&mut self) {
-        let entries = self.profile.explicit.iter().chain(&self.profile.behaviour);
+        let observed =
+            self.profile.behaviour.iter().filter(|it| it.play.is_none() || it.weight > 0.0);
+        let entries = self.profile.explicit.iter().chain(observed);
         let listed: BTreeSet<_> = entries.map(|entry| &entry.item).collect();
         self.counted_days.retain(|item, _| listed.contains(item));
     }
@@ -242,6 +283,10 @@ impl StoredUserRecord {
             let repeated = self.entries().filter(|entry| entry.is_bought_again);
             packed.earlier_counts.extend(repeated.map(|it| it.earlier_bought_ms.len() as u32));
         }
+        let plays = || (0..).zip(entries()).filter_map(|(place, entry)| Some((place, entry.play?)));
+        (packed.play_places, packed.play_progress) =
+            plays().map(|(place, play)| (place, play.progress)).unzip();
+        packed.play_times = times_to_steps(plays().map(|(_, play)| play.at_ms));
         for entry in entries() {
             let kind = entry.kind.parse().map_or(0, |kind: EventKind| kind as u64 + 1);
             let again = if entry.is_bought_again { IS_BOUGHT_AGAIN } else { 0 };
@@ -295,9 +340,15 @@ impl StoredUserRecord {
                     bought_ms: (kinds & HAS_BOUGHT_MS != 0).then(|| bought.next()).flatten(),
                     is_bought_again,
                     earlier_bought_ms: earlier_times.by_ref().take(earlier_count).collect(),
+                    play: None,
                 })
             });
-        let mut entries = entries.collect::<Option<Vec<_>>>()?.into_iter();
+        let mut entries = entries.collect::<Option<Vec<_>>>()?;
+        let plays = packed.play_progress.iter().zip(steps_to_times(&packed.play_times));
+        for (place, (&progress, at_ms)) in packed.play_places.iter().zip(plays) {
+            entries.get_mut(*place as usize)?.play = Some(FurthestPlay { progress, at_ms });
+        }
+        let mut entries = entries.into_iter();
         let profile = ProfileRow {
             format: FORMAT,
             explicit: entries.by_ref().take(packed.explicit as usize).collect(),

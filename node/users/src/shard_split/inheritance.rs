@@ -1,14 +1,12 @@
 //! The rows that a child shard gets from its parent. Each seal names its group, so the child shard seals them again.
 
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{KeyRow, SaltRow, TombstoneRow};
 use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
 
 use super::write_batch;
 use crate::crypto::UserKey;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::count_linked_user;
+use crate::rows::counters::{LinkedCount, count_linked_user};
 use crate::rows::outcome::{ApplyError, skip_damaged};
 use crate::rows::resealing::RowResealer;
 use crate::rows::row_cipher::{RowCipher, decode_row};
@@ -25,8 +23,8 @@ pub struct InheritedRows {
 pub(super) struct MovedUser {
     pub(super) user: UserKey,
     pub(super) rows: Vec<KeyValue>,
-    /// The items that count the user, each with the day of that count.
-    pub(super) counted_days: Vec<(String, u32)>,
+    /// The items that count the user, each with that count.
+    pub(super) counts: Vec<(String, LinkedCount)>,
 }
 
 impl InheritedRows {
@@ -80,10 +78,7 @@ impl MovedUser {
     }
 
     fn restore_counts(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
-        self.counted_days.iter().try_for_each(|(item, day)| {
-            let at = UnixMillis(i64::from(*day) * DAY_MS);
-            count_linked_user(batch, item, at)
-        })
+        self.counts.iter().try_for_each(|(item, count)| count_linked_user(batch, item, *count))
     }
 }
 

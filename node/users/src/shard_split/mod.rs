@@ -278,13 +278,13 @@ fn move_row(
 fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUser, ApplyError> {
     let kinds = UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable());
     let rows = kinds.flat_map(|kind| batch.stored_rows(&kind.user_row_key(&user))).collect();
-    let counted_days = skip_damaged(withdraw_counts(batch, &user))?.unwrap_or_default();
-    for (item, _) in &counted_days {
+    let counts = skip_damaged(withdraw_counts(batch, &user))?.unwrap_or_default();
+    for (item, _) in &counts {
         keep_joint_buyers(batch, counter_key(item))?;
         keep_joint_buyers(batch, batch.cipher.seal_counter_key(item)?)?;
     }
     delete_user(batch, &user);
-    Ok(MovedUser { user, rows, counted_days })
+    Ok(MovedUser { user, rows, counts })
 }
 
 /// A counter goes with its group's last user. But the buyers of an import are those of the whole domain.

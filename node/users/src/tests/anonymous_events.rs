@@ -199,6 +199,9 @@ fn an_imported_event_is_recent_by_its_own_day() {
             UserEvent { at: NOW.plus_ms(-days_ago * DAY_MS), ..test_event("1", "318", "view") };
         aggregate(&mut replica, user, &[view], NOW).unwrap();
     }
-    let (_, count) = read::read_counts(&replica.reader(), &replica.cipher).unwrap().items.remove(0);
+    let (_, count) = read::read_counts(&replica.reader(), &replica.cipher, Default::default())
+        .unwrap()
+        .items
+        .remove(0);
     assert_eq!((count.recent, count.recent_day), (1.75, NOW.plus_ms(-DAY_MS)));
 }

@@ -12,7 +12,7 @@ use super::*;
 use crate::release::pair_sums::WitnessedOrders;
 
 pub(super) fn read_group(replica: &UsersReplica) -> read::GroupCounts {
-    read::read_counts(&replica.reader(), &replica.cipher).unwrap()
+    read::read_counts(&replica.reader(), &replica.cipher, Default::default()).unwrap()
 }
 
 /// Returns the pairs of different items, by names such as `gas+tent`.

@@ -110,9 +110,9 @@ fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
         let wish = UserErasure { receipt_hash: hash, ..UserErasure::default() };
         replica.apply(replica.builder.erase_user(&key, &wish, NOW).unwrap()).unwrap();
     }
-    assert!(
-        groups.iter().all(|it| read_counts(&it.reader(), &it.cipher).unwrap().items.is_empty())
-    );
+    assert!(groups.iter().all(|it| {
+        read_counts(&it.reader(), &it.cipher, Default::default()).unwrap().items.is_empty()
+    }));
 }
 
 #[test]
@@ -211,7 +211,9 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
         aggregate(replica, name, &buy("again", "tent"), NOW.plus_ms(86_400_000)).unwrap();
     }
     assert_eq!(list_popular(&groups, 21), []);
-    let pairs = groups.iter().flat_map(|it| read_counts(&it.reader(), &it.cipher).unwrap().pairs);
+    let pairs = groups
+        .iter()
+        .flat_map(|it| read_counts(&it.reader(), &it.cipher, Default::default()).unwrap().pairs);
     assert_eq!(pairs.map(|(_, count)| count.users).sum::<u32>(), 20, "the open orders went along");
 }
 
@@ -253,7 +255,8 @@ fn the_buyers_of_an_import_outlast_the_first_group_s_last_user() {
     let change = Change::Orders(OrdersChange { lines: Vec::new(), buyers });
     parent.apply(parent.builder.encode_command(change, NOW)).unwrap();
     let first = divide(parent).remove(0);
-    let (_, count) = read_counts(&first.reader(), &first.cipher).unwrap().items.remove(0);
+    let (_, count) =
+        read_counts(&first.reader(), &first.cipher, Default::default()).unwrap().items.remove(0);
     assert_eq!((count.linked_users, count.joint_users), (0, 22));
 }
 

@@ -30,6 +30,7 @@ mod log_versions;
 mod orders;
 mod outbox;
 mod person;
+mod plays;
 mod popularity;
 mod properties;
 mod reasons;

@@ -38,7 +38,8 @@ impl AgainCause {
         } else if has(EventKind::Purchase) {
             Some(Self::BoughtOnce)
         } else {
-            (has(EventKind::View) || has(EventKind::Play)).then_some(Self::Viewed)
+            let is_viewed = has(EventKind::View) || has(EventKind::Play);
+            (is_viewed && !interaction.is_skip()).then_some(Self::Viewed)
         }
     }
 
