@@ -126,7 +126,11 @@ impl CheckedRequest for v1::Row {
     }
 
     fn version_needed(&self) -> CallVersion {
-        if self.experiment.is_some() { CallVersion::SIXTH } else { CallVersion::FIRST }
+        match validate::validate_row(self) {
+            Ok(row) if row.has_feed_fields() => CallVersion::EIGHTH,
+            _ if self.experiment.is_some() => CallVersion::SIXTH,
+            _ => CallVersion::FIRST,
+        }
     }
 }
 

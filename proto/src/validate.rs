@@ -23,6 +23,7 @@ mod event_kind;
 mod filter;
 mod item;
 mod json;
+mod objectives;
 mod patch;
 mod reason;
 mod rights;
@@ -44,6 +45,7 @@ pub use event_kind::{EventKind, EventKindSet};
 pub use filter::ItemFilter;
 pub use item::{ItemRecord, validate_item};
 pub use json::read_json;
+pub use objectives::{ObjectiveFault, validate_objectives};
 pub use patch::{PatchRecord, validate_patch};
 pub use reason::{CardReason, ReasonKey};
 pub use rights::{

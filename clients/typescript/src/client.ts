@@ -16,6 +16,7 @@ const EXCLUDE_LENGTH_MAX = 1000;
 const OPT_OUT_CODES = ["USER_OFF", "CONSENT_WITHDRAWN", "CONSENT_REFUSED"];
 
 const isBlock = ({ kind }: NewEvent) => kind === "block" || kind === "dislike";
+const changesBlock = (event: NewEvent) => isBlock(event) || event.kind === "unblock";
 const isUnblock = ({ kind, of }: NewEvent) => kind === "unblock" || of === "block" || of === "dislike";
 const isReaction = ({ kind, log_id }: NewEvent) => !!log_id && (kind === "impression" || kind === "view");
 
@@ -98,8 +99,8 @@ export class Bailiwick extends EventTarget {
   /** Reports events. They go out in a batch after a second, or when the page is hidden. */
   track(...events: NewEvent[]): void {
     // Only the last word about an item goes out. If the device's clock is ahead, a batch loses its order.
-    for (const { item } of events.filter(({ kind }) => kind === "block" || kind === "unblock")) {
-      this.#outbox.discard((waiting) => waiting.item === item && ["block", "unblock"].includes(waiting.kind));
+    for (const { item } of events.filter(changesBlock)) {
+      this.#outbox.discard((waiting) => waiting.item === item && changesBlock(waiting));
     }
     for (const event of events) this.#noteOnDevice(event);
     if (this.hasDeviceHistory) return;

@@ -197,7 +197,7 @@ fn collect_candidates(
     let mut failures = Vec::new();
     for source in sources {
         let kept = count_kept(source.name(), most);
-        let wanted = if source.searches_all_rows() { most } else { kept };
+        let wanted = if source.searches_all_rows() { most.max(kept) } else { kept };
         let filter = RowFilter::new(keep).with_passing_rows(passing_rows.as_ref());
         let mut found = match source.find_candidates(wanted, &filter) {
             Ok(found) => found,

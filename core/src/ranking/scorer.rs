@@ -30,7 +30,7 @@ pub trait CandidateScorer {
         true
     }
 
-    /// Returns the number of candidates that a source brings, at most `most`. A slate has at most a quarter of `most`.
+    /// Returns the number of candidates that a source brings, `most` as a rule. A slate has at most a quarter of `most`.
     fn count_candidates(&self, _source: &str, most: usize) -> usize {
         most
     }

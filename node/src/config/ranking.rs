@@ -11,19 +11,15 @@
 //! exploration_share_max = 0.1     # largest share of a slate for exploring new items; 0 turns it off
 //! ```
 
-use std::num::NonZeroU64;
-
 use bailiwick_core::policy::Ratio;
 use bailiwick_core::ranking::SlateObjectives;
 use bailiwick_core::report::ListMeasure;
-use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::v1;
+use bailiwick_proto::validate::validate_objectives;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::ErrorCollector;
-
-/// The longest half-life: a hundred years. Beyond it, all items would be equally fresh.
-const HALF_LIFE_DAYS_MAX: f64 = 36_500.0;
 
 /// The `[ranking]` table as it is written in the file. A missing field has no weight and sets no limit.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
@@ -159,59 +155,42 @@ pub struct RankingConfig {
 impl RankingConfig {
     pub(super) fn from_raw(errors: &mut ErrorCollector, raw: &RawRanking) -> Self {
         let mut found = Self { bounds: ValueBounds::from_raw(errors, raw), ..Self::default() };
-        let calibration = parse_ratio(errors, "calibration", raw.calibration);
-        let freshness = parse_ratio(errors, "freshness", raw.freshness);
-        let weighed = SlateObjectives::from_weights(calibration, freshness).ok_or_else(|| {
-            format!("{calibration} and ranking.freshness, {freshness}, are more than 1: lower one")
-        });
-        if let Some(objectives) = errors.ok_or_record("ranking.calibration", weighed) {
-            found.objectives = objectives;
+        let RawRanking {
+            calibration,
+            freshness,
+            freshness_half_life_days,
+            nearness,
+            small_creators,
+            creator_share_max,
+            ..
+        } = *raw;
+        match validate_objectives(&v1::Objectives {
+            calibration,
+            freshness,
+            freshness_half_life_days,
+            nearness,
+            small_creators,
+            creator_share_max,
+        }) {
+            Ok(objectives) => found.objectives = objectives,
+            Err(faults) => {
+                let lines =
+                    faults.iter().map(|it| format!("  ranking.{}: {}", it.field, it.problem));
+                errors.0.extend(lines);
+            }
         }
-        let nearness = parse_ratio(errors, "nearness", raw.nearness);
-        let small_creators = parse_ratio(errors, "small_creators", raw.small_creators);
-        let weighed = found
-            .objectives
-            .with_fairness(nearness, small_creators)
-            .ok_or("with small_creators, calibration and freshness it is more than 1: lower one");
-        found.objectives =
-            errors.ok_or_record("ranking.nearness", weighed).unwrap_or(found.objectives);
-        if let Some(days) = raw.freshness_half_life_days
-            && let Some(half_life) =
-                errors.ok_or_record("ranking.freshness_half_life_days", parse_half_life(days))
-        {
-            found.objectives = found.objectives.with_half_life_ms(half_life);
-        }
-        if let Some(share) = raw.creator_share_max
-            && let Some(share) =
-                errors.ok_or_record("ranking.creator_share_max", parse_creator_share(share))
-        {
-            found.objectives = found.objectives.with_creator_share_max(share);
-        }
+        let share = raw.exploration_share_max.unwrap_or_default();
+        let ratio = Ratio::new(share).ok_or_else(|| format!("{share} is not 0 to 1"));
         found.exploration_share_max =
-            parse_ratio(errors, "exploration_share_max", raw.exploration_share_max);
+            errors.ok_or_record("ranking.exploration_share_max", ratio).unwrap_or(Ratio::ZERO);
         found
     }
 }
 
-fn parse_ratio(errors: &mut ErrorCollector, name: &str, value: Option<f64>) -> Ratio {
-    let value = value.unwrap_or_default();
-    let ratio = Ratio::new(value).ok_or_else(|| format!("{value} is not 0 to 1"));
-    errors.ok_or_record(&format!("ranking.{name}"), ratio).unwrap_or(Ratio::ZERO)
-}
-
-fn parse_half_life(days: f64) -> Result<NonZeroU64, String> {
-    let within = (0.0..=HALF_LIFE_DAYS_MAX).contains(&days);
-    let ms = if within { NonZeroU64::new((days * DAY_MS as f64) as u64) } else { None };
-    ms.ok_or_else(|| format!("{days} is not a number of days above 0, up to {HALF_LIFE_DAYS_MAX}"))
-}
-
-fn parse_creator_share(share: f64) -> Result<Ratio, String> {
-    let ratio = Ratio::new(share).filter(|ratio| *ratio > Ratio::ZERO);
-    ratio.ok_or_else(|| format!("{share} is not a share above 0, up to 1, which sets no limit"))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::num::NonZeroU64;
+
     use super::*;
 
     fn raw(text: &str) -> Result<RawRanking, String> {

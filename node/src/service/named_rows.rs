@@ -29,6 +29,9 @@ grpc_service!(
             if row.experiment.is_some() {
                 self.catalog_group()?.require_log_version(LogVersion::REPORT)?;
             }
+            if checked.has_feed_fields() {
+                self.catalog_group()?.require_log_version(LogVersion::ROW_GOALS)?;
+            }
             let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
             if checked.list_arms().any(|arm| arm.fill.is_some())
                 || pins().any(|pin| !pin.with.is_empty())

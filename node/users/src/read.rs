@@ -128,6 +128,8 @@ pub struct UserProfile {
     pub older_items: Vec<ItemId>,
     /// Items whose creators the user follows. One may stand twice.
     pub follows: Vec<ItemId>,
+    /// The times at which lists have last shown each item.
+    pub showings: Vec<(ItemId, Vec<UnixMillis>)>,
 }
 
 /// An item that must never be shown to the user.
@@ -183,6 +185,7 @@ impl UserRecord {
         // These parts have no time.
         shown.profile.older_items.clear();
         shown.profile.follows.clear();
+        shown.profile.showings.clear();
         shown.slices.clear();
         shown
     }
@@ -447,6 +450,10 @@ impl TryFrom<ProfileRow> for UserProfile {
             entries.into_iter().map(ProfileEntry::try_from).collect::<Result<Vec<_>, _>>()
         };
         let older = row.older.into_iter().map(ItemId::new).collect::<Result<_, _>>()?;
+        let mut showings = Vec::with_capacity(row.showings.len());
+        for store::ItemShowings { item, at_ms } in row.showings {
+            showings.push((ItemId::new(item)?, at_ms.into_iter().map(UnixMillis).collect()));
+        }
         // Before log version 4, follows stand among the opinions alone.
         let opinions = row.explicit.iter().filter(|entry| entry.kind == EventKind::Follow.as_str());
         let follows = row.follows.iter().chain(opinions).map(|entry| entry.item.parse());
@@ -455,6 +462,7 @@ impl TryFrom<ProfileRow> for UserProfile {
             explicit: part(row.explicit)?,
             behavior: part(row.behaviour)?,
             older_items: older,
+            showings,
         })
     }
 }

@@ -21,7 +21,7 @@ const INTERNAL: [&str; 5] = [
 /// The messages whose JSON form is in `proto/src/attribute_json.rs`.
 const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
 /// Routers of earlier releases refuse these fields, even if they are null.
-const LATER_REQUEST_FIELDS: [&str; 9] = [
+const LATER_REQUEST_FIELDS: &[&str] = &[
     "Consent.purposes",
     "Event.progress",
     "ImportedEvent.progress",
@@ -29,6 +29,12 @@ const LATER_REQUEST_FIELDS: [&str; 9] = [
     "ImportedEvent.former",
     "Item.is_unconfirmed",
     "Row.is_unconfirmed",
+    "Row.objectives",
+    "Row.exploration",
+    "Row.fatigue",
+    "Experiment.objectives",
+    "Experiment.exploration",
+    "Experiment.fatigue",
     "Shop.is_unconfirmed",
     "Shop.history",
 ];

@@ -2263,6 +2263,9 @@ pub struct PackedProfile {
     pub play_progress: ::prost::alloc::vec::Vec<f64>,
     #[prost(sint64, repeated, tag = "15")]
     pub play_times: ::prost::alloc::vec::Vec<i64>,
+    /// As in ProfileRow.
+    #[prost(message, repeated, tag = "16")]
+    pub showings: ::prost::alloc::vec::Vec<ItemShowings>,
 }
 /// Some events of a user, in columns, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2433,6 +2436,18 @@ pub struct ProfileRow {
     /// Follows, newest first. No other event replaces or displaces them here. From log version 4 on.
     #[prost(message, repeated, tag = "7")]
     pub follows: ::prost::alloc::vec::Vec<Interaction>,
+    /// The items that lists have shown, the latest first. From log version 15 on.
+    #[prost(message, repeated, tag = "8")]
+    pub showings: ::prost::alloc::vec::Vec<ItemShowings>,
+}
+/// The last impressions of one item. They expire with their events.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ItemShowings {
+    #[prost(string, tag = "1")]
+    pub item: ::prost::alloc::string::String,
+    /// The newest first.
+    #[prost(int64, repeated, tag = "2")]
+    pub at_ms: ::prost::alloc::vec::Vec<i64>,
 }
 /// A part of the user's blocked items. The keyed hash of an item determines its part.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -184,6 +184,44 @@ pub struct Row {
     #[prost(bool, optional, tag = "9")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
+    /// They replace all objectives of the node's `\[ranking\]`.
+    #[prost(message, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub objectives: ::core::option::Option<Objectives>,
+    /// The largest share of a list that goes to random new items, 0 to 1. The default is the node's.
+    #[prost(double, optional, tag = "11")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exploration: ::core::option::Option<f64>,
+    /// If true, an item sinks with each showing that the user has ignored. That is the default of personal rows for the
+    /// services `vod` and `social`.
+    #[prost(bool, optional, tag = "12")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fatigue: ::core::option::Option<bool>,
+}
+/// The goals of a row besides relevance. The four weights are 0 to 1, and so is their sum.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Objectives {
+    /// The weight that keeps the mix of categories close to the user's history.
+    #[prost(double, optional, tag = "1")]
+    pub calibration: ::core::option::Option<f64>,
+    /// The weight that prefers newer items.
+    #[prost(double, optional, tag = "2")]
+    pub freshness: ::core::option::Option<f64>,
+    /// The age at which an item counts half as fresh as a new one. The default is 30.
+    #[prost(double, optional, tag = "3")]
+    pub freshness_half_life_days: ::core::option::Option<f64>,
+    /// The weight that prefers items from where the user is.
+    #[prost(double, optional, tag = "4")]
+    pub nearness: ::core::option::Option<f64>,
+    /// The weight that prefers creators with few items.
+    #[prost(double, optional, tag = "5")]
+    pub small_creators: ::core::option::Option<f64>,
+    /// The largest share of a list by one creator, above 0. The default, 1, sets no limit.
+    #[prost(double, optional, tag = "6")]
+    pub creator_share_max: ::core::option::Option<f64>,
 }
 /// The control arm of an experiment. Its fields are those of a row, and it inherits none.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -213,6 +251,16 @@ pub struct Experiment {
     pub boosts: ::prost::alloc::vec::Vec<Boost>,
     #[prost(bool, optional, tag = "7")]
     pub fill: ::core::option::Option<bool>,
+    #[prost(message, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub objectives: ::core::option::Option<Objectives>,
+    #[prost(double, optional, tag = "9")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exploration: ::core::option::Option<f64>,
+    #[prost(bool, optional, tag = "10")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fatigue: ::core::option::Option<bool>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

@@ -4,12 +4,13 @@ use std::str::FromStr;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits;
-use bailiwick_core::policy::{LocalHour, ParseEnumError};
-use bailiwick_core::ranking::AttributeFilter;
+use bailiwick_core::policy::{LocalHour, ParseEnumError, Ratio};
+use bailiwick_core::ranking::{AttributeFilter, SlateObjectives};
 use bailiwick_core::rng::SplitMix64;
 use prost::Message as _;
 
 use super::filter::validate_filter;
+use super::objectives::{ObjectiveFault, validate_objectives};
 use super::text::{shorten_for_message, validate_label};
 use super::time::parse_time;
 use super::{
@@ -95,6 +96,12 @@ pub struct NamedRow {
     pub hide: Option<EventKindSet>,
     /// The `fill` of a request that has none.
     pub fill: Option<bool>,
+    /// The objectives that replace the node's.
+    pub objectives: Option<SlateObjectives>,
+    /// The share of exploration that replaces the node's.
+    pub exploration: Option<Ratio>,
+    /// Whether ignored items sink. Without it, the kind of service decides.
+    pub fatigue: Option<bool>,
     /// The items with fixed places.
     pub pins: Vec<RowPin>,
     /// The items with a higher score.
@@ -112,6 +119,14 @@ impl NamedRow {
             experiment.id = (mixed as u32).max(1);
         }
         self
+    }
+
+    /// Returns whether an arm has something that releases before 0.6 don't know.
+    #[must_use]
+    pub fn has_feed_fields(&self) -> bool {
+        self.list_arms().any(|arm| {
+            arm.objectives.is_some() || arm.exploration.is_some() || arm.fatigue.is_some()
+        })
     }
 
     /// Returns the definitions of all arms.
@@ -214,7 +229,18 @@ fn validate_experiment(
     main_kind: RowKind,
     found: v1::Experiment,
 ) -> ValidationResult<RowExperiment> {
-    let v1::Experiment { share, kind, filter, hide, pins, boosts, fill } = found;
+    let v1::Experiment {
+        share,
+        kind,
+        filter,
+        hide,
+        pins,
+        boosts,
+        fill,
+        objectives,
+        exploration,
+        fatigue,
+    } = found;
     let share = share.unwrap_or(0.5);
     if !(share > 0.0 && share < 1.0) {
         let words = "share must be above 0 and below 1, such as 0.1 for 10 %; to end the experiment, leave it out";
@@ -228,6 +254,9 @@ fn validate_experiment(
         pins,
         boosts,
         fill,
+        objectives,
+        exploration,
+        fatigue,
         ..v1::Row::default()
     })?;
     if control.kind.needs_item() && !main_kind.needs_item() {
@@ -264,12 +293,30 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
         filter: parse_conditions("filter", found.filter.as_ref())?,
         hide: parse_hidden_kinds(found.hide.clone())?,
         fill: found.fill,
+        objectives: found.objectives.as_ref().map(parse_objectives).transpose()?,
+        exploration: found.exploration.map(parse_exploration).transpose()?,
+        fatigue: found.fatigue,
         pins,
         boosts: boosts
             .map(|(at, boost)| validate_boost(&format!("boosts[{at}]"), boost))
             .collect::<Result<_, _>>()?,
         experiment: None,
     })
+}
+
+fn parse_objectives(found: &v1::Objectives) -> ValidationResult<SlateObjectives> {
+    validate_objectives(found).map_err(|mut faults| {
+        let ObjectiveFault { field, problem } = faults.swap_remove(0);
+        Failure::invalid_field(
+            format!("objectives.{field}"),
+            format!("objectives.{field}: {problem}"),
+        )
+    })
+}
+
+fn parse_exploration(share: f64) -> ValidationResult<Ratio> {
+    let message = "exploration must be 0 to 1, such as 0.1 for 10 % of a list";
+    Ratio::new(share).ok_or_else(|| Failure::invalid_field("exploration", message))
 }
 
 pub(super) fn parse_hidden_kinds(list: Vec<String>) -> ValidationResult<Option<EventKindSet>> {
@@ -351,6 +398,19 @@ mod tests {
         };
         assert_eq!(define("cart").unwrap().kind, RowKind::Cart);
         assert!(define("new").unwrap_err().message.contains("keeps its kind"));
+    }
+
+    #[test]
+    fn a_wrong_goal_is_named_in_either_arm() {
+        let name_fault = |mut row: serde_json::Value| {
+            row["name"] = "feed".into();
+            row["kind"] = "for_you".into();
+            validate_row(&serde_json::from_value(row).unwrap()).unwrap_err().field.unwrap()
+        };
+        let too_much = serde_json::json!({"objectives": {"freshness": 0.6, "small_creators": 0.6}});
+        assert_eq!(name_fault(too_much), "objectives.nearness");
+        let percent = serde_json::json!({"experiment": {"exploration": 10}});
+        assert_eq!(name_fault(percent), "experiment.exploration");
     }
 
     #[test]

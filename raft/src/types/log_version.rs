@@ -151,6 +151,10 @@ impl LogVersion {
     pub const EARLY_STOP: Self = Self(15);
     /// The progress of plays.
     pub const PLAY_PROGRESS: Self = Self(15);
+    /// A profile keeps the last showings of items.
+    pub const SHOWINGS: Self = Self(15);
+    /// A row has its own objectives, exploration and fatigue.
+    pub const ROW_GOALS: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

@@ -313,7 +313,7 @@ export class BailiwickRow extends BaseElement {
           this.#emit("cart", place);
         },
         onBlock: (isBlocked, announcement) => {
-          client.track({ item: ranked.item, kind: isBlocked ? "block" : "unblock" });
+          client.track({ item: ranked.item, kind: isBlocked ? "dislike" : "unblock" });
           this.#status.textContent = announcement;
         },
       });

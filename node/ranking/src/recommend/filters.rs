@@ -58,7 +58,10 @@ fn find_usable_set<'a>(
     rows.filter(|row| request.can_use_row(catalog, *row)).collect()
 }
 
-fn find_blocked_rows(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RowSet {
+pub(super) fn find_blocked_rows(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+) -> RowSet {
     // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
     let dislikes = request.history.explicit.iter().filter(|own| own.kind == EventKind::Dislike);
     let blocked = request.history.blocked.iter().chain(dislikes.map(|own| &own.item));

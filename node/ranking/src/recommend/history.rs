@@ -69,6 +69,8 @@ pub struct UserHistory {
     pub behavior: Vec<PastInteraction>,
     /// Items of old interactions, of which nothing else is stored.
     pub older_items: Vec<ItemId>,
+    /// The times at which lists have last shown each item.
+    pub showings: Vec<(ItemId, Vec<UnixMillis>)>,
     /// Items whose creators the user follows.
     pub follows: Vec<ItemId>,
     /// Items that must never be shown.

@@ -8,9 +8,10 @@ use std::sync::{Arc, OnceLock};
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, SignalSet};
-use bailiwick_core::ranking::RowSet;
+use bailiwick_core::ranking::{RowId, RowSet};
 use parking_lot::Mutex;
 
+use super::fatigue::Fatigue;
 use super::seeds::SeedItems;
 use super::{RecommendationInput, UserHistory};
 use crate::catalog::CatalogView;
@@ -62,6 +63,7 @@ pub(super) struct HistoryRows {
     pub(super) seeds: OnceLock<Arc<SeedItems>>,
     pub(super) seen: OnceLock<RowSet>,
     pub(super) blocked: OnceLock<RowSet>,
+    pub(super) fatigue: OnceLock<Arc<Fatigue>>,
 }
 
 /// A history, with the data that rankings in one catalog have derived from it.
@@ -92,6 +94,7 @@ impl KeptHistory {
         let sets = [&rows.seen, &rows.blocked].into_iter().filter_map(OnceLock::get);
         sets.map(|set| size_of_val(set.as_slice())).sum::<usize>()
             + rows.seeds.get().map_or(0, |seeds| seeds.count_bytes())
+            + rows.fatigue.get().map_or(0, |it| it.count_items() * size_of::<(RowId, f32)>())
     }
 }
 

@@ -4,6 +4,7 @@ mod backing;
 mod blend_learning;
 mod evidence;
 mod explain;
+mod fatigue;
 mod filters;
 mod fit;
 mod history;
@@ -32,7 +33,7 @@ pub use notices::{check_against_catalog, list_notices};
 pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
 pub use quality::QualityTest;
-pub use row::find_row_kind;
+pub use row::{find_exploration, find_row_kind};
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
@@ -78,7 +79,7 @@ pub struct RecommendationInput<'a> {
     pub shown: &'a ShownItems,
     /// Released popularity of this domain, best first.
     pub popular: &'a PopularItems,
-    /// The operator's objectives for slates besides relevance.
+    /// The node's objectives besides relevance. A row may have its own.
     pub objectives: SlateObjectives,
     /// The largest share of the slate that exploration may fill.
     pub exploration_share_max: Ratio,
@@ -145,7 +146,8 @@ fn rank_row(
     if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
         return RankingResult::default();
     }
-    let preferred_categories = if request.objectives.has_calibration() {
+    let objectives = row.definition.objectives.unwrap_or(request.objectives);
+    let preferred_categories = if objectives.has_calibration() {
         plan.preferred_categories()
     } else {
         CategoryDistribution::default()
@@ -155,10 +157,10 @@ fn rank_row(
         limit: usize::try_from(request.query.limit).unwrap_or(usize::MAX),
         constraints: slate_constraints(request.decision, &plan),
         objectives: ObjectiveContext {
-            objectives: request.objectives,
+            objectives,
             target_distribution: preferred_categories,
             now: request.now,
-            location: (request.objectives.has_nearness() && granted.contains(Signal::Context))
+            location: (objectives.has_nearness() && granted.contains(Signal::Context))
                 .then(|| request.location.clone()),
         },
         exploration: if row.is_explorable(request) {

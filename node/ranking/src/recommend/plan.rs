@@ -11,7 +11,7 @@ use bailiwick_core::ranking::{
 use bailiwick_proto::validate::{RowBoost, RowKind};
 
 use super::evidence::Evidence;
-use super::filters::{find_passing_rows, find_seen_rows};
+use super::filters::{find_blocked_rows, find_passing_rows, find_seen_rows};
 use super::fit::{FitSource, SearchBounds};
 use super::popular::PopularRows;
 use super::row::RequestedRow;
@@ -151,15 +151,22 @@ impl<'a> RankingPlan<'a> {
             AlgorithmVariant::ExplicitOnly => (Signal::Explicit, &[][..]),
             _ => (Signal::Behavior, &history.behavior[..]),
         };
+        // A blocked item is no seed. A dislike blocks too, and still counts against items like it.
+        let blocked = find_blocked_rows(request, catalog);
         let profile = Arc::clone(request.find_history_rows(catalog).seeds.get_or_init(|| {
-            let interactions = history.explicit.iter().chain(behavior);
+            let interactions = history.explicit.iter().chain(behavior).filter(|own| {
+                own.weight < 0.0
+                    || blocked.as_slice().is_empty()
+                    || catalog.find_row(&own.item).is_some_and(|row| !blocked.contains(row))
+            });
             let mut seeds =
                 SeedItems::from_history(signal, interactions, catalog, request.faded_to());
             seeds.items.retain(|seed| request.can_use_row(catalog, seed.row));
             Arc::new(seeds)
         }));
-        let session =
-            SeedItems::from_session(&request.find_usable_rows(catalog, &request.query.session));
+        let mut session = request.find_usable_rows(catalog, &request.query.session);
+        session.retain(|row| !blocked.contains(*row));
+        let session = SeedItems::from_session(&session);
         let item = &request.query.item;
         let uses_cart = kind == RowKind::Cart || item.is_none();
         let cart = if uses_cart { request.query.items.as_slice() } else { &[] };

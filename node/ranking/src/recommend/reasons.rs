@@ -62,6 +62,7 @@ mod tests {
             let key = choose_key_without_title(source);
             assert!(is_reason_key(key) && !is_reason_with_title(key), "{key}");
         }
+        assert!(Language::ENGLISH.find_text("parameter.fatigue").is_some());
         for fit in FIT_KINDS {
             for kind in EventKind::ALL {
                 let key = choose_key_with_title(fit, Some(kind));

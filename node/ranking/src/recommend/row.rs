@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Signal};
+use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Ratio, Service, Signal};
 use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedRow};
 use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
@@ -47,6 +47,11 @@ pub(super) fn find_definition<'a>(
 /// Returns the kind of the row that a query names, for the query's arm.
 pub fn find_row_kind(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<RowKind> {
     find_definition(query, catalog).map(|row| row.kind)
+}
+
+/// Returns the share of exploration that the query's row sets.
+pub fn find_exploration(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<Ratio> {
+    find_definition(query, catalog)?.exploration
 }
 
 /// Returns the signal that leads a row. `new` needs none, and the variant's name says what leads `for_you`.
@@ -143,6 +148,14 @@ impl<'a> RequestedRow<'a> {
     /// Returns whether the row is ranked by one count or date, so that the user's taste has no say.
     pub(super) fn is_plain(kind: RowKind) -> bool {
         matches!(kind, RowKind::Popular | RowKind::Trending | RowKind::New | RowKind::Again)
+    }
+
+    /// Returns whether ignored showings lower their items.
+    pub(super) fn has_fatigue(&self, request: &RecommendationInput<'_>) -> bool {
+        let is_feed =
+            matches!(request.decision.facts.service, Service::VideoOnDemand | Service::Social);
+        self.definition.fatigue.unwrap_or(is_feed && !Self::is_plain(self.kind))
+            && request.decision.variant.required_signals().contains(Signal::Behavior)
     }
 
     /// Returns whether a random new item would belong in the slate.

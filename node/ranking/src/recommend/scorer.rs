@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bailiwick_core::ranking::{
     Blend, Blends, Candidate, CandidateScorer, CandidateTable, FitScale, ItemLookup as _,
@@ -11,6 +12,7 @@ use bailiwick_proto::validate::RowKind;
 
 use super::RecommendationInput;
 use super::backing::is_backing;
+use super::fatigue::Fatigue;
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
 use super::source_table::{self, NO_SEEDS_SHARE, SOURCE_KINDS, SourceKind, SourceWeight};
@@ -60,6 +62,7 @@ impl RankingPlan<'_> {
             fit_count: fits.len(),
             limit: 0,
             can_fill: true,
+            fatigue: None,
             turn_factors: OnceCell::new(),
             parameters: fits.into_iter().chain(others).collect(),
         }
@@ -112,6 +115,8 @@ pub(super) struct BlendScorer<'a> {
     limit: u32,
     /// Whether the slate may have items that no data speak for.
     can_fill: bool,
+    /// `None` if no item is tired.
+    fatigue: Option<Arc<Fatigue>>,
     turn_factors: OnceCell<BTreeMap<RowId, f32>>,
 }
 
@@ -121,7 +126,14 @@ impl BlendScorer<'_> {
         request: &RecommendationInput<'_>,
         row: &RequestedRow<'_>,
     ) -> Self {
-        Self { limit: request.query.limit, can_fill: row.can_fill(request), ..self }
+        let catalog = self.plan.evidence.catalog;
+        let mut fatigue = None;
+        if row.has_fatigue(request) && !request.history.showings.is_empty() {
+            let rows = request.find_history_rows(catalog);
+            let kept = rows.fatigue.get_or_init(|| Fatigue::from_history(request, catalog).into());
+            fatigue = (kept.count_items() > 0).then(|| Arc::clone(kept));
+        }
+        Self { limit: request.query.limit, can_fill: row.can_fill(request), fatigue, ..self }
     }
 
     fn has_turns(&self) -> bool {
@@ -228,7 +240,8 @@ impl BlendScorer<'_> {
     }
 
     fn combine_sums(&self, row: RowId, ScoreSums { fits, others }: ScoreSums) -> f32 {
-        if fits == 0.0 { others } else { fits * self.fit_factor(row) + others }
+        let score = if fits == 0.0 { others } else { fits * self.fit_factor(row) + others };
+        self.fatigue.as_ref().map_or(score, |fatigue| score * fatigue.find_factor(row))
     }
 }
 
@@ -262,10 +275,15 @@ impl CandidateScorer for BlendScorer<'_> {
 
     fn count_candidates(&self, source: &str, most: usize) -> usize {
         // One row more than a slate shows that there is a next page.
-        if self.is_minor(source) { most / 4 + 1 } else { most }
+        let fresh_count = if self.is_minor(source) { most / 4 + 1 } else { most };
+        fresh_count + self.fatigue.as_ref().map_or(0, |fatigue| fatigue.count_items())
     }
 
     fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {
-        LinearScorer::new(self.parameters.clone()).main_parameters(used)
+        let mut parameters = LinearScorer::new(self.parameters.clone()).main_parameters(used);
+        if self.fatigue.is_some() && !parameters.is_empty() {
+            parameters.push(RankingParameter { source: Fatigue::NAME, weight: 0.0 });
+        }
+        parameters
     }
 }

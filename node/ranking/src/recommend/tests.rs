@@ -37,6 +37,7 @@ use crate::catalog::{CatalogView, ItemCatalog, PassingRows};
 use crate::models::{ModelFile, ServedLists, ServedModel};
 use crate::recommend::source_table::{FIT_KINDS, FitKind};
 
+mod feeds;
 mod filters;
 mod kept;
 mod next_item;

@@ -6,6 +6,7 @@ use bailiwick_core::policy::{Decision, Ratio};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::NamedRow;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
@@ -16,9 +17,12 @@ use crate::service::caller::VerifiedCaller;
 const HASH_PREFIX: &[u8] = b"bailiwick exploration 1";
 
 impl RecommendService {
-    /// Returns true if the operator allows exploration.
+    /// Returns true if the node's settings or any row allow exploration.
     pub(super) fn is_exploration_enabled(&self) -> bool {
+        let catalog = self.catalog.view();
+        let mut arms = catalog.named_rows().values().flat_map(NamedRow::list_arms);
         self.ranking.exploration_share_max > Ratio::ZERO
+            || arms.any(|arm| arm.exploration > Some(Ratio::ZERO))
     }
 
     /// Returns the random numbers for one request. `None` away from home, because the probability of an explored item

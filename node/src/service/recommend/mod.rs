@@ -22,8 +22,8 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
     HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput, ShownItems,
-    check_against_catalog, explored_to_proto, find_row_kind, items_to_proto, list_notices,
-    main_parameters, recommend_items, unmet_constraints_to_proto,
+    check_against_catalog, explored_to_proto, find_exploration, find_row_kind, items_to_proto,
+    list_notices, main_parameters, recommend_items, unmet_constraints_to_proto,
 };
 use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
@@ -306,8 +306,9 @@ impl RecommendService {
             shown: &shown,
             popular: &popular,
             objectives: self.ranking.objectives,
-            exploration_share_max: draws
-                .map_or(Ratio::ZERO, |_| self.ranking.exploration_share_max),
+            exploration_share_max: draws.map_or(Ratio::ZERO, |_| {
+                find_exploration(query, &catalog).unwrap_or(self.ranking.exploration_share_max)
+            }),
             rng: draws.unwrap_or(CounterRng::new(0)),
         };
         let meter = &self.context.stage_meter;

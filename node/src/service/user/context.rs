@@ -327,6 +327,7 @@ pub(in crate::service) fn build_history(
     if granted.contains(Signal::Behavior) {
         history.behavior = to_past_interactions(&record.profile.behavior);
         history.older_items.clone_from(&record.profile.older_items);
+        history.showings.clone_from(&record.profile.showings);
     }
     history
 }

@@ -18,6 +18,7 @@ use crate::rows::departures::note_departure;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::profile::{ProfileBuilder, trim_entry};
 use crate::rows::schema::UsersRowKind;
+use crate::rows::showings::expire_showings;
 use crate::rows::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
 
 /// Does the next step of a reset. Only the last one stores its time, so a reset that broke off is done again.
@@ -98,6 +99,7 @@ fn forget_profile(
     record.profile.explicit.retain_mut(trim);
     record.profile.behaviour.retain_mut(trim);
     record.profile.follows.retain_mut(trim);
+    expire_showings(&mut record.profile.showings, until_ms.saturating_add(1));
     record.expire_older_items(until_ms.saturating_add(1));
     if later_items.is_empty() {
         return Ok(());

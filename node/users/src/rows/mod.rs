@@ -15,5 +15,6 @@ pub(super) mod record;
 pub(crate) mod resealing;
 pub(super) mod row_cipher;
 pub mod schema;
+pub(super) mod showings;
 pub(crate) mod tally;
 pub(super) mod tombstone;

@@ -13,6 +13,7 @@ use prost::Message as _;
 
 use super::event::{EventKind, ProfileSection, UserEvent, is_skip, profile_section};
 use super::schema::FORMAT;
+use super::showings::{add_showing, keep_latest_showings};
 
 /// The most entries in each of the two lists.
 pub(super) const ENTRIES_MAX: usize = 500;
@@ -44,6 +45,12 @@ impl ProfileBuilder {
     /// profile knew the item there. An entry stays if it is that of an expired event, which `left` can't make again.
     pub(crate) fn remove_entry(&mut self, item: &str, kind: EventKind, left: &[UserEvent]) -> bool {
         let part = match profile_section(kind) {
+            ProfileSection::Excluded if kind == EventKind::Impression => {
+                let count = self.row.showings.len();
+                self.row.showings.retain(|own| own.item != item);
+                self.changed |= self.row.showings.len() < count;
+                return self.row.showings.len() < count;
+            }
             ProfileSection::Excluded => return false,
             ProfileSection::Explicit => &mut self.row.explicit,
             ProfileSection::Behavior => &mut self.row.behaviour,
@@ -78,6 +85,10 @@ impl ProfileBuilder {
 
     /// Adds an event to the profile.
     pub(crate) fn add_event(&mut self, event: &UserEvent) {
+        if event.kind == EventKind::Impression && self.log_version >= LogVersion::SHOWINGS {
+            self.changed = true;
+            return add_showing(&mut self.row.showings, event.item.as_str(), event.at.0);
+        }
         let entry = Interaction {
             item: event.item.as_str().to_owned(),
             weight: event.weight(),
@@ -157,6 +168,9 @@ impl ProfileBuilder {
             return None;
         }
         self.row.format = FORMAT;
+        // Showings have room of their own, so that they displace nothing that the user did.
+        let mut showings = std::mem::take(&mut self.row.showings);
+        keep_latest_showings(&mut showings);
         truncate_to_newest(&mut self.row.follows, FOLLOWS_MAX);
         let mut dropped = truncate_to_newest(&mut self.row.explicit, ENTRIES_MAX);
         dropped.append(&mut truncate_to_newest(&mut self.row.behaviour, ENTRIES_MAX));
@@ -165,7 +179,7 @@ impl ProfileBuilder {
             dropped.extend(remove_oldest(&mut self.row));
         }
         self.record_dropped_items(dropped, previous);
-        Some(self.row)
+        Some(ProfileRow { showings, ..self.row })
     }
 
     /// Records the ids of items whose entries were dropped, now or in `previous` commands. The newest ids are

@@ -16,6 +16,7 @@ use super::counters::{LinkedCount, day_of, progress_to_unplayed};
 use super::event::{EventKind, is_skip};
 use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::schema::FORMAT;
+use super::showings::expire_showings;
 use crate::UserAnswer as _;
 
 const KIND_BITS: u64 = 0x0f;
@@ -165,11 +166,13 @@ impl StoredUserRecord {
     /// Lists the times of the details that expire with their events.
     fn list_detail_times(&self) -> impl Iterator<Item = i64> {
         let plays = self.entries().filter_map(|entry| entry.play).map(|play| play.at_ms);
-        self.list_earlier_purchases().chain(plays)
+        let showings = self.profile.showings.iter().flat_map(|own| own.at_ms.iter().copied());
+        self.list_earlier_purchases().chain(plays).chain(showings)
     }
 
     /// Deletes those details. An entry that has only a skip goes whole.
     pub(crate) fn expire_event_details(&mut self, before_ms: i64) {
+        expire_showings(&mut self.profile.showings, before_ms);
         self.profile.behaviour.retain_mut(|entry| {
             entry.earlier_bought_ms.retain(|at_ms| *at_ms >= before_ms);
             entry.play.take_if(|play| play.at_ms < before_ms).is_none() || entry.weight > 0.0
@@ -277,6 +280,7 @@ impl StoredUserRecord {
             bought_ms: entries().filter_map(|entry| entry.bought_ms).collect(),
             older_days: times_to_steps(self.older_days.iter().copied()),
             earlier_bought_ms: times_to_steps(self.list_earlier_purchases()),
+            showings: self.profile.showings.clone(),
             ..PackedProfile::default()
         };
         if !packed.earlier_bought_ms.is_empty() {
@@ -355,6 +359,7 @@ impl StoredUserRecord {
             behaviour: entries.by_ref().take(packed.behaviour as usize).collect(),
             follows: entries.collect(),
             older: std::iter::from_fn(|| take_text(items)).collect(),
+            showings: packed.showings,
         };
         let mut reason_items = BTreeSet::new();
         if has_counts {

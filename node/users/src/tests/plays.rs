@@ -1,4 +1,4 @@
-//! The progress of plays, in profiles and in popularity.
+//! The progress of plays and the showings of items, in profiles and in popularity.
 
 use bailiwick_proto::validate::UndoTarget;
 
@@ -100,4 +100,50 @@ fn a_replica_of_an_earlier_release_counts_every_play_alike() {
     replica.record_events("anna", &[play("1", "jaws", 0.25)]);
     assert_eq!(read_progress(&replica), [(0.5, None)]);
     assert_eq!(list_weights(&replica.popularity), [("jaws".into(), 1.0)]);
+}
+
+fn show_daily(item: &str, days: i64) -> Vec<UserEvent> {
+    let show = |day| UserEvent {
+        at: days_ago(day),
+        ..test_event(&format!("{item}{day}"), item, "impression")
+    };
+    (0..days).map(show).collect()
+}
+
+fn count_showings(replica: &UsersReplica) -> Vec<usize> {
+    let showings = replica.read_user("anna").unwrap().profile.showings;
+    showings.iter().map(|(_, times)| times.len()).collect()
+}
+
+#[test]
+fn the_last_showings_are_kept_and_end_with_their_events() {
+    let mut replica = UsersReplica::new();
+    replica.record_events("anna", &show_daily("jaws", 20));
+    assert_eq!(count_showings(&replica), [4]);
+    expire(
+        &mut replica,
+        &["anna"],
+        RetentionLimits { events_before_ms: days_ago(2).0, ..KEEP_ALL },
+    );
+    assert_eq!(count_showings(&replica), [3]);
+    let target = UndoTarget { kind: EventKind::Impression, event: "jaws0".parse().ok() };
+    replica.record_events(
+        "anna",
+        &[UserEvent { undo: Some(target), ..test_event("u", "jaws", "undo") }],
+    );
+    assert_eq!(count_showings(&replica), [2]);
+    replica.reset("anna", Some(days_ago(2)), NOW);
+    assert_eq!(count_showings(&replica), [1]);
+    replica.reset("anna", None, NOW);
+    assert!(count_showings(&replica).is_empty());
+}
+
+#[test]
+fn showings_of_many_long_ids_fit_beside_a_full_profile() {
+    let mut replica = UsersReplica::new();
+    for kind in ["view", "like", "impression"] {
+        let event = |n| test_event(&format!("{kind}{n}"), &format!("{kind}{n:0>110}"), kind);
+        replica.record_events("anna", &(0..600).map(event).collect::<Vec<_>>());
+    }
+    assert!((50..100).contains(&count_showings(&replica).len()));
 }
