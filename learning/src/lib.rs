@@ -61,6 +61,7 @@ pub use scoring::model::{EmbeddingModel, bf16_to_f32, f32_to_bf16};
 pub use scoring::similarity::{PooledHistory, SimilarityScorer};
 pub use texts::{
     AlternativeScores, ItemKinds, QueryScores, TextIndex, TextScores, TextSums, TitleLikeness,
+    fold_text,
 };
 pub use training::holdout::HoldoutSplit;
 pub use training::options::TrainingOptions;

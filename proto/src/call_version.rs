@@ -24,7 +24,7 @@ impl CallVersion {
     pub const SIXTH: Self = Self(6);
     /// An imported event has a former identity.
     pub const SEVENTH: Self = Self(7);
-    /// A change of consent switches a purpose, and a row has goals of its own.
+    /// A change of consent switches a purpose, a row has goals, a list has distinct values, and an item has a series.
     pub const EIGHTH: Self = Self(8);
     /// The newest version that this release knows.
     pub const NEWEST: Self = Self::EIGHTH;

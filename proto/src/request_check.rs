@@ -113,6 +113,11 @@ impl CheckedRequest for v1::RecommendRequest {
             && self.filter.iter().all(|filter| filter.attributes.is_empty())
             && !self.context.iter().any(has_cart_or_words);
         match self.purpose() {
+            _ if !self.distinct().is_empty()
+                || self.row() == validate::RowKind::Continue.as_str() =>
+            {
+                CallVersion::EIGHTH
+            }
             _ if !is_as_released => CallVersion::FIFTH,
             "" | "feed" => CallVersion::FIRST,
             _ => CallVersion::THIRD,
@@ -142,6 +147,7 @@ impl CheckedRequest for v1::PatchItemRequest {
     fn version_needed(&self) -> CallVersion {
         match validate::validate_patch(self.clone()) {
             Ok(patch) if patch.is_availability_only() => CallVersion::FIRST,
+            _ if self.series.is_some() || self.episode.is_some() => CallVersion::EIGHTH,
             _ => CallVersion::FIFTH,
         }
     }

@@ -94,6 +94,8 @@ pub struct RecommendQuery {
     pub hide: Option<EventKindSet>,
     /// Whether items that no data speak for may fill the slate. Without it, the row decides.
     pub fill: Option<bool>,
+    /// The field or attribute of which each value comes once. Without it, the row decides.
+    pub distinct: Option<String>,
     /// The attributes that the answer brings along.
     pub include: BTreeSet<String>,
     /// The attributes that exist for the caller. Only a node that has verified the caller widens it.
@@ -163,6 +165,7 @@ pub fn validate_recommend_request(
         )?,
         candidates,
         fill: request.fill,
+        distinct: validate_optional(request.distinct, |name| validate_label("distinct", name))?,
         hide: row::parse_hidden_kinds(request.hide)?,
         include: validate_labels("include", &request.include, limits::ATTRIBUTES_MAX)?,
         page: validate_optional(request.page, |text| {

@@ -74,6 +74,8 @@ pub(super) fn row_to_patch(
         min_age: fields.convert_number(&[MinAge, Adult], row.min_age),
         barred_in: fields.convert_list(BarredIn, row.barred_in),
         sensitive: fields.convert_list(Sensitive, row.sensitive),
+        series: fields.convert_text(Series, row.series),
+        episode: row.episode,
         vector: row.vector,
         editorial_rank: fields
             .convert_number(&[EditorialRank], row.editorial_rank.unwrap_or_default()),

@@ -53,7 +53,7 @@ impl ExplorationOptions {
         SourceScore { source: Self::NAME, signal: None, score: 0.0, explanation_item: None }
     }
 
-    /// Replaces items of a finished slate by random new items that pass `keep`, from the last place upwards. Returns
+    /// Replaces items of a finished slate by random new items that `admit` accepts, from the last place upwards. Returns
     /// the new items.
     ///
     /// An item is replaced only if the slate then misses no more minimums than before.
@@ -61,14 +61,14 @@ impl ExplorationOptions {
         &self,
         catalog: &dyn ItemLookup,
         constraints: &SlateConstraints,
-        keep: &dyn Fn(RowId) -> bool,
+        admit: &mut dyn FnMut(RowId) -> bool,
         rows: &mut [RowId],
     ) -> Vec<ExploredRow> {
         let places = self.share_max.floor_count(rows.len()).min(PLACES_MAX);
         if places == 0 {
             return Vec::new();
         }
-        let fresh = self.rows.iter().copied().filter(|row| !rows.contains(row) && keep(*row));
+        let fresh = self.rows.iter().copied().filter(|row| !rows.contains(row) && admit(*row));
         let mut pool = ExplorationPool {
             catalog,
             constraints,

@@ -43,6 +43,17 @@ pub struct ItemMetadata {
     pub editorial_rank: Option<u32>,
     /// Whether an interest in the item reveals a sensitive attribute.
     pub is_sensitive: bool,
+    /// The item's place in a series.
+    pub episode: Option<Box<Episode>>,
+}
+
+/// The place of an item in a series.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Episode {
+    /// The name of the series.
+    pub series: String,
+    /// The number that gives the sequence. It is finite, and not negative.
+    pub number: Option<f64>,
 }
 
 impl ItemMetadata {
@@ -66,6 +77,7 @@ impl ItemMetadata {
             available: true,
             editorial_rank: None,
             is_sensitive: false,
+            episode: None,
         }
     }
 

@@ -13,6 +13,7 @@ mod candidate;
 mod constraints;
 mod exploration;
 mod filter;
+mod grouping;
 mod item;
 mod language;
 mod objectives;
@@ -38,12 +39,14 @@ pub use filter::{
     CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter, RowSet,
     UnavailableFilter,
 };
-pub use item::{ItemLookup, ItemMetadata, RowId};
+pub use grouping::RowGrouping;
+pub use item::{Episode, ItemLookup, ItemMetadata, RowId};
 pub use language::{is_in_language_range, tag_to_language};
 pub use objectives::{ObjectiveContext, SlateObjectives};
 pub use pins::PinnedRow;
 pub use pipeline::{
-    RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_items,
+    RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_grouped_items,
+    rank_items,
 };
 pub use scorer::{CandidateScorer, LinearScorer, RankingParameter};
 pub use slate::{Slate, compose_slate};

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::filter::combine_filters;
+use super::grouping::{RowGrouping, SlateGroups};
 use super::pins::{append_later_pins, list_later_pins, place_pins};
 use super::selection::{SlateSelection, select_slate};
 use super::{
@@ -104,18 +105,32 @@ pub fn rank_items(
     scorer: &dyn CandidateScorer,
     catalog: &dyn ItemLookup,
 ) -> RankingResult {
+    rank_grouped_items(request, sources, filters, scorer, catalog, None)
+}
+
+/// Does what [`rank_items`] does. With a grouping, the slate has one row of each group, besides its pins.
+pub fn rank_grouped_items(
+    request: &RankingRequest,
+    sources: &[Box<dyn CandidateSource + '_>],
+    filters: &[Box<dyn CandidateFilter + '_>],
+    scorer: &dyn CandidateScorer,
+    catalog: &dyn ItemLookup,
+    grouping: Option<&dyn RowGrouping>,
+) -> RankingResult {
     let keep = combine_filters(filters, catalog);
+    let groups = grouping.map(|grouping| SlateGroups::new(grouping, &request.pins, &keep));
     let context = RankingContext {
         request,
         sources: select_granted(request, sources),
         scorer,
         shelf: catalog,
         keep: &keep,
+        groups: groups.as_ref(),
     };
     let queried_sources = context.sources.iter().map(|source| source.name()).collect();
     let later_pins = list_later_pins(request, &keep);
     let count_kept = |name: &str, most| scorer.count_candidates(name, most);
-    let eligible = EligibleRows { keep: &keep, later_pins: &later_pins };
+    let eligible = EligibleRows { keep: &keep, later_pins: &later_pins, groups: context.groups };
     let (table, failures) =
         score_candidates(request, &context.sources, &count_kept, eligible, catalog);
     build_result(
@@ -135,7 +150,7 @@ pub fn collect_scores(
 ) -> Vec<Candidate> {
     let keep = combine_filters(filters, catalog);
     let sources = select_granted(request, sources);
-    let eligible = EligibleRows { keep: &keep, later_pins: &[] };
+    let eligible = EligibleRows { keep: &keep, later_pins: &[], groups: None };
     let (mut table, _) = score_candidates(request, &sources, &|_, most| most, eligible, catalog);
     table.replace_bounds(&sources);
     let to_candidate = |&row| Candidate { row, source_scores: table.list_scores(row).collect() };
@@ -154,6 +169,7 @@ fn select_granted<'a>(
 struct EligibleRows<'a> {
     keep: &'a dyn Fn(RowId) -> bool,
     later_pins: &'a [RowId],
+    groups: Option<&'a SlateGroups<'a>>,
 }
 
 /// Returns the scored candidates without the pins of later pages, and the errors of the sources that could not answer.
@@ -161,7 +177,7 @@ fn score_candidates(
     request: &RankingRequest,
     sources: &[&dyn CandidateSource],
     count_kept: &dyn Fn(&str, usize) -> usize,
-    EligibleRows { keep, later_pins }: EligibleRows<'_>,
+    EligibleRows { keep, later_pins, groups }: EligibleRows<'_>,
     catalog: &dyn ItemLookup,
 ) -> (CandidateTable, Vec<SourceFailure>) {
     let choosing: Vec<_> =
@@ -170,12 +186,12 @@ fn score_candidates(
     let mut candidates = FoundRows::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
     let failures = collect_candidates(
         &choosing,
-        SourceQuota { most: wanted, count_kept },
+        SourceQuota { most: wanted, count_kept, groups },
         keep,
         None,
         &mut candidates,
     );
-    backfill_origin(request, &choosing, catalog, keep, &mut candidates);
+    backfill_origin(request, &choosing, catalog, keep, groups, &mut candidates);
     candidates.retain(|(row, _)| !later_pins.contains(row));
     (CandidateTable::new(&candidates, &choosing), failures)
 }
@@ -184,12 +200,14 @@ fn score_candidates(
 struct SourceQuota<'a> {
     most: usize,
     count_kept: &'a dyn Fn(&str, usize) -> usize,
+    /// Each group counts once.
+    groups: Option<&'a SlateGroups<'a>>,
 }
 
 /// Asks the sources for candidates and adds them to `candidates`. Returns the errors of those that could not answer.
 fn collect_candidates(
     sources: &[&dyn CandidateSource],
-    SourceQuota { most, count_kept }: SourceQuota<'_>,
+    SourceQuota { most, count_kept, groups }: SourceQuota<'_>,
     keep: &dyn Fn(RowId) -> bool,
     mut passing_rows: Option<BTreeSet<RowId>>,
     candidates: &mut FoundRows,
@@ -211,6 +229,12 @@ fn collect_candidates(
         if source.searches_all_rows() && found.len() < wanted {
             passing_rows = Some(found.iter().map(|(row, _)| *row).collect());
         }
+        if let Some(groups) = groups {
+            found = groups.offer_candidates(*source, found, kept, keep).unwrap_or_else(|failure| {
+                failures.push(failure);
+                Vec::new()
+            });
+        }
         candidates.extend(found.into_iter().take(kept));
     }
     failures
@@ -223,18 +247,22 @@ fn backfill_origin(
     sources: &[&dyn CandidateSource],
     catalog: &dyn ItemLookup,
     keep: &dyn Fn(RowId) -> bool,
+    groups: Option<&SlateGroups<'_>>,
     candidates: &mut FoundRows,
 ) {
     for (place, share) in &request.constraints.origin_quotas.0 {
         let wanted = share.ceil_count(request.limit);
         let local = |row: RowId| is_row_from(catalog, row, place);
         let rows = candidates.iter().map(|(row, _)| *row);
-        let there = rows.filter(|row| local(*row)).collect::<BTreeSet<_>>().len();
+        let mut local_rows: BTreeSet<_> = rows.filter(|row| local(*row)).collect();
+        if let Some(mut admit) = groups.map(|groups| groups.admit_once(&[])) {
+            local_rows.retain(|row| admit(*row));
+        }
         // To find rare items, sources search much of the catalog. So don't ask if it has no more of them.
-        if there < wanted.min(catalog.origin_rows_max(place)) {
+        if local_rows.len() < wanted.min(catalog.origin_rows_max(place)) {
             let _ = collect_candidates(
                 sources,
-                SourceQuota { most: wanted, count_kept: &|_, most| most },
+                SourceQuota { most: wanted, count_kept: &|_, most| most, groups },
                 &|row| local(row) && keep(row),
                 None,
                 candidates,
@@ -264,6 +292,7 @@ struct RankingContext<'a> {
     scorer: &'a dyn CandidateScorer,
     shelf: &'a dyn ItemLookup,
     keep: &'a dyn Fn(RowId) -> bool,
+    groups: Option<&'a SlateGroups<'a>>,
 }
 
 fn build_result(
@@ -274,7 +303,7 @@ fn build_result(
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
     let SlateSelection { slate, tables, candidate_count } =
-        select_slate(request, table, &context.sources, context.scorer, *catalog);
+        select_slate(request, table, &context.sources, context.scorer, *catalog, context.groups);
     let mut rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
     let mut candidates = CandidateMap::new();
     for row in &rows {
@@ -292,10 +321,11 @@ fn build_result(
     pinned.extend(append_later_pins(later_pins, request.limit, &mut rows));
     result.has_more |= candidates.keys().chain(later_pins).any(|row| !rows.contains(row));
     if pinned.is_empty() && later_pins.is_empty() {
+        let mut admit_once = context.groups.map(|groups| groups.admit_once(&rows));
         result.explored_rows = request.exploration.explore_slate(
             *catalog,
             &request.constraints,
-            context.keep,
+            &mut |row| admit_once.as_mut().map_or_else(|| (context.keep)(row), |admit| admit(row)),
             &mut rows,
         );
     }
@@ -335,7 +365,7 @@ impl RankingContext<'_> {
         let mut found = FoundRows::new();
         let failures = collect_candidates(
             &ordering,
-            SourceQuota { most: rows.len(), count_kept: &|_, most| most },
+            SourceQuota { most: rows.len(), count_kept: &|_, most| most, groups: None },
             &is_chosen,
             Some(chosen.clone()),
             &mut found,

@@ -6,6 +6,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
+use super::grouping::SlateGroups;
 use super::{
     CandidateScorer, CandidateSource, CandidateTable, ItemLookup, RankingRequest, RowId, Slate,
     compose_slate, is_row_from,
@@ -22,16 +23,19 @@ pub(super) struct SlateSelection {
     pub(super) candidate_count: usize,
 }
 
-/// Chooses the slate. Objectives, and minimums that the best candidates miss, need the scores of all candidates.
+/// Chooses the slate. Objectives, copies, and minimums that the best candidates miss, need the scores of all candidates.
 pub(super) fn select_slate(
     request: &RankingRequest,
     mut table: CandidateTable,
     sources: &[&dyn CandidateSource],
     scorer: &dyn CandidateScorer,
     catalog: &dyn ItemLookup,
+    groups: Option<&SlateGroups<'_>>,
 ) -> SlateSelection {
     let RankingRequest { limit, constraints, objectives, .. } = request;
-    if scorer.can_score_batches() && !objectives.has_weights() && !objectives.has_creator_limit() {
+    let copies = groups.filter(|groups| groups.has_copies(table.rows()));
+    let has_objectives = objectives.has_weights() || objectives.has_creator_limit();
+    if scorer.can_score_batches() && !has_objectives && copies.is_none() {
         let best = select_by_score(*limit, &table, sources, scorer);
         let rows: Vec<_> = best.slate.items.iter().map(|(row, _)| *row).collect();
         if constraints.find_unmet(catalog, &rows).is_empty() {
@@ -39,7 +43,12 @@ pub(super) fn select_slate(
         }
     }
     table.replace_bounds(sources);
-    let scored = scorer.score_table(&table);
+    let mut scored = scorer.score_table(&table);
+    if let Some(groups) = copies {
+        let mut admit = groups.admit_once(&[]);
+        scored.sort_unstable_by(compare_scored);
+        scored.retain(|(row, _)| admit(*row));
+    }
     let candidate_count = scored.len();
     let shortlist = select_shortlist(request, catalog, scored);
     let slate = compose_slate(catalog, &shortlist, *limit, constraints, objectives);

@@ -99,7 +99,7 @@ impl ColumnMap {
             // A sparse column of ratings can start far below the sample.
             let is_vague =
                 name.is_one_of(VAGUE_NAMES) && !(is_empty && name.is_one_of("value score status"));
-            let needs_fit = is_vague || matches!(role, Clock | Clicked | Progress);
+            let needs_fit = is_vague || matches!(role, Clock | Clicked | Progress | Episode);
             let text = table.column_name(column);
             // The `id` of an order's line is not that of its product.
             let is_line_id = role == Item && text.ends_with("items.id");
@@ -315,6 +315,9 @@ pub(crate) fn has_fitting_values(table: &Table, column: usize, role: ColumnRole)
         ColumnRole::MinAge => age_limit::parse_age_limit(value)
             .is_some_and(|years| years <= age_limit::USUAL_YEARS_MAX),
         ColumnRole::Progress => number::parse_number(value.trim_end_matches('%')).is_some(),
+        ColumnRole::Episode => {
+            number::parse_number(value.trim_start_matches(char::is_alphabetic)).is_some()
+        }
         ColumnRole::Clock => time::is_clock(value),
         ColumnRole::Clicked => words::parse_flag(value).is_some(),
         ColumnRole::Available => words::parse_availability(value).is_some(),

@@ -98,6 +98,9 @@ column_roles! {
     Sensitive "sensitive" "The sensitive attributes that an interest in the item reveals.",
     Vector "vector" "The item's vector.",
     EditorialRank "editorial_rank" "The position in the editorial list.",
+    Series "series" "The series that the item is an episode of.",
+    Season "season" "The number of the season.",
+    Episode "episode" "The number of the episode, in its season or in the whole series.",
 }
 
 /// The caller's choice of a column, written as `person=user_id`, `person=1` or `time=`.

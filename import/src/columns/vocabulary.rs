@@ -473,4 +473,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
     (Sensitive, &[Exact("sensitive")]),
     (Vector, &[Exact("vector embedding")]),
     (EditorialRank, &[Exact("editorialrank")]),
+    (Series, &[Exact("series show podcast"), Pair("series show podcast", "id name title")]),
+    (Season, &[Exact("season"), Pair("season", "number no nr")]),
+    (Episode, &[Exact("episode"), Pair("episode", "number no nr")]),
 ];

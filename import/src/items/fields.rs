@@ -27,6 +27,8 @@ pub(super) const ATTRIBUTE_PREFIX: &str = "attributes.";
 const BRAND_NAMES: &str = "brand brandname vendor manufacturer manufacturername";
 /// The start of a description says what a thing is. The rest would only fill the memory of each node.
 const DESCRIPTION_BYTES_MAX: usize = 2048;
+/// The numbers of one season. Episode 3 of season 2 becomes 20,003.
+const SEASON_EPISODES_MAX: f64 = 10_000.0;
 
 impl ItemLayout {
     pub(super) fn read_values<'a>(
@@ -258,6 +260,12 @@ impl ItemLayout {
             .transpose()
     }
 
+    fn read_episode(&self, cells: &StringRecord) -> Result<Option<f64>, String> {
+        let season = self.parse_field(cells, Season, parse_place)?.unwrap_or(0.0);
+        let episode = self.parse_field(cells, Episode, parse_place)?;
+        Ok(episode.map(|episode| season * SEASON_EPISODES_MAX + episode))
+    }
+
     pub(super) fn read_item(
         &self,
         line: u64,
@@ -311,6 +319,11 @@ impl ItemLayout {
                 .map(to_plain_text)
                 .find(|name| !name.is_empty()),
             language: or_remark(self.parse_field(cells, Language, parse_language)),
+            series: self
+                .read_values(cells, Series)
+                .map(to_plain_text)
+                .find(|name| !name.is_empty()),
+            episode: self.read_episode(cells)?,
             origin: self.read_values(cells, Origin).next().map(str::to_owned),
             published_at: or_remark(self.parse_field(cells, PublishedAt, parse_instant)),
             attributes: self.read_attributes(cells, group, link),
@@ -331,6 +344,11 @@ fn parse_whole(text: &str) -> Option<u32> {
     parse_number(text.trim_start_matches(char::is_alphabetic).trim_end_matches('+'))
         .filter(|number| *number >= 0.0 && number.fract() == 0.0)
         .map(|number| number as u32)
+}
+
+/// Parses the number of a season or an episode, such as `3`, `E03` or `Season 2`.
+fn parse_place(text: &str) -> Option<f64> {
+    parse_number(text.trim_start_matches(char::is_alphabetic)).filter(|number| *number >= 0.0)
 }
 
 fn split_list(text: &str) -> impl Iterator<Item = &str> {

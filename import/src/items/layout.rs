@@ -134,6 +134,12 @@ fn settle_structure(table: &Table, options: &ReadOptions, columns: &mut ColumnMa
     {
         columns.remove_role(ProductType);
     }
+    // A shop's `series` is a line of products, and its `season` is summer.
+    if !options.is_chosen(Series) && !(columns.has_role(Series) && columns.has_role(Episode)) {
+        for role in [Series, Season, Episode].into_iter().filter(|role| !options.is_chosen(*role)) {
+            columns.remove_role(role);
+        }
+    }
     // In a table, `Children` or `Variations` can be a count. Its numbers would name other products.
     let has_counts =
         |column: &usize| table.sample_values(*column).all(|value| value.parse::<u8>().is_ok());

@@ -13,6 +13,7 @@ struct ListedItem {
     description: Option<String>,
     creator: Option<String>,
     language: Option<String>,
+    series: Option<String>,
     category: Vec<String>,
     #[serde(default)]
     attributes: BTreeMap<String, Option<ItemValue>>,
@@ -34,6 +35,7 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         description,
         creator,
         language,
+        series,
         category,
         attributes,
         skus,
@@ -49,6 +51,7 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         description,
         creator,
         language,
+        series,
         category,
         attributes,
         skus: skus.collect(),

@@ -72,6 +72,12 @@ pub struct ItemRow {
     pub attributes: BTreeMap<String, Option<ItemValue>>,
     /// The position in the editorial list.
     pub editorial_rank: Option<u32>,
+    /// The series that the item is an episode of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub series: Option<String>,
+    /// The item's number in that series, through all seasons.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub episode: Option<f64>,
 }
 
 /// The value of an attribute.

@@ -20,6 +20,7 @@ pub use alternatives::{AlternativeScores, TitleLikeness};
 pub use kinds::ItemKinds;
 pub use query::QueryScores;
 pub use scores::{TextScores, TextSums};
+pub use words::fold_text;
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -30,7 +31,6 @@ use self::features::{ItemFeatures, TextFeature, draw_chance};
 use self::heads::{HeadCounts, list_changed_words};
 use self::masks::FeatureMasks;
 use self::titles::TitleIndex;
-use self::words::fold_text;
 
 /// A feature of more items is common. It adds to scores, but its items are not gone through.
 const FEATURE_ITEMS_MAX: usize = 500;

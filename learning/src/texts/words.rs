@@ -105,7 +105,7 @@ fn strip_article(mut word: &str) -> &str {
 }
 
 /// Returns the folded words of a text, each followed by a blank. Another kind of script starts another word.
-pub(super) fn fold_text(text: &str) -> String {
+pub fn fold_text(text: &str) -> String {
     let mut folded = String::with_capacity(text.len() + 1);
     for word in split_words(text).map(fold_word).filter(|word| !word.is_empty()) {
         let mut script = ScriptKind::from_word(&word);

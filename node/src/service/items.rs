@@ -160,6 +160,12 @@ impl CatalogService {
         if count_vector_values(&change) > FORMER_VECTOR_VALUES_MAX {
             group.require_log_version(LogVersion::LONG_VECTORS)?;
         }
+        if list_changed_rows(&change)
+            .iter()
+            .any(|row| !row.series.is_empty() || row.episode.is_some())
+        {
+            group.require_log_version(LogVersion::SERIES)?;
+        }
         let has_shared_keys = group.reader().log_version() < LogVersion::DOMAIN_KEY_ROWS;
         if has_shared_keys {
             self.check_sku_names(&change)?;

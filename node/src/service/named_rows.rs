@@ -39,7 +39,7 @@ grpc_service!(
                 self.catalog_group()?.require_log_version(LogVersion::ROW_CHANGES)?;
             }
             let name = parse_row_name("name", row.name.clone())?;
-            if name.parse::<RowKind>().is_ok() {
+            if name.parse().is_ok_and(|kind: RowKind| kind != RowKind::Continue) {
                 self.catalog_group()?.require_log_version(LogVersion::BUILT_IN_ROWS)?;
             }
             let definition = Some(v1::Row { name, is_unconfirmed: None, ..row });

@@ -7,7 +7,7 @@ use super::parts::{render_intro, render_panel};
 use crate::assets::ROW_SCRIPT;
 
 /// The built-in rows, with their labels.
-pub(super) const ROW_KINDS: [(&str, &str); 9] = [
+pub(super) const ROW_KINDS: [(&str, &str); 10] = [
     ("together", "Bought together"),
     ("similar", "Similar"),
     ("related", "Related"),
@@ -17,6 +17,7 @@ pub(super) const ROW_KINDS: [(&str, &str); 9] = [
     ("trending", "Trending"),
     ("new", "New"),
     ("again", "Again"),
+    ("continue", "Continue"),
 ];
 
 /// Renders the page. `edge_url` is the public address of the domain's routers, and `own_url` its stand-in.

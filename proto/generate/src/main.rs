@@ -35,6 +35,13 @@ const LATER_REQUEST_FIELDS: &[&str] = &[
     "Experiment.objectives",
     "Experiment.exploration",
     "Experiment.fatigue",
+    "Experiment.distinct",
+    "Row.distinct",
+    "RecommendRequest.distinct",
+    "Item.series",
+    "Item.episode",
+    "PatchItemRequest.series",
+    "PatchItemRequest.episode",
     "Shop.is_unconfirmed",
     "Shop.history",
 ];

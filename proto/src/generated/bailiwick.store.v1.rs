@@ -1076,6 +1076,11 @@ pub struct ItemRow {
     pub description: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "20")]
     pub skus: ::prost::alloc::vec::Vec<StoredSku>,
+    /// These two exist from log version 15 on.
+    #[prost(string, tag = "21")]
+    pub series: ::prost::alloc::string::String,
+    #[prost(double, optional, tag = "22")]
+    pub episode: ::core::option::Option<f64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsersCommand {

@@ -33,8 +33,8 @@ pub struct RecommendRequest {
     /// The hour where the user is, 0 to 23. Without it, every rule for certain hours holds.
     #[prost(uint32, optional, tag = "9")]
     pub local_hour: ::core::option::Option<u32>,
-    /// for_you, similar, together, related, cart, popular, trending, new, again, or the name of an operator's row. The
-    /// default is related with `context.item`, cart with `context.items`, and else for_you.
+    /// for_you, similar, together, related, cart, popular, trending, new, again, continue, or the name of an operator's
+    /// row. The default is related with `context.item`, cart with `context.items`, and else for_you.
     #[prost(string, optional, tag = "10")]
     pub row: ::core::option::Option<::prost::alloc::string::String>,
     /// The attributes that each item of the answer brings along.
@@ -61,6 +61,11 @@ pub struct RecommendRequest {
     /// If false, the row has only items that data speak for, and may be short or empty. The default is the named row's, or true.
     #[prost(bool, optional, tag = "15")]
     pub fill: ::core::option::Option<bool>,
+    /// title, creator, series, or the name of an attribute. Each of its values comes once, across pages. The default is the
+    /// named row's.
+    #[prost(string, optional, tag = "16")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub distinct: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -152,7 +157,7 @@ pub struct Row {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub name: ::prost::alloc::string::String,
-    /// for_you, similar, together, related, cart, popular, trending, new or again.
+    /// for_you, similar, together, related, cart, popular, trending, new, again or continue.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
@@ -198,6 +203,10 @@ pub struct Row {
     #[prost(bool, optional, tag = "12")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fatigue: ::core::option::Option<bool>,
+    /// The `distinct` of a request that has none.
+    #[prost(string, optional, tag = "13")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub distinct: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The goals of a row besides relevance. The four weights are 0 to 1, and so is their sum.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -261,6 +270,9 @@ pub struct Experiment {
     #[prost(bool, optional, tag = "10")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fatigue: ::core::option::Option<bool>,
+    #[prost(string, optional, tag = "11")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub distinct: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2115,6 +2127,14 @@ pub struct Item {
     #[prost(bool, optional, tag = "20")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
+    /// The series that the item is an episode of. A list offers a series once, by the episode that is due.
+    #[prost(string, optional, tag = "21")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub series: ::core::option::Option<::prost::alloc::string::String>,
+    /// The item's number in its series, through all seasons, from 0. Without it, the time of publication gives the order.
+    #[prost(double, optional, tag = "22")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub episode: ::core::option::Option<f64>,
 }
 /// The state of one SKU.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2276,6 +2296,13 @@ pub struct PatchItemRequest {
     #[prost(bool, tag = "19")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub create: bool,
+    /// An empty text clears it, and `episode` too.
+    #[prost(string, optional, tag = "20")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub series: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(double, optional, tag = "21")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub episode: ::core::option::Option<f64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

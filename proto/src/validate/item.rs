@@ -60,6 +60,10 @@ pub struct ItemRecord {
     pub editorial_rank: Option<u32>,
     /// The sensitive attributes that an interest in the item reveals.
     pub sensitive: Vec<String>,
+    /// The series that the item is an episode of.
+    pub series: Option<String>,
+    /// The item's number in its series. It is finite, and not negative.
+    pub episode: Option<f64>,
 }
 
 /// Checks an item.
@@ -86,6 +90,10 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
         creator: validate_optional(found.creator, |t| {
             validate_text("creator", normalize_text(t), limits::TITLE_BYTES_MAX)
         })?,
+        series: validate_optional(found.series, |text| {
+            validate_text("series", normalize_text(text), limits::TITLE_BYTES_MAX)
+        })?,
+        episode: found.episode.map(validate_episode).transpose()?,
         origin: validate_optional(found.origin, |text| parse_id("origin", &text))?,
         published_at: parse_time("published_at", found.published_at.as_deref())?,
         expires_at: parse_time("expires_at", found.expires_at.as_deref())?,
@@ -107,6 +115,14 @@ fn validate_min_age(years: u32) -> ValidationResult<u8> {
         let message = format!("min_age is {years}, it must be 0 to {MIN_AGE_MAX}");
         Failure::invalid_field("min_age", message)
     })
+}
+
+fn validate_episode(number: f64) -> ValidationResult<f64> {
+    if number.is_finite() && number >= 0.0 {
+        // Minus zero would sort last.
+        return Ok(number.abs());
+    }
+    Err(Failure::invalid_field("episode", format!("episode is {number}, it must be 0 or more")))
 }
 
 fn validate_editorial_rank(rank: u32) -> ValidationResult<u32> {

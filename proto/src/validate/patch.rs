@@ -49,6 +49,8 @@ pub fn validate_patch(found: v1::PatchItemRequest) -> ValidationResult<PatchReco
         ("sensitive", !found.sensitive.is_empty()),
         ("vector", !found.vector.is_empty()),
         ("editorial_rank", found.editorial_rank.is_some()),
+        ("series", found.series.is_some()),
+        ("episode", found.episode.is_some()),
         ("skus", !found.skus.is_empty()),
     ];
     let fields = fields.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect();
@@ -86,6 +88,8 @@ impl From<v1::PatchItemRequest> for v1::Item {
             skus: list(patch.skus),
             sku_details: patch.sku_details,
             is_unconfirmed: None,
+            series: patch.series,
+            episode: patch.episode,
         }
     }
 }

@@ -42,6 +42,8 @@ const KEY_NUMBERS: &[(&str, u8)] = &[
     ("seen_before", 32),
     ("bought_often", 33),
     ("left_in_cart", 34),
+    ("unfinished", 35),
+    ("next_episode", 36),
 ];
 
 /// The key of a reason that a list can have, such as `you_viewed`.
@@ -71,6 +73,12 @@ impl ReasonKey {
     pub fn as_str(self) -> &'static str {
         let Self((name, _)) = self;
         name
+    }
+
+    /// Returns whether only the row `continue` has the key. Releases before 0.6 don't know it.
+    #[must_use]
+    pub fn is_of_continue(self) -> bool {
+        matches!(self.as_str(), "unfinished" | "next_episode")
     }
 
     /// Returns the key's number in stored rows.

@@ -44,9 +44,11 @@ pub enum RowKind {
     New,
     /// The items that the user viewed, left in the cart or buys repeatedly.
     Again,
+    /// The items that the user left unfinished, and the next episodes.
+    Continue,
 }
 
-const KIND_NAMES: [(RowKind, &str); 9] = [
+const KIND_NAMES: [(RowKind, &str); 10] = [
     (RowKind::ForYou, "for_you"),
     (RowKind::Similar, "similar"),
     (RowKind::Together, "together"),
@@ -56,6 +58,7 @@ const KIND_NAMES: [(RowKind, &str); 9] = [
     (RowKind::Trending, "trending"),
     (RowKind::New, "new"),
     (RowKind::Again, "again"),
+    (RowKind::Continue, "continue"),
 ];
 
 impl RowKind {
@@ -63,6 +66,12 @@ impl RowKind {
     #[must_use]
     pub fn needs_item(self) -> bool {
         matches!(self, Self::Similar | Self::Together | Self::Related)
+    }
+
+    /// Returns whether such a row follows from the user's own events alone.
+    #[must_use]
+    pub fn is_own_history(self) -> bool {
+        matches!(self, Self::Again | Self::Continue)
     }
 
     /// Returns the word on the wire.
@@ -96,6 +105,8 @@ pub struct NamedRow {
     pub hide: Option<EventKindSet>,
     /// The `fill` of a request that has none.
     pub fill: Option<bool>,
+    /// The `distinct` of a request that has none.
+    pub distinct: Option<String>,
     /// The objectives that replace the node's.
     pub objectives: Option<SlateObjectives>,
     /// The share of exploration that replaces the node's.
@@ -125,7 +136,11 @@ impl NamedRow {
     #[must_use]
     pub fn has_feed_fields(&self) -> bool {
         self.list_arms().any(|arm| {
-            arm.objectives.is_some() || arm.exploration.is_some() || arm.fatigue.is_some()
+            arm.objectives.is_some()
+                || arm.exploration.is_some()
+                || arm.fatigue.is_some()
+                || arm.distinct.is_some()
+                || arm.kind == RowKind::Continue
         })
     }
 
@@ -211,7 +226,8 @@ pub fn parse_row_name(path: &str, text: String) -> ValidationResult<String> {
 pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
     let name = parse_row_name("name", found.name.clone())?;
     let row = validate_definition(found)?;
-    if name.parse().is_ok_and(|built_in: RowKind| built_in != row.kind) {
+    // Before release 0.6, an operator could give the name `continue` to a row of any kind.
+    if name.parse().is_ok_and(|built_in| ![row.kind, RowKind::Continue].contains(&built_in)) {
         let message = format!("`{name}` is built in and keeps its kind; choose another name");
         return Err(Failure::invalid_field("name", message));
     }
@@ -240,6 +256,7 @@ fn validate_experiment(
         objectives,
         exploration,
         fatigue,
+        distinct,
     } = found;
     let share = share.unwrap_or(0.5);
     if !(share > 0.0 && share < 1.0) {
@@ -257,6 +274,7 @@ fn validate_experiment(
         objectives,
         exploration,
         fatigue,
+        distinct,
         ..v1::Row::default()
     })?;
     if control.kind.needs_item() && !main_kind.needs_item() {
@@ -296,6 +314,9 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
         objectives: found.objectives.as_ref().map(parse_objectives).transpose()?,
         exploration: found.exploration.map(parse_exploration).transpose()?,
         fatigue: found.fatigue,
+        distinct: validate_optional(found.distinct.clone(), |name| {
+            validate_label("distinct", name)
+        })?,
         pins,
         boosts: boosts
             .map(|(at, boost)| validate_boost(&format!("boosts[{at}]"), boost))
@@ -398,6 +419,9 @@ mod tests {
         };
         assert_eq!(define("cart").unwrap().kind, RowKind::Cart);
         assert!(define("new").unwrap_err().message.contains("keeps its kind"));
+        let stored =
+            v1::Row { name: "continue".into(), kind: "again".into(), ..Default::default() };
+        assert_eq!(validate_row(&stored).unwrap().kind, RowKind::Again);
     }
 
     #[test]

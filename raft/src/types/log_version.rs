@@ -153,8 +153,10 @@ impl LogVersion {
     pub const PLAY_PROGRESS: Self = Self(15);
     /// A profile keeps the last showings of items.
     pub const SHOWINGS: Self = Self(15);
-    /// A row has its own objectives, exploration and fatigue.
+    /// A row has its own objectives, exploration, fatigue and `distinct`.
     pub const ROW_GOALS: Self = Self(15);
+    /// Episodes of series, and the row `continue` with its reasons.
+    pub const SERIES: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

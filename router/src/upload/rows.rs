@@ -44,14 +44,15 @@ impl UploadRow for v1::Item {
 
     fn into_encoded(self) -> EncodedRow {
         let has_skus = !self.skus.is_empty() || !self.sku_details.is_empty();
-        let version_needed =
-            if has_skus || !self.typed_attributes.is_empty() || !self.description().is_empty() {
-                CallVersion::FIFTH
-            } else if self.sensitive.is_empty() {
-                CallVersion::FIRST
-            } else {
-                CallVersion::THIRD
-            };
+        let version_needed = if !self.series().is_empty() || self.episode.is_some() {
+            CallVersion::EIGHTH
+        } else if has_skus || !self.typed_attributes.is_empty() || !self.description().is_empty() {
+            CallVersion::FIFTH
+        } else if self.sensitive.is_empty() {
+            CallVersion::FIRST
+        } else {
+            CallVersion::THIRD
+        };
         EncodedRow { message: self.encode_to_vec().into(), version_needed, group: None }
     }
 }
@@ -60,9 +61,10 @@ impl UploadRow for v1::PatchItemRequest {
     const BATCH_ROWS_MAX: usize = limits::BATCH_PATCHES_MAX;
 
     fn into_encoded(self) -> EncodedRow {
+        let has_episode = self.series.is_some() || self.episode.is_some();
         EncodedRow {
             message: self.encode_to_vec().into(),
-            version_needed: CallVersion::FIFTH,
+            version_needed: if has_episode { CallVersion::EIGHTH } else { CallVersion::FIFTH },
             group: None,
         }
     }

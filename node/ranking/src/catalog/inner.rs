@@ -20,6 +20,7 @@ use super::columns::ItemColumns;
 use super::key::CatalogKey;
 use super::recency::UploadTimes;
 use super::rows;
+use super::series::SeriesIndex;
 use super::vector_mean::VectorSum;
 use super::{AttributeMask, RowBinding};
 use crate::models::{ServedLists, ServedModel};
@@ -44,6 +45,7 @@ pub(super) struct CatalogState {
     pub(super) newest_rows: BTreeSet<DatedRow>,
     pub(super) rows_by_category: HashMap<String, BTreeSet<DatedRow>>,
     pub(super) rows_by_creator: HashMap<String, BTreeSet<DatedRow>>,
+    pub(super) series: SeriesIndex,
     /// The number of rows by origin.
     pub(super) origin_counts: BTreeMap<String, usize>,
     pub(super) item_index: Option<Arc<LiveIndex>>,
@@ -284,6 +286,7 @@ impl CatalogState {
         let dated = date_row(metadata, at);
         self.newest_rows.insert(dated);
         self.upload_times.add_item(at, metadata);
+        self.series.add_item(at, metadata);
         if let Some(creator) = &metadata.creator {
             self.rows_by_creator.entry(creator.clone()).or_default().insert(dated);
         }
@@ -302,6 +305,7 @@ impl CatalogState {
         let dated = date_row(old, at);
         self.newest_rows.remove(&dated);
         self.upload_times.remove_item(at, old);
+        self.series.remove_item(old);
         if let Some(count) =
             old.origin.as_ref().and_then(|origin| self.origin_counts.get_mut(origin))
         {
@@ -345,6 +349,7 @@ fn has_same_lookups(old: &ItemMetadata, new: &ItemMetadata) -> bool {
         == (&new.title, &new.description, &new.category, &new.creator, &new.origin)
         && (old.published, old.added, old.editorial_rank)
             == (new.published, new.added, new.editorial_rank)
+        && old.episode == new.episode
         && TextIndex::ATTRIBUTES
             .iter()
             .all(|name| old.find_attribute(name) == new.find_attribute(name))

@@ -249,6 +249,11 @@ fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
             "sensitive" => item.sensitive = take(&mut values.sensitive),
             "vector" => item.vector = take(&mut values.vector),
             "editorial_rank" => item.editorial_rank = values.editorial_rank,
+            "series" => {
+                item.series = take(&mut values.series);
+                item.episode.take_if(|_| item.series.is_empty());
+            }
+            "episode" => item.episode = values.episode,
             "skus" => item.skus.retain(|own| values.skus.iter().any(|kept| kept.sku == own.sku)),
             _ => {}
         }

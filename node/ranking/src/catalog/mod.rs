@@ -14,6 +14,7 @@ mod number_column;
 pub mod read;
 mod recency;
 mod rows;
+pub(crate) mod series;
 mod skus;
 mod vector_mean;
 mod view;

@@ -2,7 +2,7 @@
 
 use bailiwick_ann::{AnnError, Metric, VectorSpace};
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::ranking::ItemMetadata;
+use bailiwick_core::ranking::{Episode, ItemMetadata};
 use bailiwick_proto::store::{ItemPatch, ItemRow, SpaceRow, StoredSku};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{ItemRecord, PatchRecord, normalize_text};
@@ -93,6 +93,8 @@ fn record_to_values(item: ItemRecord) -> ItemRow {
         description: item.description,
         skus: item.skus.into_iter().map(to_sku).collect(),
         sensitive: item.sensitive,
+        series: item.series.unwrap_or_default(),
+        episode: item.episode,
         editorial_rank: item.editorial_rank.unwrap_or_default(),
     }
 }
@@ -131,6 +133,8 @@ pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
         sensitive: row.sensitive,
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
         is_unconfirmed: None,
+        series: non_empty(row.series),
+        episode: row.episode,
     }
 }
 
@@ -155,6 +159,8 @@ pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
         description: normalize_text(row.description.clone()),
         attributes: combine_attributes(row),
         sku_attributes: list_sku_attributes(row),
+        episode: non_empty(row.series.clone())
+            .map(|series| Box::new(Episode { series, number: row.episode })),
         is_sensitive: !row.sensitive.is_empty(),
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
     })

@@ -23,6 +23,7 @@ use super::inner::{CatalogState, NEVER_OPEN, date_row};
 use super::key::CatalogKey;
 use super::recency::date_for_recency;
 use super::rows;
+use super::series::SeriesIndex;
 use super::{AttributeCounts, AttributeMask, PassingRows, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
@@ -208,6 +209,10 @@ impl CatalogView<'_> {
     /// Returns the rows of a creator, the latest publication first.
     pub fn rows_of_creator(&self, creator: &str) -> impl Iterator<Item = RowId> + '_ {
         self.state.rows_by_creator.get(creator).into_iter().flatten().map(|(.., row)| *row)
+    }
+
+    pub(crate) fn series(&self) -> &SeriesIndex {
+        &self.state.series
     }
 
     /// Returns whether an interest in the row's item reveals a sensitive attribute.

@@ -23,7 +23,7 @@ pub(super) fn is_evidence(kind: RowKind, score: &SourceScore) -> bool {
         RowKind::Similar | RowKind::Related => is_kin || fit.is_some(),
         RowKind::Popular => score.source == source_table::POPULAR,
         RowKind::Trending => score.source == source_table::RISING,
-        RowKind::ForYou | RowKind::New | RowKind::Again => {
+        RowKind::ForYou | RowKind::New | RowKind::Again | RowKind::Continue => {
             ![source_table::CATALOG, source_table::NEW].contains(&score.source)
         }
     }

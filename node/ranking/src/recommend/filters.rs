@@ -6,10 +6,11 @@ use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
     JurisdictionFilter, MinAgeFilter, RowSet, UnavailableFilter,
 };
-use bailiwick_proto::validate::{EventKind, RowKind};
+use bailiwick_proto::validate::EventKind;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::evidence::Evidence;
+use super::playback::Playback;
 use super::row::{HiddenEvents, RequestedRow};
 use super::{RecommendationInput, items_to_rows};
 use crate::catalog::{CatalogView, PassingRows};
@@ -69,43 +70,11 @@ pub(super) fn find_blocked_rows(
     request.find_history_rows(catalog).blocked.get_or_init(find).clone()
 }
 
-pub(super) fn build_filters(
+/// Returns the filters that ask only what an item is, and not what the user did with it.
+pub(super) fn build_item_filters(
     request: &RecommendationInput<'_>,
-    row: &RequestedRow<'_>,
-    evidence: &Evidence<'_>,
     passing: Option<PassingRows>,
 ) -> Vec<Box<dyn CandidateFilter>> {
-    let catalog = evidence.catalog;
-    let query = request.query;
-    let mut named = items_to_rows(catalog, &query.exclude);
-    if query.candidates.is_none() {
-        named.extend(items_to_rows(catalog, query.item.iter().chain(&query.items)));
-        if row.kind != RowKind::Again && !row.is_hiding_nothing(request) {
-            named.extend(items_to_rows(catalog, &query.session));
-        }
-    }
-    if is_planted(Mutant::ShowExcluded) {
-        named.clear();
-    }
-    let excluded = RowSet::from_iter(named);
-    let blocked = find_blocked_rows(request, catalog);
-    let seen = match row.hidden_events(request) {
-        HiddenEvents::All => find_seen_rows(request, row, catalog).unwrap_or_default(),
-        HiddenEvents::Kinds(kinds) => {
-            find_usable_set(request, catalog, request.history.list_items_with(kinds))
-        }
-        HiddenEvents::LastingPurchases => {
-            let bought =
-                request.history.list_items_with([EventKind::Purchase].into_iter().collect());
-            let bought = find_usable_set(request, catalog, bought);
-            bought
-                .as_slice()
-                .iter()
-                .copied()
-                .filter(|row| !evidence.is_bought_again(*row))
-                .collect()
-        }
-    };
     let mut filters: Vec<Box<dyn CandidateFilter>> =
         passing.map(|rows| Box::new(rows) as _).into_iter().collect();
     filters.extend([
@@ -114,7 +83,84 @@ pub(super) fn build_filters(
         Box::new(JurisdictionFilter { location: request.location.to_canonical() }),
         Box::new(MinAgeFilter { age: request.age_min }),
     ]);
-    for (reason, rows) in [("excluded", excluded), ("blocked", blocked), ("seen", seen)] {
+    filters
+}
+
+/// The rows that stay out of a slate, since the user has them already or does not want them.
+pub(super) struct HiddenRows {
+    /// The items in view and in the session.
+    current: Vec<RowId>,
+    blocked: RowSet,
+    seen: RowSet,
+}
+
+impl HiddenRows {
+    pub(super) fn from_request(
+        request: &RecommendationInput<'_>,
+        row: &RequestedRow<'_>,
+        evidence: &Evidence<'_>,
+        playback: Option<&Playback<'_>>,
+    ) -> Self {
+        let catalog = evidence.catalog;
+        let query = request.query;
+        let mut current = Vec::new();
+        if query.candidates.is_none() {
+            current.extend(items_to_rows(catalog, query.item.iter().chain(&query.items)));
+            if !row.kind.is_own_history() && !row.is_hiding_nothing(request) {
+                current.extend(items_to_rows(catalog, &query.session));
+            }
+        }
+        let seen = match row.hidden_events(request) {
+            HiddenEvents::All => {
+                let seen = find_seen_rows(request, row, catalog).unwrap_or_default();
+                // The episode that is due stands for its series, also if the user has begun it.
+                match playback {
+                    Some(own) => seen
+                        .as_slice()
+                        .iter()
+                        .copied()
+                        .filter(|row| !own.is_due_episode(*row))
+                        .collect(),
+                    None => seen,
+                }
+            }
+            HiddenEvents::Kinds(kinds) => {
+                find_usable_set(request, catalog, request.history.list_items_with(kinds))
+            }
+            HiddenEvents::LastingPurchases => {
+                let bought =
+                    request.history.list_items_with([EventKind::Purchase].into_iter().collect());
+                let bought = find_usable_set(request, catalog, bought);
+                bought
+                    .as_slice()
+                    .iter()
+                    .copied()
+                    .filter(|row| !evidence.is_bought_again(*row))
+                    .collect()
+            }
+        };
+        Self { current, blocked: find_blocked_rows(request, catalog), seen }
+    }
+
+    pub(super) fn list_rows(&self) -> impl Iterator<Item = RowId> {
+        self.current.iter().chain(self.blocked.as_slice()).chain(self.seen.as_slice()).copied()
+    }
+}
+
+pub(super) fn build_filters(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    passing: Option<PassingRows>,
+    HiddenRows { current: mut named, blocked, seen }: HiddenRows,
+) -> Vec<Box<dyn CandidateFilter>> {
+    named.extend(items_to_rows(catalog, &request.query.exclude));
+    if is_planted(Mutant::ShowExcluded) {
+        named.clear();
+    }
+    let mut filters = build_item_filters(request, passing);
+    for (reason, rows) in
+        [("excluded", RowSet::from_iter(named)), ("blocked", blocked), ("seen", seen)]
+    {
         filters.extend(
             (!rows.as_slice().is_empty())
                 .then(|| Box::new(ExcludedRowsFilter { reason, rows }) as _),

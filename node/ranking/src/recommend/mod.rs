@@ -7,11 +7,13 @@ mod explain;
 mod fatigue;
 mod filters;
 mod fit;
+mod groups;
 mod history;
 mod kept;
 mod notices;
 mod page;
 mod plan;
+mod playback;
 mod popular;
 mod quality;
 mod reasons;
@@ -39,7 +41,7 @@ use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
     CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingRequest,
-    RankingResult, RowId, SlateConstraints, SlateObjectives, rank_items,
+    RankingResult, RowGrouping, RowId, SlateConstraints, SlateObjectives, rank_grouped_items,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::{RecommendQuery, RowKind};
@@ -49,8 +51,10 @@ use tokio::task::block_in_place;
 
 use crate::catalog::CatalogView;
 use evidence::Evidence;
-use filters::build_filters;
+use filters::{HiddenRows, build_filters};
+use groups::{GroupRule, ItemGroups};
 use plan::RankingPlan;
+use playback::Playback;
 use row::RequestedRow;
 use sources::{FollowedSource, prefer_language};
 
@@ -173,13 +177,19 @@ fn rank_row(
     let blends =
         row.choose_blends(&plan, evidence.lists.map(|lists| lists.blends()).unwrap_or_default());
     let scorer = plan.build_scorer(&blends).for_request(request, &row);
-    let mut sources = plan.build_sources(request, &blends);
+    let playback = (row.kind == RowKind::Continue || !catalog.series().is_empty())
+        .then(|| Playback::new(request, row.kind, catalog, plan.passing.clone()));
+    let mut sources = plan.build_sources(request, &blends, playback.as_ref());
     if let Some(language) = &request.query.language
         && request.can_use_context()
     {
         sources = prefer_language(sources, catalog, language);
     }
-    let filters = build_filters(request, &row, &evidence, plan.passing.clone());
+    let hidden = HiddenRows::from_request(request, &row, &evidence, playback.as_ref());
+    let groups = GroupRule::from_request(request, catalog)
+        .map(|rule| ItemGroups::new(request, rule, catalog, playback.as_ref(), hidden.list_rows()));
+    let groups = groups.as_ref().map(|groups| groups as &dyn RowGrouping);
+    let filters = build_filters(request, catalog, plan.passing.clone(), hidden);
     let mut result = if row::is_led_by_follows(request, row.kind)
         && let follows = request.find_usable_rows(catalog, &request.history.follows)
         && let Some(followed) =
@@ -188,11 +198,11 @@ fn rank_row(
         // Neither the operator's objectives nor chance may reorder such a list.
         (rules.objectives, rules.exploration, rules.pins) = Default::default();
         sources.push(Box::new(followed));
-        let mut result = rank_items(&rules, &sources, &filters, &scorer, catalog);
+        let mut result = rank_grouped_items(&rules, &sources, &filters, &scorer, catalog, groups);
         FollowedSource::order_slate(&mut result.items);
         result
     } else {
-        rank_items(&rules, &sources, &filters, &scorer, catalog)
+        rank_grouped_items(&rules, &sources, &filters, &scorer, catalog, groups)
     };
     // A sensitive item in view brings similar ones, but no reason names it.
     for (score, _) in result.items.iter_mut().flat_map(|item| &mut item.contributions) {

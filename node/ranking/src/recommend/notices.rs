@@ -9,6 +9,7 @@ use bailiwick_proto::validate::{EventKindSet, RecommendQuery, RowKind};
 
 use super::RecommendationInput;
 use super::backing::{is_bought_together, is_evidence};
+use super::groups::{SERIES, TITLE};
 use super::row::{
     RequestedRow, can_show_history, find_definition, leading_signal, would_hiding_tell,
 };
@@ -55,7 +56,9 @@ fn lacks_users(
             query.filter.conditions().next().is_none()
                 && request.popular.find_rows(catalog).is_empty()
         }
-        RowKind::Similar | RowKind::Related | RowKind::New | RowKind::Again => false,
+        RowKind::Similar | RowKind::Related | RowKind::New | RowKind::Again | RowKind::Continue => {
+            false
+        }
     };
     let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
     rests_on_users
@@ -179,7 +182,8 @@ fn add_attribute_notices(
     let of_row = row.definition.filter.conditions.iter().filter(|own| mask.is_visible(&own.name));
     let conditions = query.filter.attributes.iter().chain(of_row);
     let included = query.include.iter().filter(|name| *name != "description");
-    for name in included.chain(conditions.clone().map(|own| &own.name)) {
+    let distinct = query.distinct.iter().filter(|name| ![TITLE, SERIES].contains(&name.as_str()));
+    for name in included.chain(distinct).chain(conditions.clone().map(|own| &own.name)) {
         if ItemMetadata::FIELD_NAMES.contains(&name.as_str())
             || catalog.count_values(name, access).items > 0
         {

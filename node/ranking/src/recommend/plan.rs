@@ -13,6 +13,7 @@ use bailiwick_proto::validate::{RowBoost, RowKind};
 use super::evidence::Evidence;
 use super::filters::{find_blocked_rows, find_passing_rows, find_seen_rows};
 use super::fit::{FitSource, SearchBounds};
+use super::playback::Playback;
 use super::popular::PopularRows;
 use super::row::RequestedRow;
 use super::seeds::SeedItems;
@@ -284,6 +285,7 @@ impl<'a> RankingPlan<'a> {
         &'s self,
         request: &'s RecommendationInput<'_>,
         blends: &Blends,
+        playback: Option<&Playback<'_>>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let catalog = self.evidence.catalog;
         let passing = self.passing.as_ref();
@@ -291,11 +293,14 @@ impl<'a> RankingPlan<'a> {
         // The editorial source searches the whole catalog. So it comes first, and the others know if few rows pass.
         let mut sources: Vec<Box<dyn CandidateSource>> = match self.row_kind {
             RowKind::New => vec![Box::new(LatestSource { catalog, passing })],
-            RowKind::Again if request.query.candidates.is_none() => Vec::new(),
+            kind if kind.is_own_history() && request.query.candidates.is_none() => Vec::new(),
             _ => vec![Box::new(EditorialSource { catalog, passing })],
         };
-        if self.row_kind == RowKind::Again {
-            sources.push(Box::new(AgainSource::new(request, self, &blends.get(Occasion::Again))));
+        if self.row_kind.is_own_history() {
+            sources.push(Box::new(match playback.filter(|_| self.row_kind == RowKind::Continue) {
+                Some(playback) => AgainSource::from_playback(playback),
+                None => AgainSource::new(request, self, &blends.get(Occasion::Again)),
+            }));
             // The other sources would bring items that are not the user's.
             if request.query.candidates.is_none() {
                 return sources;

@@ -61,7 +61,7 @@ pub(super) fn leading_signal(kind: RowKind) -> Option<Signal> {
             Some(Signal::Context)
         }
         RowKind::Popular | RowKind::Trending => Some(Signal::Aggregate),
-        RowKind::Again => Some(Signal::Behavior),
+        RowKind::Again | RowKind::Continue => Some(Signal::Behavior),
         RowKind::ForYou | RowKind::New => None,
     }
 }
@@ -89,7 +89,7 @@ impl<'a> RequestedRow<'a> {
         let definition = find_definition(request.query, catalog).unwrap_or_default();
         let granted = request.decision.variant.required_signals();
         let is_granted = match definition.kind {
-            RowKind::Again => {
+            RowKind::Again | RowKind::Continue => {
                 can_show_history(request)
                     || (granted.contains(Signal::Session) && !request.query.session.is_empty())
             }
@@ -114,7 +114,7 @@ impl<'a> RequestedRow<'a> {
         match (query.hide.or(self.definition.hide), self.definition.kind) {
             _ if would_hiding_tell(request) => HiddenEvents::Kinds(none),
             (Some(kinds), _) => HiddenEvents::Kinds(kinds),
-            (None, kind) if kind == RowKind::Again || query.candidates.is_some() => {
+            (None, kind) if kind.is_own_history() || query.candidates.is_some() => {
                 HiddenEvents::Kinds(none)
             }
             (None, RowKind::ForYou | RowKind::Related) => HiddenEvents::All,
@@ -147,7 +147,7 @@ impl<'a> RequestedRow<'a> {
 
     /// Returns whether the row is ranked by one count or date, so that the user's taste has no say.
     pub(super) fn is_plain(kind: RowKind) -> bool {
-        matches!(kind, RowKind::Popular | RowKind::Trending | RowKind::New | RowKind::Again)
+        matches!(kind, RowKind::Popular | RowKind::Trending | RowKind::New) || kind.is_own_history()
     }
 
     /// Returns whether ignored showings lower their items.
@@ -224,7 +224,7 @@ impl<'a> RequestedRow<'a> {
             }
             (RowKind::Popular, _) => BlendPart::list_weights(&[(Popular, 1.0)]),
             (RowKind::Trending, _) => BlendPart::list_weights(&[(Popular, 0.002), (Rising, 1.0)]),
-            (RowKind::New | RowKind::Again, _) => Default::default(),
+            (RowKind::New | RowKind::Again | RowKind::Continue, _) => Default::default(),
             (_, Occasion::InView) if plan.has_only_cold_seeds() => {
                 raise_texts(&learned.get(leading))
             }

@@ -66,6 +66,8 @@ source_kinds! {
     BOUGHT_OFTEN "bought_often" Fixed(NO_SEEDS_SHARE), "bought_often";
     BOUGHT_BEFORE "bought_before" Fixed(NO_SEEDS_SHARE), "bought_before";
     LEFT_IN_CART "left_in_cart" Fixed(NO_SEEDS_SHARE), "left_in_cart";
+    UNFINISHED "unfinished" Fixed(NO_SEEDS_SHARE), "unfinished";
+    NEXT_EPISODE "next_episode" Fixed(NO_SEEDS_SHARE), "next_episode";
 }
 
 impl SourceKind {

@@ -46,6 +46,7 @@ mod popular;
 mod private_attributes;
 mod rare_items;
 mod rows;
+mod series;
 mod shared;
 mod sources;
 mod texts;

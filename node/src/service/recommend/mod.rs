@@ -321,9 +321,8 @@ impl RecommendService {
         let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
         let measured = meter.run_stage(RequestStage::Measure, measure);
         let notices = list_notices(&request, &catalog, &ranking);
-        let slate = ranking.items.iter();
-        let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
         let next_page = ranking.has_more.then(|| {
+            let shown = ShownItems::after_page(&request, &catalog, &ranking);
             self.context
                 .keys
                 .cluster

@@ -25,9 +25,9 @@ impl PageKey {
         shown: &ShownItems,
         user: Option<(&Issuer, &Subject)>,
     ) -> Option<String> {
-        let plain = shown.as_bytes()?;
+        let plain = shown.to_bytes()?;
         let nonce = RowNonce { log_index: 0, write_number: 0 };
-        let sealed = self.0.seal_row(nonce, &bind_to(user), plain).ok()?;
+        let sealed = self.0.seal_row(nonce, &bind_to(user), &plain).ok()?;
         Some(URL_SAFE_NO_PAD.encode(sealed.encode_to_vec()))
     }
 
@@ -69,7 +69,7 @@ mod tests {
         let shown = ShownItems::from_bytes(b"first second");
         let token = key.seal_token(&shown, Some((&issuer, &anna)));
         let opened = key.open_token(token.as_deref(), Some((&issuer, &anna))).unwrap();
-        assert_eq!(opened.as_bytes(), shown.as_bytes());
+        assert_eq!(opened.to_bytes(), shown.to_bytes());
         for other in [Some((&issuer, &bert)), None] {
             assert!(key.open_token(token.as_deref(), other).is_err());
         }

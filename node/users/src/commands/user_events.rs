@@ -31,7 +31,10 @@ pub(super) fn parse_events(
         sale: if has_sales { event.sale } else { None },
         is_by_order: event.is_by_order && has_sales,
         order_line: event.order_line.filter(|_| log_version >= LogVersion::ORDER_CLAIMS),
-        reason: event.reason.filter(|_| log_version >= LogVersion::CARD_REASONS),
+        reason: event.reason.filter(|reason| {
+            let is_new = reason.key.is_of_continue();
+            log_version >= if is_new { LogVersion::SERIES } else { LogVersion::CARD_REASONS }
+        }),
         progress: event.progress.filter(|_| log_version >= LogVersion::PLAY_PROGRESS),
         ..event
     };

@@ -1,5 +1,5 @@
 //! The row `again`: the user's own items. Those left in the cart come first, then those bought, then those viewed.
-//! The domain's blend orders the purchases.
+//! The domain's blend orders the purchases. The row `continue` is such a list too, of the items that are due.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +9,7 @@ use bailiwick_proto::validate::EventKind;
 
 use super::CandidateResult;
 use crate::recommend::plan::RankingPlan;
+use crate::recommend::playback::Playback;
 use crate::recommend::row::can_show_history;
 use crate::recommend::source_table;
 use crate::recommend::{PastInteraction, RecommendationInput};
@@ -26,6 +27,8 @@ enum AgainCause {
     BoughtOnce,
     BoughtOften,
     LeftInCart,
+    Unfinished,
+    NextEpisode,
 }
 
 impl AgainCause {
@@ -49,6 +52,8 @@ impl AgainCause {
             Self::BoughtOnce => source_table::BOUGHT_BEFORE,
             Self::BoughtOften => source_table::BOUGHT_OFTEN,
             Self::LeftInCart => source_table::LEFT_IN_CART,
+            Self::Unfinished => source_table::UNFINISHED,
+            Self::NextEpisode => source_table::NEXT_EPISODE,
         }
     }
 }
@@ -78,7 +83,9 @@ impl AgainSource {
             }));
         }
         let weigh = |row, cause| match cause {
-            AgainCause::Viewed => f32::NEG_INFINITY,
+            AgainCause::Viewed | AgainCause::Unfinished | AgainCause::NextEpisode => {
+                f32::NEG_INFINITY
+            }
             AgainCause::BoughtOnce | AgainCause::BoughtOften => {
                 plan.purchases.score(row) * blend.scale_factor(plan.find_scales(row))
             }
@@ -92,10 +99,24 @@ impl AgainSource {
             })
             .collect();
         found.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+        found.retain(|own| request.can_use_row(catalog, own.row));
+        Self::from_items(found)
+    }
+
+    pub(in crate::recommend) fn from_playback(playback: &Playback<'_>) -> Self {
+        Self::from_items(playback.due.iter().map(|due| OwnItem {
+            row: due.row,
+            cause: if due.is_begun { AgainCause::Unfinished } else { AgainCause::NextEpisode },
+            signal: due.signal,
+            weight: 0.0,
+        }))
+    }
+
+    fn from_items(best_first: impl IntoIterator<Item = OwnItem>) -> Self {
         let mut seen = BTreeSet::new();
         let mut scored = Vec::new();
-        for OwnItem { row, cause, signal, .. } in found {
-            if request.can_use_row(catalog, row) && seen.insert(row) {
+        for OwnItem { row, cause, signal, .. } in best_first {
+            if seen.insert(row) {
                 let score = SourceScore {
                     source: cause.source_name(),
                     signal: Some(signal),

@@ -281,11 +281,10 @@ fn a_pin_keeps_its_place_through_the_pages_and_ends_a_shorter_list() {
         let mut has_more = true;
         while has_more {
             let request = request(&decision, &query, &location, &history, &[], 0);
-            let ranking =
-                recommend_items(&RecommendationInput { shown: &shown, ..request }, &catalog);
+            let request = RecommendationInput { shown: &shown, ..request };
+            let ranking = recommend_items(&request, &catalog);
             all.extend(list_ids(&catalog, &ranking));
-            shown = shown
-                .with_items(ranking.items.iter().filter_map(|item| catalog.metadata(item.row)));
+            shown = ShownItems::after_page(&request, &catalog, &ranking);
             has_more = ranking.has_more;
         }
         assert_eq!((all.len(), all.iter().position(|item| item == "cake")), (34, Some(expected)));
@@ -327,9 +326,7 @@ fn pages_repeat_nothing_whichever_node_answers() {
         if !ranking.has_more {
             break;
         }
-        let shown =
-            shown.with_items(ranking.items.iter().filter_map(|item| catalog.metadata(item.row)));
-        token = shown.as_bytes().unwrap().to_vec();
+        token = ShownItems::after_page(&request, &catalog, &ranking).to_bytes().unwrap();
     }
     assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (399, 399));
 }

@@ -22,7 +22,7 @@ fn every_source_has_a_weight() {
     let evidence = evidence(&catalog);
     let row = RequestedRow::resolve(&request, &catalog);
     let plan = RankingPlan::from_request(&request, &row, &evidence, decision.granted_signals);
-    let sources = plan.build_sources(&request, &Blends::default());
+    let sources = plan.build_sources(&request, &Blends::default(), None);
     let scorer = plan.build_scorer(&Blends::default());
     let names: Vec<_> = sources.iter().map(|s| s.name()).chain(["followed", "catalog"]).collect();
     assert_eq!(names.len(), FIT_KINDS.len() + 8);
