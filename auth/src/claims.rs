@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::places::find_country_code;
-use bailiwick_core::policy::{AgeAssurance, AgeBand, Service};
+use bailiwick_core::policy::{AgeAssurance, AgeBand};
 use serde_json::{Map, Value};
 
 use super::settings::IssuerRules;
@@ -259,7 +259,7 @@ impl ClaimReader<'_> {
             Some(clients) => {
                 *clients.get(require_claim("azp", azp)?).ok_or(TokenRefusal::Client)?
             }
-            None => Service::General,
+            None => self.rules.service,
         };
         Ok(ClientApp {
             azp: azp

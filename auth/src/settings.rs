@@ -61,9 +61,12 @@ pub struct RawTokens {
     /// The value that `aud` must name, or a list of which it must name one. So tokens for other services don't count.
     #[schemars(with = "Option<String>", extend("default" = AUDIENCE_DEFAULT))]
     audience: Option<RawAudience>,
-    /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, any app counts as `general`.
+    /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, `service` holds for any app.
     #[schemars(example = BTreeMap::from([("shop", "general"), ("forum", "social")]))]
     clients: Option<BTreeMap<String, String>>,
+    /// The kind of service of apps without `clients`: general, social, vlop or vod. It is also the default of new keys.
+    #[schemars(extend("default" = "general"))]
+    service: Option<String>,
     /// The places whose users the issuer may speak for. Without it, all.
     #[schemars(example = ["EU"])]
     homes: Option<Vec<String>>,
@@ -94,8 +97,8 @@ pub struct RawTokens {
     /// Further issuers. Each has the keys of this table, and inherits none.
     #[schemars(with = "Vec<BTreeMap<String, String>>", example = [BTreeMap::from([("issuer", "https://staff.example.org")])])]
     providers: Vec<RawTokens>,
-    /// The kind of service of requests without a token. Only nodes read it.
-    #[schemars(extend("default" = "general"))]
+    /// The kind of service of requests without a token. Without it, `service` holds. Only nodes read it.
+    #[schemars(example = &"general")]
     pub anonymous_service: Option<String>,
     /// Whether a merge takes only tokens with the claim `guest`, of all issuers and keys. Only nodes read it.
     only_marked_guests: bool,
@@ -117,31 +120,46 @@ pub struct TokenSettings {
     /// The apps of a section without an issuer.
     own_clients: Option<BTreeMap<String, Service>>,
     pub(super) only_marked_guests: bool,
+    /// The kind of service of the installation, unless it is `general`.
+    service: Option<Service>,
 }
 
 impl TokenSettings {
-    /// Fills in the issuer and the app of a new server key where they are empty, and the app's kind of service.
+    /// Returns the kind of service of the installation.
+    pub fn service(&self) -> Service {
+        self.service.unwrap_or(Service::General)
+    }
+
+    /// Fills in the issuer, the app and the kind of service of a new server key, where they are empty.
     ///
     /// # Errors
-    /// The mend, if the app is not registered.
+    /// The mend, if the app is not registered, or has another kind of service.
     pub fn complete_server_key(&self, key: &mut ServerKey) -> Result<(), String> {
         let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get_key_value(name));
         if key.users_of.is_empty() {
             let issuer = first.map(|(name, rules)| rules.users_of.as_ref().unwrap_or(name));
             issuer.map_or(OWN_ISSUER, Issuer::as_str).clone_into(&mut key.users_of);
         }
+        let named = (!key.service.is_empty()).then(|| key.service.parse::<Service>());
+        let named = named.transpose().map_err(|error| error.to_string())?;
+        let wanted = named.unwrap_or(self.service());
         let any_name = if key.client.is_empty() { &key.name } else { &key.client };
-        let any = BTreeMap::from([(any_name.clone(), Service::General)]);
+        let any = BTreeMap::from([(any_name.clone(), wanted)]);
         let clients =
             first.map_or(&self.own_clients, |(_, rules)| &rules.clients).as_ref().unwrap_or(&any);
         let is_meant = |(name, service): &(&String, &Service)| match key.client.as_str() {
-            "" => **service == Service::General,
+            "" => **service == wanted,
             client => *name == client,
         };
         let Some((client, service)) = clients.iter().find(is_meant) else {
             let names = clients.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             return Err(format!("name a registered app with --client: {names}"));
         };
+        if named.is_some_and(|named| named != *service) {
+            return Err(format!(
+                "the app {client} is registered as `{service}`; leave the service out, or change `clients`"
+            ));
+        }
         key.client = client.clone();
         key.service = service.to_string();
         Ok(())
@@ -169,7 +187,8 @@ impl TokenSettings {
             .iter()
             .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
         let guests = if self.only_marked_guests { " only marked guests" } else { "" };
-        format!("{:?}{guests}", rules.collect::<Vec<_>>())
+        // The default has the text of earlier releases.
+        format!("{:?}{guests}", rules.collect::<Vec<_>>()).replace(", service: General", "")
     }
 }
 
@@ -180,8 +199,9 @@ pub(super) struct IssuerRules {
     pub(super) jwks: Option<PathBuf>,
     /// It is never empty.
     pub(super) audiences: Vec<String>,
-    /// The registered apps. Without a list, any app counts as a general service.
+    /// The registered apps. Without a list, any app has `service`.
     pub(super) clients: Option<BTreeMap<String, Service>>,
+    pub(super) service: Service,
     /// The places whose users the issuer may speak for. Without a list, all.
     pub(super) homes: Option<Arc<[Jurisdiction]>>,
     /// The issuer under whose name the users are known, if it is another one.
@@ -233,6 +253,8 @@ impl TryFrom<&RawTokens> for TokenSettings {
     fn try_from(raw: &RawTokens) -> Result<Self, Self::Error> {
         let mut reader = SectionReader::default();
         reader.read_section("tokens", raw);
+        let service = raw.service.as_ref().and_then(|text| text.parse().ok());
+        reader.settings.service = service.filter(|named| *named != Service::General);
         if reader.problems.is_empty() { Ok(reader.settings) } else { Err(reader.problems) }
     }
 }
@@ -307,6 +329,9 @@ impl SectionReader {
             jwks,
             audiences,
             clients: raw.clients.as_ref().map(|clients| self.read_clients(clients)),
+            service: (raw.service.as_ref())
+                .and_then(|text| self.parse_value("service", text))
+                .unwrap_or(Service::General),
             homes: raw.homes.as_ref().map(|list| self.parse_list("homes", list)),
             users_of: raw.users_of.as_ref().and_then(|text| self.parse_value("users_of", text)),
             scopes,

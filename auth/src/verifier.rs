@@ -5,6 +5,7 @@ use std::sync::{Arc, Once};
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{Issuer, UnixMillis};
+use bailiwick_core::policy::Service;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use parking_lot::RwLock;
@@ -27,6 +28,7 @@ pub struct TokenVerifier {
     pub(super) verified_tokens: VerifiedTokenCache,
     pub(super) server_keys: RwLock<Arc<ServerKeyTable>>,
     pub(super) only_marked_guests: bool,
+    service: Service,
     subject_warning: Once,
 }
 
@@ -49,6 +51,7 @@ impl TokenVerifier {
     /// [`TokenSetupError`] when a file can't be read, or none of its keys can be used.
     pub fn open(settings: TokenSettings) -> Result<Self, TokenSetupError> {
         crypto::install_provider();
+        let service = settings.service();
         let mut issuers = BTreeMap::new();
         for (name, rules) in settings.issuers {
             let keys = match &rules.jwks {
@@ -62,8 +65,14 @@ impl TokenVerifier {
             verified_tokens: VerifiedTokenCache::default(),
             server_keys: RwLock::default(),
             only_marked_guests: settings.only_marked_guests,
+            service,
             subject_warning: Once::new(),
         })
+    }
+
+    /// Returns the kind of service of the installation.
+    pub fn service(&self) -> Service {
+        self.service
     }
 
     /// Keeps the keys of OpenID providers up to date. A provider that is down holds up neither the start nor the others.

@@ -111,6 +111,11 @@ impl Language {
         self.find_in_section(section, name)
     }
 
+    /// Lists the texts that a video or social service has in place of a shop's, by the keys that they replace.
+    pub fn list_feed_texts(self) -> impl Iterator<Item = (&'static String, &'static String)> {
+        self.load_sections().get("feed").into_iter().flatten()
+    }
+
     pub(crate) fn find_in_section(self, section: &str, name: &str) -> Option<&'static str> {
         self.load_sections().get(section)?.get(name).map(String::as_str)
     }

@@ -269,7 +269,8 @@ fn parse_tokens(errors: &mut ErrorCollector, raw: RawTokens) -> Option<(TokenSet
             .0
             .extend(problems.iter().map(|found| format!("  {}: {}", found.field, found.problem)));
     });
-    let anonymous = raw.anonymous_service.unwrap_or_else(|| "general".into());
+    let service = settings.as_ref().map_or(Service::General, TokenSettings::service);
+    let anonymous = raw.anonymous_service.unwrap_or_else(|| service.to_string());
     let anonymous = errors.ok_or_record("tokens.anonymous_service", anonymous.parse())?;
     Some((settings.ok()?, anonymous))
 }

@@ -25,8 +25,8 @@ export async function startServerKeys(callRouter) {
     return [`The key “${name}” is revoked.`, ...notices.map(({ text }) => `But ${text}.`)].join(" ");
   }
 
-  function buildKey({ name, scopes, created_at, is_revoked }) {
-    const facts = build("small", "", `Made on ${created_at.slice(0, 10)} · ${scopes.join(", ")}`);
+  function buildKey({ name, scopes, service, created_at, is_revoked }) {
+    const facts = build("small", "", `Made on ${created_at.slice(0, 10)} · ${scopes.join(", ")}${service && service !== "general" ? ` · service ${service}` : ""}`);
     const revoke = async () => find("#notice").replaceChildren(await revokeKey(name).catch((error) => error.message));
     const action = is_revoked ? build("span", "state", "revoked") : buildAction("Revoke", name, revoke);
     return build("li", "", build("b", "", name), action, facts);
@@ -35,7 +35,7 @@ export async function startServerKeys(callRouter) {
   async function createKey() {
     const name = form.key.value.trim();
     const scope = new FormData(form).getAll("scope").join(" ");
-    const { secret } = await callKeys(PATH, { name, scope, client: form.client.value.trim() });
+    const { secret } = await callKeys(PATH, { name, scope, client: form.client.value.trim(), service: form.service.value || undefined });
     newName = name;
     form.reset();
     find("#secret").value = secret;

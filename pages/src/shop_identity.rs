@@ -7,7 +7,10 @@ use maud::{Markup, html};
 /// Returns the texts of a language, with the shop's replacements.
 pub(crate) fn load_texts(language: Language, shop: &v1::Shop) -> TextCatalog {
     let own = shop.texts.get(language.tag());
-    TextCatalog::new(language).with_replacements(own.into_iter().flat_map(|own| &own.texts))
+    let of_feed = language.list_feed_texts().filter(|_| shop.is_feed());
+    TextCatalog::new(language)
+        .with_replacements(of_feed)
+        .with_replacements(own.into_iter().flat_map(|own| &own.texts))
 }
 
 /// Returns an address only if it is a web address. Escaping alone would let `javascript:` through.

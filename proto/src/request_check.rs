@@ -85,7 +85,6 @@ checked_requests! {
     ResolveHomesRequest: validate::validate_homes;
     ClusterStatusRequest: |_| Ok(());
     ListServerKeysRequest: |_| Ok(());
-    CreateServerKeyRequest: |r| validate::validate_key_request(r).map(drop);
     RevokeServerKeyRequest: |_| Ok(());
     LawStatusRequest: |_| Ok(());
     LawLogRequest: |_| Ok(());
@@ -150,6 +149,16 @@ impl CheckedRequest for v1::PatchItemRequest {
             _ if self.series.is_some() || self.episode.is_some() => CallVersion::EIGHTH,
             _ => CallVersion::FIFTH,
         }
+    }
+}
+
+impl CheckedRequest for v1::CreateServerKeyRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::validate_key_request(self).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        if self.service().is_empty() { CallVersion::FIRST } else { CallVersion::EIGHTH }
     }
 }
 

@@ -111,6 +111,8 @@ class FirstDay(ServeStory):
         serve = self.start_serve(*self.flags, "--host-places", "UK,CH")
         self.open_shop()
         self.assertTrue(ask_list(self.edge, self.key)["items"])
+        made = run_to_end([PROGRAM, "key", "create", "vod", "--client", "vod"], cwd=self.shop)
+        self.assertIn("the key's service is `general`", made.stderr)
         advice = r"import items.*\n.*key create.*\n.*curl(?s:.*)Copy \S*/pki/.*No backup opens"
         self.assertRegex(serve.log.read_text(), advice)
         self.assertEqual({path.name for path in self.shop.iterdir()}, {"pki", "keys", "data"})
@@ -136,6 +138,27 @@ class FirstDay(ServeStory):
         self.assertTrue(ask_list(self.edge, self.key)["items"])
         self.visit_console()
         serve.stop()
+
+    def test_the_page_on_feeds_prints_what_it_promises(self):
+        if not (shutil.which("curl") and shutil.which("jq")):
+            print("SKIP feeds_page: needs curl and jq")
+            return
+        page = (DOCS / "feeds.md").read_text()
+        start, setup = re.findall(r"```sh\n(.*?)```", page, re.S)
+        self.start_serve(*start.split()[2:], *self.flags[2:])
+        (dialog,) = re.findall(r"```console\n(.*?)```", page, re.S)
+        lines = dialog.splitlines()
+        typed = [line.removeprefix("$ ") for line in lines if line.startswith(("$ ", " "))]
+        printed = [line for line in lines if not line.startswith(("$ ", " "))]
+        script = f"set -e\nbailiwick() {{ '{PROGRAM}' \"$@\"; }}\n{setup}" + "\n".join(typed)
+        output = self.run_command("-c", script, launch=("bash",), ROUTER=self.edge)
+        self.assertEqual(output.splitlines()[-len(printed) :], printed)
+
+        self.assertIn("app app (vod)", self.run_command("key", "list"))
+        self.run_command("key", "create", "store", "--service", "general")
+        self.assertIn("app store (general)", self.run_command("key", "list"))
+        texts = require(f"{self.edge}/v1/shop?language=de")["texts"]["de"]
+        self.assertIn("abspielen", texts["row.ask"])
 
     def test_bad_input_is_named_and_leaves_the_folder_empty(self):
         self.assert_refused("--location DE")

@@ -85,8 +85,36 @@ async fn guests_and_users_who_refuse_count_once_and_stay_unlinked() {
     list["decision"]["log_id"] = "A".repeat(54).into();
     expect_refusal(&guest, EVENTS, react(&list, "fourth", &["view"]), 400, "events[0].log_id")
         .await;
-    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1, "revenue": {}});
+    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1, "plays": 0, "finished": 0, "revenue": {}});
     fetch_report(&backend, "window", "/cells", json!([cell])).await;
+}
+
+#[tokio::test]
+async fn a_play_is_a_click_and_counts_once_however_often_it_is_reported() {
+    let row = json!({"kind": "new", "experiment": {"kind": "new", "objectives": {"small_creators": 0.5}}});
+    let backend = open_shop("player", row).await;
+    let guest = cluster().await.anonymous_client("eu");
+    for number in 0..90 {
+        let list = ask(&guest, "player").await;
+        if number >= 3 {
+            continue;
+        }
+        let mut events = Vec::new();
+        for progress in &[0.05, 0.5, 0.95][..=number] {
+            let mut play = react(&list, &progress.to_string(), &["play"])["events"][0].take();
+            play["progress"] = json!(progress);
+            events.push(play);
+        }
+        let answer = expect(&guest, EVENTS, json!({"events": events})).await;
+        assert_eq!([&answer["accepted"], &answer["duplicates"]], [1, number]);
+    }
+    let report = fetch_report(&backend, "player", "/rows/0/lists", json!(90)).await;
+    let sums = &report["rows"][0];
+    assert_eq!([&sums["clicks"], &sums["plays"], &sums["finished"]], [3, 3, 1]);
+    let arms = &report["experiments"][0]["result"];
+    for arm in [&arms["main"], &arms["control"]] {
+        assert!(arm["diversity"].is_number() && arm["small_creators"].is_number(), "{report}");
+    }
 }
 
 #[tokio::test]

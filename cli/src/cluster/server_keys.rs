@@ -5,6 +5,7 @@ use std::time::Duration;
 use bailiwick_auth::{TokenScope, generate_server_key};
 use bailiwick_core::ids::{Issuer, NodeName, UnixMillis};
 use bailiwick_core::limits::KEY_QUOTA_DEFAULT;
+use bailiwick_core::policy::Service;
 use bailiwick_proto::edge::KnownNode;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1::ServerKey;
@@ -48,9 +49,13 @@ struct CreateArgs {
     /// The scopes, separated by spaces. A product feed needs catalog:write, past events import, and the report reports:read.
     #[arg(long, default_value = "recommend events person")]
     scope: String,
-    /// The app, as `clients` in [tokens] names it. The default is one of the service `general`.
+    /// The app, as `clients` in [tokens] names it. The default is one of the key's service.
     #[arg(long)]
     client: Option<String>,
+    /// The kind of service, on which some laws depend: general, social, vlop or vod. The default is that of the app, or
+    /// else of the installation.
+    #[arg(long)]
+    service: Option<Service>,
     /// The requests a second that each router takes from the key. Each list of a batch counts.
     #[arg(long, default_value_t = KEY_QUOTA_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     quota: u32,
@@ -90,7 +95,10 @@ impl KeyArgs {
             KeyCommand::Create(args) => {
                 let session = OperatorSession::open(&self.access.with_local_domain())?;
                 let name = args.name.clone();
+                let wanted = args.service;
+                let has_client = args.client.is_some();
                 let secret = session.create_key(args).await?;
+                session.warn_of_service(&name, wanted, has_client).await;
                 eprintln!(
                     "The key {name} of domain {} is shown only now. Keep it on your servers.",
                     session.domain()
@@ -170,10 +178,28 @@ impl OperatorSession {
             name,
             scope,
             client: None,
+            service: None,
             quota: KEY_QUOTA_DEFAULT,
             users_of: None,
         })
         .await
+    }
+
+    /// Warns if a new key has another kind of service than its maker may think.
+    async fn warn_of_service(&self, name: &NodeName, wanted: Option<Service>, has_client: bool) {
+        let Ok(survey) = self.fetch_report().await else { return };
+        let mut keys = survey.report.server_keys.iter();
+        let key = keys.find(|key| key.name == name.as_str() && !key.is_revoked);
+        let Some(service) = key.and_then(|key| key.service.parse::<Service>().ok()) else { return };
+        if wanted.is_some_and(|wanted| wanted != service) {
+            eprintln!(
+                "warning: the key's service is `{service}`, since a node of an earlier release made it. Revoke it, and upgrade first."
+            );
+        } else if wanted.is_none() && has_client && service == Service::General {
+            eprintln!(
+                "warning: the key's service is `general`. A video or social app has other laws: make its key with --service vod or --service social."
+            );
+        }
     }
 
     async fn create_key(&self, args: CreateArgs) -> Result<String, OperationError> {
@@ -184,6 +210,7 @@ impl OperatorSession {
             hash,
             scopes: parse_scopes(&args.scope)?,
             client: args.client.unwrap_or_default(),
+            service: args.service.map(|service| service.to_string()).unwrap_or_default(),
             users_of: args.users_of.map(|issuer| issuer.to_string()).unwrap_or_default(),
             quota: args.quota,
             ..ServerKey::default()

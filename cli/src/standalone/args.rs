@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::{ClusterName, Jurisdiction, RegionId};
+use bailiwick_core::policy::Service;
 use bailiwick_node::backup::BackupPlace;
 
 use crate::cluster::RestoreOptions;
@@ -26,6 +27,9 @@ pub(crate) struct StandaloneArgs {
     /// The OpenID provider of your users. Without one, backends use `bailiwick key`.
     #[arg(long, help_heading = FIRST_START)]
     pub(super) issuer: Option<String>,
+    /// The kind of service: general, social, vlop or vod. Laws and texts depend on it. Earlier keys keep their own.
+    #[arg(long)]
+    pub(super) service: Option<Service>,
     /// The cluster's name.
     #[arg(long, default_value = "shop", help_heading = FIRST_START)]
     pub(super) cluster: ClusterName,

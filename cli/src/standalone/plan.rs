@@ -128,9 +128,16 @@ impl ServePlan {
         if let Some(place) = &self.args.backup {
             file.set_value("storage.backup", place.to_string());
         }
+        self.edit_service(file);
         if let (Some(issuer), None) = (&self.args.issuer, file.find_text("tokens.issuer")) {
             file.set_value("tokens.issuer", issuer.as_str());
             file.set_value("tokens.scopes", SCOPES_OF_USERS.to_vec());
+        }
+    }
+
+    fn edit_service(&self, file: &mut SettingsFile) {
+        if let Some(service) = self.args.service {
+            file.set_value("tokens.service", service.to_string());
         }
     }
 
@@ -141,6 +148,7 @@ impl ServePlan {
         let has_new_host = stored.find_host() != Some(self.host.as_str());
         let ProcessSettings { mut node, mut router } = stored;
         self.edit_domain(&mut node);
+        self.edit_service(&mut router);
         if has_new_ports {
             let [peers, edge, admin] = node_ports(self.node_port().into());
             node.set_value("listen.peers", SocketAddr::new(self.listen.ip(), peers).to_string());

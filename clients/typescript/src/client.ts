@@ -18,7 +18,7 @@ const OPT_OUT_CODES = ["USER_OFF", "CONSENT_WITHDRAWN", "CONSENT_REFUSED"];
 const isBlock = ({ kind }: NewEvent) => kind === "block" || kind === "dislike";
 const changesBlock = (event: NewEvent) => isBlock(event) || event.kind === "unblock";
 const isUnblock = ({ kind, of }: NewEvent) => kind === "unblock" || of === "block" || of === "dislike";
-const isReaction = ({ kind, log_id }: NewEvent) => !!log_id && (kind === "impression" || kind === "view");
+const isReaction = ({ kind, log_id }: NewEvent) => !!log_id && /^(impression|view|play)$/.test(kind);
 
 /**
  * The client of one user or guest.

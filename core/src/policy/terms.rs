@@ -135,6 +135,13 @@ closed_enum! {
 /// A set of kinds of service.
 pub type ServiceSet = EnumSet<Service>;
 
+impl Service {
+    /// Returns whether users of the service play or read items, and don't buy them.
+    pub fn is_feed(self) -> bool {
+        matches!(self, Self::VideoOnDemand | Self::Social)
+    }
+}
+
 /// The age from which all rules are those for adults.
 pub const ADULT_AGE: u8 = 18;
 /// The age that an unknown minor counts as.

@@ -99,7 +99,14 @@ fn compare_arms(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::TallyCounts;
     use crate::rng::SplitMix64;
+
+    fn count_clicks(lists: u64, clicks: u64) -> TallyCounts {
+        let mut counts = TallyCounts::default();
+        counts[..3].copy_from_slice(&[lists, lists, clicks]);
+        counts
+    }
 
     /// Returns the interval of each of 28 days. Each shopper has a pace and a taste for clicking, and both stay.
     fn simulate_shop(seed: u64, shoppers: usize, lift: f64) -> Vec<LiftInterval> {
@@ -115,7 +122,8 @@ mod tests {
             for &(arm, bucket, visits, clicks) in &shoppers {
                 let chance = if arm == 0 { clicks * (1.0 + lift) } else { clicks };
                 if rng.next_f64() < visits {
-                    arms[arm].add_counts(bucket, &[1, 1, u64::from(rng.next_f64() < chance), 0]);
+                    arms[arm]
+                        .add_counts(bucket, &count_clicks(1, u64::from(rng.next_f64() < chance)));
                 }
             }
             estimate_lift(&arms, TallyKind::Click, 1)
@@ -144,8 +152,8 @@ mod tests {
     #[test]
     fn a_few_clicks_give_no_interval() {
         let mut arms = <[Tally; 2]>::default();
-        arms[0].add_counts(0, &[100, 100, 90, 0]);
-        arms[1].add_counts(0, &[100, 100, 19, 0]);
+        arms[0].add_counts(0, &count_clicks(100, 90));
+        arms[1].add_counts(0, &count_clicks(100, 19));
         assert_eq!(estimate_lift(&arms, TallyKind::Click, 1), None);
     }
 }

@@ -19,12 +19,25 @@ pub enum TallyKind {
     Click,
     /// An item of it was bought.
     Purchase,
+    /// An item of it was played.
+    Play,
+    /// An item of it was played to its end.
+    Finished,
+    /// The public value of an experiment's list was measured.
+    MeasuredList,
+    /// The diversity of those lists, in hundredths.
+    Diversity,
+    /// Their attention for small creators, in hundredths.
+    SmallCreators,
 }
 
 /// One number for each [`TallyKind`], in their order.
-pub type TallyCounts = [u64; 4];
+pub type TallyCounts = [u64; TallyKind::SmallCreators as usize + 1];
 
 impl TallyKind {
+    /// The number of kinds that releases before 0.6 know.
+    pub const FIRST_KINDS: usize = Self::Play as usize;
+
     /// Returns the number of this kind.
     #[expect(clippy::indexing_slicing, reason = "there is a count for each kind")]
     pub fn pick_count(self, counts: &TallyCounts) -> u64 {
@@ -97,6 +110,12 @@ impl Tally {
     /// Adds revenue in one currency.
     pub fn add_revenue(&mut self, currency: &str, revenue: &RevenueTally) {
         self.revenue.entry(currency.to_owned()).or_default().add_tally(revenue);
+    }
+
+    /// Returns the mean of a measure over the measured lists, in whole hundredths.
+    pub fn find_mean(&self, measure: TallyKind) -> Option<f64> {
+        let lists = self.sum_kind(TallyKind::MeasuredList);
+        (lists > 0).then(|| (self.sum_kind(measure) as f64 / lists as f64).round() / 100.0)
     }
 
     /// Returns the number of one kind in all buckets.

@@ -135,7 +135,8 @@ fn settle_structure(table: &Table, options: &ReadOptions, columns: &mut ColumnMa
         columns.remove_role(ProductType);
     }
     // A shop's `series` is a line of products, and its `season` is summer.
-    if !options.is_chosen(Series) && !(columns.has_role(Series) && columns.has_role(Episode)) {
+    let has_episodes = columns.has_role(Series) && columns.has_role(Episode);
+    if !options.is_chosen(Series) && !has_episodes {
         for role in [Series, Season, Episode].into_iter().filter(|role| !options.is_chosen(*role)) {
             columns.remove_role(role);
         }

@@ -53,6 +53,7 @@ grpc_service!(
                 hash,
                 scopes: scopes.iter().map(ToString::to_string).collect(),
                 client: request.client().to_owned(),
+                service: request.service().to_owned(),
                 users_of: users_of.unwrap_or_default(),
                 quota: KEY_QUOTA_DEFAULT,
                 ..v1::ServerKey::default()
@@ -107,6 +108,7 @@ impl OperatorService {
             scopes: key.scopes.clone(),
             created_at: time_to_rfc3339(UnixMillis(key.created_ms)).unwrap_or_default(),
             is_revoked: key.is_revoked,
+            service: key.service.clone(),
         });
         v1::ServerKeyList { keys: keys.collect(), ..v1::ServerKeyList::default() }
     }

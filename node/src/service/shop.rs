@@ -37,7 +37,14 @@ grpc_service!(
             if request.includes_history()? && self.can_change_shop(&caller) {
                 history = Some(self.users.shards.first().group.read(read_shop_history).await?);
             }
-            Ok(Response::new(v1::Shop { private_attributes, is_unconfirmed, history, ..shop }))
+            let is_feed = self.context.anonymous_service.is_feed().then_some(true);
+            Ok(Response::new(v1::Shop {
+                private_attributes,
+                is_unconfirmed,
+                history,
+                is_feed,
+                ..shop
+            }))
         }
 
         async fn put(&self, request: Request<v1::Shop>) -> RpcResult<v1::Shop> {
@@ -87,7 +94,15 @@ impl UserService {
         // Each page with a row asks this, so it does not involve the leader.
         let shop = shards.refresh_shop(&shards.first()).await?;
         let wanted = Language::from_tag(language).unwrap_or_default();
-        Ok(shop.select_languages(&|tag| tag == wanted.tag()))
+        let mut shop = shop.select_languages(&|tag| tag == wanted.tag());
+        // So the tag of any release asks a viewer about plays.
+        if self.context.anonymous_service.is_feed() {
+            let texts = &mut shop.texts.entry(wanted.tag().to_owned()).or_default().texts;
+            for (key, text) in wanted.list_feed_texts() {
+                texts.entry(key.clone()).or_insert_with(|| text.clone());
+            }
+        }
+        Ok(shop)
     }
 }
 

@@ -71,4 +71,4 @@ pub use rows::record::RetentionLimits;
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;
 pub use rows::tally::{StoredTally, TallyPeriod};
-pub use rows::tally::{census_to_row, label_to_cells, label_to_revenue_cells};
+pub use rows::tally::{census_to_row, counts_to_change, label_to_cells, label_to_revenue_cells};

@@ -147,6 +147,8 @@ pub struct UserHistory {
     pub purchases: Vec<Purchase>,
     /// The share of the user's views and plays that return to a recent item. Only a sample of users has it.
     pub return_share: Option<f32>,
+    /// Whether the user has played an item.
+    pub has_plays: bool,
 }
 
 impl UserHistory {
@@ -216,6 +218,11 @@ impl DomainHistories {
                     } else {
                         None
                     },
+                    has_plays: person
+                        .profile
+                        .behavior
+                        .iter()
+                        .any(|it| it.kind == EventKind::Play.as_str()),
                     purchases,
                     tag: user_tag(&key),
                     home: person.facts.home.clone(),

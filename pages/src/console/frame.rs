@@ -41,6 +41,6 @@ impl StaffView {
             p #notice role="status" {}
         };
         PageFrame { site: SiteKind::Console, title, script: Some(CONSOLE_SCRIPT), footnotes: &[] }
-            .render_with_links(&render_tabs(section, waiting.len()), &content)
+            .render_with_links(&render_tabs(section, waiting.len(), self.is_feed), &content)
     }
 }

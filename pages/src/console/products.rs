@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use super::StaffView;
 use super::parts::{render_intro, render_panel};
+use super::view::adapt_label;
 use crate::assets::ROW_SCRIPT;
 
 /// The built-in rows, with their labels.
@@ -32,13 +33,13 @@ pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) 
             div { (render_panel("Find a product", render_search())) }
             div {
                 section.panel #product hidden {}
-                (render_panel("Preview", render_preview()))
+                (render_panel("Preview", render_preview(view.is_feed)))
                 (render_panel("Pins", render_pins()))
                 (render_panel("Put this row on your page", render_snippet(edge_url, own_url)))
                 (render_panel("How good are the rows?", html! { #quality {} }))
                 .thirds {
-                    (render_panel("Definition", render_definition()))
-                    (render_panel("Experiment", render_experiment()))
+                    (render_panel("Definition", render_definition(view.is_feed)))
+                    (render_panel("Experiment", render_experiment(view.is_feed)))
                 }
             }
         }
@@ -46,8 +47,8 @@ pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) 
     view.render_page("Products", "Products", &content)
 }
 
-fn render_kinds(chosen: &str) -> Markup {
-    html! { @for (kind, label) in ROW_KINDS { option value=(kind) selected[kind == chosen] { (label) } } }
+fn render_kinds(chosen: &str, is_feed: bool) -> Markup {
+    html! { @for (kind, label) in ROW_KINDS { option value=(kind) selected[kind == chosen] { (adapt_label(label, is_feed)) } } }
 }
 
 fn render_search() -> Markup {
@@ -60,12 +61,12 @@ fn render_search() -> Markup {
     }
 }
 
-fn render_preview() -> Markup {
+fn render_preview(is_feed: bool) -> Markup {
     html! {
         .row-choice {
             label { "Row" select #row {
                 optgroup #named-rows label="Your rows" {}
-                optgroup label="Built in" { (render_kinds("together")) }
+                optgroup label="Built in" { (render_kinds("together", is_feed)) }
             } }
             button.button #new-row { "New row" }
         }
@@ -100,11 +101,11 @@ fn render_snippet(edge_url: Option<&str>, own_url: &str) -> Markup {
     }
 }
 
-fn render_definition() -> Markup {
+fn render_definition(is_feed: bool) -> Markup {
     html! {
         form #definition {
             label { "Name" input name="row" required autocomplete="off" placeholder="product-page"; }
-            label { "Kind" select name="kind" { (render_kinds("together")) } }
+            label { "Kind" select name="kind" { (render_kinds("together", is_feed)) } }
             label { "Price from" input name="min" type="number" step="any"; }
             label { "Price up to" input name="max" type="number" step="any"; }
             label.whole { "Only these categories, one a line" textarea name="categories" rows="2" {} }
@@ -120,11 +121,11 @@ fn render_definition() -> Markup {
     }
 }
 
-fn render_experiment() -> Markup {
+fn render_experiment(is_feed: bool) -> Markup {
     html! {
         form #start-experiment data-for="untested" {
             p.muted { "A share of the users gets a plain row instead, without your filter and pins. The report compares both." }
-            label { "Compare with" select name="kind" { (render_kinds("popular")) } }
+            label { "Compare with" select name="kind" { (render_kinds("popular", is_feed)) } }
             label { "Share of users, in %" input name="share" type="number" min="1" max="99" value="50" required; }
             button.button.primary { "Start the experiment" }
             output {}

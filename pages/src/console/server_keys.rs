@@ -15,6 +15,13 @@ const USES: [(&str, &str); 5] = [
     ("reports:read", "Read the report"),
 ];
 
+const SERVICES: [(&str, &str); 4] = [
+    ("general", "A shop, or any other service"),
+    ("vod", "Video on demand"),
+    ("social", "A social network"),
+    ("vlop", "A very large online platform"),
+];
+
 /// Renders the page.
 pub fn render_server_keys(view: &StaffView) -> String {
     let lead = "A key lets your shop's server speak for its customers. A row for anonymous visitors needs none.";
@@ -29,6 +36,14 @@ pub fn render_server_keys(view: &StaffView) -> String {
             @for (scope, text) in USES {
                 label { input type="checkbox" name="scope" value=(scope) checked[scope == USER_SCOPES]; (text) }
             }
+        }
+        label {
+            "Kind of service"
+            select name="service" {
+                option value="" { "As the app or the installation has it" }
+                @for (service, text) in SERVICES { option value=(service) { (text) } }
+            }
+            small { "Some laws depend on it, such as the share of European works." }
         }
         details {
             summary { "For one of several apps" }

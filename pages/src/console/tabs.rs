@@ -2,6 +2,8 @@
 
 use maud::{Markup, html};
 
+use super::view::adapt_label;
+
 struct TabGroup {
     job: &'static str,
     /// The path below `/console`, and the label.
@@ -34,8 +36,9 @@ const GROUPS: [TabGroup; 4] = [
 ];
 
 /// Renders the tabs. The script adds the number of open requests, so that no page waits for the users groups.
-pub(super) fn render_tabs(current: &str, waiting_drafts: usize) -> Markup {
+pub(super) fn render_tabs(current: &str, waiting_drafts: usize, is_feed: bool) -> Markup {
     html! { @for TabGroup { job, tabs } in GROUPS {
+        @let job = adapt_label(job, is_feed);
         .tab-group role="group" aria-label=(job) {
             span.label aria-hidden="true" { (job) }
             ul { @for &(path, label) in tabs { li {

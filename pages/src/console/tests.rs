@@ -34,7 +34,7 @@ fn build_view() -> StaffView {
         today: jiff::civil::date(2027, 1, 1),
         location: "MX".parse().unwrap(),
     };
-    StaffView { law, status, login: StaffLogin::default() }
+    StaffView { law, status, login: StaffLogin::default(), is_feed: false }
 }
 
 #[test]

@@ -41,6 +41,8 @@ pub struct StaffView {
     pub status: v1::LawStatus,
     /// The reader.
     pub login: StaffLogin,
+    /// Whether the installation serves videos or posts, so that pages speak of plays.
+    pub is_feed: bool,
 }
 
 impl LawView {
@@ -57,6 +59,23 @@ impl LawView {
         let codes: BTreeSet<_> = self.packs.packs().map(PackFile::pack).collect();
         codes.into_iter().filter_map(|code| self.find_current(code.as_str())).collect()
     }
+}
+
+/// The labels of a shop, each with that of a feed.
+const FEED_LABELS: [(&str, &str); 7] = [
+    ("Selling", "Publishing"),
+    ("Bought together", "Played together"),
+    ("Goes with the cart", "Goes with a playlist"),
+    ("1. Upload your products", "1. Upload your catalog"),
+    ("2. Upload your orders", "2. Upload your plays"),
+    ("products", "items"),
+    ("orders", "plays"),
+];
+
+/// Returns a shop's label in the words of the installation's service.
+pub(super) fn adapt_label(label: &'static str, is_feed: bool) -> &'static str {
+    let found = FEED_LABELS.iter().find(|(of_shop, _)| is_feed && *of_shop == label);
+    found.map_or(label, |(_, of_feed)| of_feed)
 }
 
 impl StaffView {

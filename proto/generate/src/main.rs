@@ -44,6 +44,8 @@ const LATER_REQUEST_FIELDS: &[&str] = &[
     "PatchItemRequest.episode",
     "Shop.is_unconfirmed",
     "Shop.history",
+    "Shop.is_feed",
+    "CreateServerKeyRequest.service",
 ];
 const WITH_SERVICES: [&str; 2] = ["bailiwick.v1.rs", "bailiwick.edge.v1.rs"];
 const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";

@@ -884,6 +884,8 @@ pub struct QualityResult {
     pub cut_ms: i64,
     #[prost(message, repeated, tag = "3")]
     pub rows: ::prost::alloc::vec::Vec<RowHits>,
+    #[prost(bool, tag = "4")]
+    pub is_of_plays: bool,
 }
 /// As `RowQuality` of the public API.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1938,7 +1938,7 @@ pub struct ListLabel {
 pub struct TallyChange {
     #[prost(message, optional, tag = "1")]
     pub label: ::core::option::Option<ListLabel>,
-    /// Lists, impressions, clicks and purchases.
+    /// Lists, impressions, clicks and purchases. From log version 15 on, the other kinds of `TallyKind` may follow.
     #[prost(uint64, repeated, tag = "2")]
     pub counts: ::prost::alloc::vec::Vec<u64>,
     /// A keyed hash of each user who got a list, and a random number for each guest.
@@ -1960,12 +1960,15 @@ pub struct TallyRow {
     pub first_day: u32,
     #[prost(uint32, tag = "3")]
     pub last_day: u32,
-    /// Four numbers for each bucket, as in TallyChange.
+    /// The first four numbers of each bucket, as in TallyChange.
     #[prost(uint64, repeated, tag = "4")]
     pub counts: ::prost::alloc::vec::Vec<u64>,
     /// 1024 bits. Each person sets one.
     #[prost(fixed64, repeated, tag = "5")]
     pub people: ::prost::alloc::vec::Vec<u64>,
+    /// The other five numbers of each bucket, unless all are 0. From log version 15 on.
+    #[prost(uint64, repeated, tag = "6")]
+    pub further_counts: ::prost::alloc::vec::Vec<u64>,
 }
 /// Adds a purchase to the revenue of its list's cell, or takes it back.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -422,6 +422,10 @@ pub struct Shop {
     #[serde(deserialize_with = "crate::json_field::read_message")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: ::core::option::Option<ShopHistory>,
+    /// Only in an answer: true if the installation's service is `vod` or `social`. Its texts then don't speak of buying.
+    #[prost(bool, optional, tag = "11")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_feed: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -674,9 +678,13 @@ pub struct CreateServerKeyRequest {
     /// Separated by spaces. The default is `recommend events person`. The caller must have any other scope itself.
     #[prost(string, optional, tag = "2")]
     pub scope: ::core::option::Option<::prost::alloc::string::String>,
-    /// The app, as the setting `clients` names it. The default is one of the service `general`.
+    /// The app, as the setting `clients` names it. The default is one of the key's `service`.
     #[prost(string, optional, tag = "3")]
     pub client: ::core::option::Option<::prost::alloc::string::String>,
+    /// general, social, vlop or vod. Some laws depend on it. The default is that of the app, or else of the installation.
+    #[prost(string, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -720,6 +728,10 @@ pub struct ServerKeySummary {
     #[prost(bool, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub is_revoked: bool,
+    /// The kind of service.
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub service: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -856,6 +868,10 @@ pub struct QualityReport {
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub rows: ::prost::alloc::vec::Vec<RowQuality>,
+    /// True if the domain has more plays than orders. A user's plays with pauses of up to ten minutes then stand for an order.
+    #[prost(bool, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_of_plays: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -915,6 +931,20 @@ pub struct ReportLine {
     /// Such as 2027-01.
     #[prost(string, optional, tag = "11")]
     pub month: ::core::option::Option<::prost::alloc::string::String>,
+    /// The played items. Each is a click too.
+    #[prost(uint64, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub plays: u64,
+    /// Those with a `progress` of 0.9 or more.
+    #[prost(uint64, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub finished: u64,
+    /// Only in an experiment's arm: the mean diversity of its lists, 0 to 1.
+    #[prost(double, optional, tag = "14")]
+    pub diversity: ::core::option::Option<f64>,
+    /// Only in an experiment's arm: the mean share of attention for small creators, 0 to 1.
+    #[prost(double, optional, tag = "15")]
+    pub small_creators: ::core::option::Option<f64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -973,6 +1003,14 @@ pub struct ExperimentResult {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub revenue: ::prost::alloc::vec::Vec<Lift>,
+    /// By plays a list. Absent until each arm has 20 plays.
+    #[prost(message, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub plays: ::core::option::Option<Lift>,
+    /// The same for finished plays.
+    #[prost(message, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub finished: ::core::option::Option<Lift>,
 }
 /// The gain of the main arm over the control: 0.1 is 10 % more. The 95 % interval holds however often it is read.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1200,7 +1238,7 @@ pub struct Event {
     /// RFC 3339. If it is absent, the time of receipt counts.
     #[prost(string, optional, tag = "5")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
-    /// The `decision.log_id` of the list that showed the item. With it, a view is a click.
+    /// The `decision.log_id` of the list that showed the item. With it, a view or a play is a click.
     #[prost(string, optional, tag = "6")]
     pub log_id: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "7")]

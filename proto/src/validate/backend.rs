@@ -7,8 +7,9 @@ use bailiwick_core::ids::NodeName;
 use bailiwick_core::limits::{
     BATCH_LIST_ITEMS_MAX, BATCH_LISTS_MAX, SLATE_ITEMS_DEFAULT, SLATE_ITEMS_MAX, TOKEN_LIFE_S_MAX,
 };
+use bailiwick_core::policy::Service;
 
-use super::{ValidationResult, check_len, parse_id};
+use super::{ValidationResult, check_len, parse_enum, parse_id, validate_optional};
 use crate::failure::Failure;
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -86,6 +87,7 @@ pub fn validate_key_request(
     request: &v1::CreateServerKeyRequest,
 ) -> ValidationResult<BTreeSet<TokenScope>> {
     parse_id::<NodeName>("name", &request.name)?;
+    validate_optional(request.service.as_deref(), |text| parse_enum::<Service>("service", text))?;
     let Some(words) = &request.scope else { return Ok(TokenScope::OF_USERS.into()) };
     let refuse = |problem: &str| Failure::invalid_field("scope", format!("scope {problem}"));
     let mut scopes = BTreeSet::new();

@@ -176,12 +176,13 @@ pub fn validate_events(request: v1::RecordEventsRequest) -> ValidationResult<Eve
 pub fn check_guest_events(events: &[v1::Event]) -> ValidationResult<()> {
     let is_reaction = |event: &v1::Event| {
         let kind = event.kind.parse();
-        matches!(kind, Ok(EventKind::Impression | EventKind::View)) && !event.log_id().is_empty()
+        matches!(kind, Ok(EventKind::Impression | EventKind::View | EventKind::Play))
+            && !event.log_id().is_empty()
     };
     if !events.is_empty() && events.iter().all(is_reaction) {
         return Ok(());
     }
-    let message = "a bearer token is needed, except for impressions and views with a log_id";
+    let message = "a bearer token is needed, except for impressions, views and plays with a log_id";
     Err(Failure::new(ErrorKind::Unauthenticated, message))
 }
 

@@ -69,6 +69,7 @@ impl v1::Shop {
             texts,
             is_unconfirmed: None,
             history: None,
+            is_feed: None,
         }
     }
 }
@@ -95,6 +96,7 @@ pub fn validate_shop(shop: v1::Shop) -> ValidationResult<v1::Shop> {
         texts: shop.texts,
         is_unconfirmed: None,
         history: None,
+        is_feed: None,
     })
 }
 

@@ -157,6 +157,8 @@ impl LogVersion {
     pub const ROW_GOALS: Self = Self(15);
     /// Episodes of series, and the row `continue` with its reasons.
     pub const SERIES: Self = Self(15);
+    /// The report counts plays, and sums the public value of an experiment's lists.
+    pub const PLAY_TALLIES: Self = Self(15);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(15);

@@ -111,7 +111,8 @@ impl StaffCaller {
         let status = self.fetch("status").await?;
         // The router's law can be a second old. A person must see the change that the status calls active.
         crate::upstream::lease::renew_lease(&self.console.router).await;
-        Ok(StaffView { law: self.console.read_law()?, status, login: self.login.clone() })
+        let is_feed = self.console.router.tokens.service().is_feed();
+        Ok(StaffView { law: self.console.read_law()?, status, login: self.login.clone(), is_feed })
     }
 
     pub(super) async fn fetch_draft(&self, id: &str) -> Result<v1::PolicyDraft, ConsoleError> {

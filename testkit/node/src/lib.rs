@@ -198,6 +198,7 @@ impl ClusterFiles {
             edge_url: None,
             tokens: self.tokens.clone(),
             anonymous_service: self.service,
+            play_weighting: Default::default(),
             state_cache_bytes: Some(1 << 20),
             snapshot_every: 10_000,
             log_segment_bytes: 1 << 20,

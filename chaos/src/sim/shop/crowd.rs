@@ -40,6 +40,7 @@ fn draw_event(dice: &mut ChaCha8Rng) -> Value {
     let kind = pick_from(&EVENT_KINDS, dice);
     match kind {
         "purchase" => json!({"id": id, "item": item, "kind": kind, "order": pick_name(dice)}),
+        "play" => json!({"id": id, "item": item, "kind": kind, "progress": dice.random::<f64>()}),
         "like" | "view" if dice.random() => {
             json!({"id": id, "item": item, "kind": "undo", "of": kind})
         }

@@ -14,6 +14,7 @@ pub(super) type DrawnFields = Map<String, Value>;
 fn list_event_values(kind: &str) -> Vec<Vec<Value>> {
     match kind {
         "purchase" => vec![vec![json!({"price": 9.5, "quantity": 2, "currency": "EUR"})]],
+        "play" => vec![[0.02, 0.5, 1.0].map(|share| json!({"progress": share})).into()],
         _ => Vec::new(),
     }
 }
@@ -37,8 +38,12 @@ fn list_request_values() -> Vec<Vec<Value>> {
             .into(),
         vec![json!({"session": [COMMON_ITEM]}), json!({"context": {"item": COMMON_ITEM}})],
         vec![json!({"exclude": [COMMON_ITEM]}), json!({"candidates": [COMMON_ITEM]})],
-        vec![json!({"row": "popular", "fill": false}), json!({"filter": {}, "hide": []})],
-        vec![json!({"include": ["title"]})],
+        vec![
+            json!({"row": "popular", "fill": false}),
+            json!({"filter": {}, "hide": []}),
+            json!({"row": "continue"}),
+        ],
+        vec![json!({"include": ["title"]}), json!({"distinct": "title"})],
     ]
 }
 
@@ -113,6 +118,7 @@ mod tests {
     fn each_field_of_a_person_s_requests_is_sent_or_has_its_reason() {
         let groups = [
             list_event_values("purchase"),
+            list_event_values("play"),
             list_app_values(),
             list_line_values(),
             list_request_values(),

@@ -192,7 +192,7 @@ impl ScriptWriter {
         let kind = if self.dice.random() {
             "purchase"
         } else {
-            self.pick(["view", "play", "cart", "like", "rate"])
+            self.pick(["view", "play", "cart", "like", "rate", "impression"])
         };
         ItemChoice { kind, items, fields: VisitFields::draw(&mut self.dice, kind) }
     }

@@ -4,7 +4,7 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
-    JurisdictionFilter, MinAgeFilter, RowSet, UnavailableFilter,
+    JurisdictionFilter, MinAgeFilter, RowId, RowSet, UnavailableFilter,
 };
 use bailiwick_proto::validate::EventKind;
 use bailiwick_raft::mutant::{Mutant, is_planted};

@@ -123,7 +123,7 @@ fn list_current_items(
     let query = request.query;
     let in_view = if kind == RowKind::Continue { &[] } else { query.item.as_slice() };
     let mut items = Vec::new();
-    for (signal, ids) in [(Signal::Context, in_view), (Signal::Session, &query.session)] {
+    for (signal, ids) in [(Signal::Context, in_view), (Signal::Session, query.session.as_slice())] {
         if request.decision.variant.required_signals().contains(signal) {
             let rows = request.find_usable_rows(catalog, ids).into_iter().rev();
             items.extend(rows.map(|row| PlayedItem { row, is_finished: true, signal }));

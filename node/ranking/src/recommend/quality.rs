@@ -33,6 +33,8 @@ const TESTED_KINDS: [RowKind; 6] = [
     RowKind::ForYou,
     RowKind::Again,
 ];
+/// The other rows are about buying.
+const PLAYED_KINDS: [RowKind; 3] = [RowKind::Related, RowKind::Similar, RowKind::ForYou];
 /// With fewer orders, chance moves a share by more than 14 points.
 const ORDERS_MIN: u32 = 50;
 /// With this many, chance moves it by at most 6 points.
@@ -53,6 +55,8 @@ pub struct QualityTest {
     pub decision: Decision,
     pub location: Jurisdiction,
     pub floors: CountFloors,
+    /// Whether the orders are sittings of plays.
+    pub is_of_plays: bool,
 }
 
 /// The question that one order puts to one row.
@@ -151,7 +155,9 @@ impl QualityTest {
         let ids = self.lists.numbering.item_ids();
         let orders_min = Self::find_orders_min(self.floors.k_min);
         let mut rows = Vec::new();
-        for kind in TESTED_KINDS {
+        for kind in
+            TESTED_KINDS.into_iter().filter(|it| !self.is_of_plays || PLAYED_KINDS.contains(it))
+        {
             let mut row = RowHits { row: kind.as_str().to_owned(), ..RowHits::default() };
             for order in &self.orders {
                 let Some(case) = QualityCase::from_order(kind, order, ids) else { continue };

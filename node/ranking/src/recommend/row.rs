@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Ratio, Service, Signal};
+use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Ratio, Signal};
 use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedRow};
 use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
@@ -152,8 +152,7 @@ impl<'a> RequestedRow<'a> {
 
     /// Returns whether ignored showings lower their items.
     pub(super) fn has_fatigue(&self, request: &RecommendationInput<'_>) -> bool {
-        let is_feed =
-            matches!(request.decision.facts.service, Service::VideoOnDemand | Service::Social);
+        let is_feed = request.decision.facts.service.is_feed();
         self.definition.fatigue.unwrap_or(is_feed && !Self::is_plain(self.kind))
             && request.decision.variant.required_signals().contains(Signal::Behavior)
     }

@@ -124,6 +124,7 @@ mod tests {
         let to_user = |tag| UserHistory {
             tag,
             return_share: None,
+            has_plays: false,
             home: "US".parse().unwrap(),
             items: vec![0, 1],
             times: vec![day(3); 2],

@@ -1,4 +1,5 @@
 //! Prepares the test of the rows. It holds back the latest orders, linked or not, and builds lists from the earlier ones.
+//! In a media service, a user's plays in a row stand for an order.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use bailiwick_core::policy::{
 };
 use bailiwick_core::ranking::Blends;
 use bailiwick_core::rng::CounterRng;
+use bailiwick_learning::{Purchase, split_orders};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderLesson, QualityTest};
 use bailiwick_node_users::read::GroupCounts;
@@ -33,6 +35,13 @@ impl FederatedLearning {
     pub(super) fn update_quality(&self, mut draft: ListsDraft) -> Result<ServedLists, Failure> {
         let mut times = list_order_times(&draft.users);
         times.extend(draft.counts.iter().flat_map(GroupCounts::list_order_times));
+        let is_of_plays = count_sittings(&draft.users) > times.len();
+        if is_of_plays {
+            for user in &mut draft.users {
+                user.purchases = list_plays(user);
+            }
+            times = list_order_times(&draft.users);
+        }
         let order_count = times.len() as u64;
         let is_recent = |last: &QualityResult| {
             last.order_count.abs_diff(order_count) as f64 <= CHANGE_SHARE_MAX * order_count as f64
@@ -40,7 +49,7 @@ impl FederatedLearning {
         if draft.lists.stamp.quality.as_ref().is_some_and(is_recent) {
             return Ok(draft.lists);
         }
-        let mut result = QualityResult { order_count, ..QualityResult::default() };
+        let mut result = QualityResult { order_count, is_of_plays, ..QualityResult::default() };
         let orders_min = QualityTest::find_orders_min(draft.release.floors().k_min) as usize;
         if let Some(cut) = choose_cut(&mut times)
             && let earlier = times.partition_point(|at| *at < cut)
@@ -48,9 +57,10 @@ impl FederatedLearning {
             && let Some(home) = self.choose_test_home()
         {
             let decision = self.decide_for_adult(&home);
-            let mut test =
-                self.block_on_background(|| prepare_test(&mut draft, cut, decision, home))??;
-            if draft.needs_order_lesson {
+            let mut test = self.block_on_background(|| {
+                prepare_test(&mut draft, cut, decision, home, is_of_plays)
+            })??;
+            if draft.needs_order_lesson && !is_of_plays {
                 draft.lists.blends = self.learn_from_test(&mut test);
             }
             result.cut_ms = cut.0;
@@ -96,17 +106,36 @@ impl FederatedLearning {
     }
 }
 
+fn list_plays(user: &UserHistory) -> Vec<Purchase> {
+    user.timed()
+        .events()
+        .filter(|_| user.has_plays)
+        .map(|(item, at)| Purchase { at, item })
+        .collect()
+}
+
+/// Counts the runs of plays without a long pause.
+fn count_sittings(users: &[UserHistory]) -> usize {
+    users
+        .iter()
+        .filter(|user| user.has_plays)
+        .map(|user| split_orders(&list_plays(user)).count())
+        .sum()
+}
+
 /// Takes the orders from `cut` on out of the draft's counts and histories. Its lists stay as they are.
 fn prepare_test(
     draft: &mut ListsDraft,
     cut: UnixMillis,
     decision: Decision,
     location: Jurisdiction,
+    is_of_plays: bool,
 ) -> Result<QualityTest, Failure> {
     let ListsDraft { items, users, counts, release, .. } = draft;
     let numbering = Arc::clone(&draft.lists.numbering);
     let floors = release.floors();
     let mut unlinked = release.list_unlinked_orders(counts, &numbering);
+    unlinked.retain(|_| !is_of_plays);
     let mut orders = Vec::new();
     for (seed, UnlinkedOrder { at, items }) in (0..).zip(unlinked.extract_if(.., |it| it.at >= cut))
     {
@@ -129,7 +158,9 @@ fn prepare_test(
     popular.sort_by(|a, b| b.1.total_cmp(&a.1));
     popular.truncate(LEADING_POPULAR_ITEMS_MAX);
     let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
-    let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
+    // The served lists know no pairs of a sitting, so the tested ones get none.
+    let customers: Vec<_> =
+        users.iter().filter(|_| !is_of_plays).map(|user| user.purchases.clone()).collect();
     let lists = Arc::new(ServedLists {
         numbering,
         lists: release.build_lists(&histories, &customers)?,
@@ -137,5 +168,13 @@ fn prepare_test(
         blends: draft.lists.blends,
         ..ServedLists::default()
     });
-    Ok(QualityTest { lists, popular: popular.into(), orders, decision, location, floors })
+    Ok(QualityTest {
+        lists,
+        popular: popular.into(),
+        orders,
+        decision,
+        location,
+        floors,
+        is_of_plays,
+    })
 }

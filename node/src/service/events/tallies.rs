@@ -3,11 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
+use bailiwick_core::limits;
 use bailiwick_core::report::TallyKind;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::{CommandOutcome, EventKind, decode_anonymous_outcome, retry_time};
+use bailiwick_node_users::{
+    CommandOutcome, EventKind, counts_to_change, decode_anonymous_outcome, retry_time,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{CensusRow, ListLabel, TallyChange};
+use bailiwick_proto::validate::PlayOutcome;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 
@@ -22,6 +26,35 @@ const LIST_DAYS_MAX: u32 = 7;
 
 /// The field of an event, and what is wrong with it.
 type FieldProblem = (&'static str, &'static str);
+
+/// The changes that one request brings to one group.
+#[derive(Default)]
+struct GroupReactions {
+    /// One for each event. That of a play is its click.
+    first: Vec<TallyChange>,
+    /// The counts of plays.
+    further: Vec<TallyChange>,
+    hashes_by_list: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
+}
+
+impl GroupReactions {
+    /// Adds the changes of one event. The group counts across requests. This keeps a flood in one request out of its log.
+    fn add_reaction(&mut self, changes: Vec<TallyChange>) -> Result<(), FieldProblem> {
+        let mut changes = changes.into_iter();
+        let Some(first) = changes.next() else { return Ok(()) };
+        let hashes = self.hashes_by_list.entry(first.list_mark.clone()).or_default();
+        let items = first.label.as_ref().and_then(|label| label.items);
+        if !hashes.contains(&first.mark)
+            && items.is_some_and(|items| hashes.len() >= items as usize)
+        {
+            return Err(("log_id", "is of a list with fewer items than have reactions"));
+        }
+        hashes.insert(first.mark.clone());
+        self.first.push(first);
+        self.further.extend(changes);
+        Ok(())
+    }
+}
 
 impl EventService {
     pub(in crate::service) async fn propose_tallies(
@@ -85,40 +118,23 @@ impl EventService {
         events: &[v1::Event],
         faulty: &[v1::EventError],
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
-        let mut by_group = BTreeMap::<_, Vec<_>>::new();
+        let mut by_group = BTreeMap::<_, GroupReactions>::new();
         let mut errors = Vec::new();
         let faulty: BTreeSet<_> = faulty.iter().filter_map(v1::EventError::event_index).collect();
-        let mut hashes_by_list = BTreeMap::<_, BTreeSet<_>>::new();
-        for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
-        {
-            let path = format!("events[{at}].");
-            if faulty.contains(&at) {
+        for (at, event) in events.iter().enumerate() {
+            if event.log_id().is_empty() || faulty.contains(&at) {
                 continue;
             }
-            // The group counts across requests. This keeps a flood in one request out of its log.
-            let mut check_room = |reaction: Option<(usize, TallyChange)>| {
-                let Some((_, change)) = &reaction else { return Ok(None) };
-                let dedup_hashes = hashes_by_list.entry(change.list_mark.clone()).or_default();
-                dedup_hashes.insert(change.mark.clone());
-                match change.label.as_ref().and_then(|label| label.items) {
-                    Some(items) if dedup_hashes.len() > items as usize => {
-                        dedup_hashes.remove(&change.mark);
-                        Err(("log_id", "is of a list with fewer items than have reactions"))
-                    }
-                    _ => Ok(reaction),
-                }
-            };
-            match self.read_reaction(event).and_then(&mut check_room) {
-                Ok(Some((group, change))) => by_group.entry(group).or_default().push(change),
-                Ok(None) => {}
-                Err((field, problem)) => errors.push(v1::EventError {
-                    field: format!("{path}{field}"),
-                    error: format!("{path}{field} {problem}"),
-                }),
+            let added = self.read_reaction(event).and_then(|reaction| match reaction {
+                Some((group, changes)) => by_group.entry(group).or_default().add_reaction(changes),
+                None => Ok(()),
+            });
+            if let Err((field, problem)) = added {
+                let field = format!("events[{at}].{field}");
+                errors.push(v1::EventError { error: format!("{field} {problem}"), field });
             }
         }
-        let proposals =
-            by_group.iter().map(|(group, changes)| self.propose_tallies(*group, changes, &[]));
+        let proposals = by_group.iter().map(|(group, own)| self.propose_reactions(*group, own));
         let mut total = CommandOutcome::default();
         for outcome in join_all(proposals).await {
             let outcome = outcome?;
@@ -126,6 +142,27 @@ impl EventService {
             total.duplicates += outcome.duplicates;
         }
         Ok((total, errors))
+    }
+
+    /// Proposes the reactions of one group. The outcome counts each event once.
+    async fn propose_reactions(
+        &self,
+        group: usize,
+        reactions: &GroupReactions,
+    ) -> Result<CommandOutcome, Failure> {
+        let outcome = self.propose_tallies(group, &reactions.first, &[]).await?;
+        if self.has_play_tallies(group) {
+            for changes in reactions.further.chunks(limits::EVENTS_MAX) {
+                self.propose_tallies(group, changes, &[]).await?;
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// Returns whether a group knows more than the first four kinds of counts.
+    pub(in crate::service) fn has_play_tallies(&self, group: usize) -> bool {
+        let shard = self.users.shards.shard_at(group, None);
+        shard.group.require_log_version(LogVersion::PLAY_TALLIES).is_ok()
     }
 
     pub(in crate::service) fn today(&self) -> u32 {
@@ -155,15 +192,21 @@ impl EventService {
         Ok((id, label))
     }
 
-    /// Returns the change that an event makes, and the group that has the deduplication hashes of its list.
+    /// Returns the changes that an event makes, and the group that has the deduplication hashes of its list.
     fn read_reaction(
         &self,
         event: &v1::Event,
-    ) -> Result<Option<(usize, TallyChange)>, FieldProblem> {
-        let kind = match event.kind.parse() {
-            Ok(EventKind::Impression) => TallyKind::Impression,
-            Ok(EventKind::View) => TallyKind::Click,
-            Ok(EventKind::Purchase) => TallyKind::Purchase,
+    ) -> Result<Option<(usize, Vec<TallyChange>)>, FieldProblem> {
+        let is_finished =
+            event.progress.map(PlayOutcome::from_progress) == Some(PlayOutcome::Finished);
+        let kinds: &[_] = match event.kind.parse() {
+            Ok(EventKind::Impression) => &[TallyKind::Impression],
+            Ok(EventKind::View) => &[TallyKind::Click],
+            Ok(EventKind::Purchase) => &[TallyKind::Purchase],
+            Ok(EventKind::Play) if is_finished => {
+                &[TallyKind::Click, TallyKind::Play, TallyKind::Finished]
+            }
+            Ok(EventKind::Play) => &[TallyKind::Click, TallyKind::Play],
             _ => return Ok(None),
         };
         let (id, label) = self.open_list(event.log_id())?;
@@ -173,14 +216,17 @@ impl EventService {
         let item = item
             .filter(|item| catalog.find_row(item).is_some())
             .ok_or(("item", "is not in the catalog"))?;
-        let group = self.choose_group(&id, &label);
-        let list_mark = [&id, &[kind as u8][..]].concat();
-        let dedup_hash = [&list_mark, item.as_str().as_bytes()].concat();
-        let counts = kind.to_counts(1).into();
-        let people = Vec::new();
-        Ok((!label.is_uncounted).then_some((
-            group,
-            TallyChange { label: Some(label), counts, people, mark: dedup_hash, list_mark },
-        )))
+        let mut changes = Vec::new();
+        for kind in kinds {
+            let list_mark = [&id, &[*kind as u8][..]].concat();
+            changes.push(TallyChange {
+                label: Some(label.clone()),
+                counts: counts_to_change(&kind.to_counts(1)),
+                people: Vec::new(),
+                mark: [&list_mark, item.as_str().as_bytes()].concat(),
+                list_mark,
+            });
+        }
+        Ok((!label.is_uncounted).then(|| (self.choose_group(&id, &label), changes)))
     }
 }

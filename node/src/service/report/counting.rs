@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, Consent, PersonalizationToggle};
-use bailiwick_core::report::{CensusCell, TallyKind, day_to_month};
-use bailiwick_node_users::census_to_row;
+use bailiwick_core::report::{CensusCell, Tally, TallyKind, day_to_month};
+use bailiwick_node_users::{census_to_row, counts_to_change};
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::v1;
 use parking_lot::Mutex;
@@ -30,8 +30,8 @@ pub(crate) struct UnsentCounts(Mutex<CountedCells>);
 
 #[derive(Default)]
 struct CountedCells {
-    /// The number of lists and their people, by encoded label.
-    tallies: BTreeMap<Vec<u8>, (u64, BTreeSet<u32>)>,
+    /// The counts of lists and their people, by encoded label.
+    tallies: BTreeMap<Vec<u8>, (Tally, BTreeSet<u32>)>,
     /// By day and name.
     census: BTreeMap<(u32, CensusName), CensusCell>,
 }
@@ -74,14 +74,24 @@ impl EventService {
         let day = list.label.day;
         let label = list.label.encode_to_vec();
         let person = self.number_person(caller, day).unwrap_or(u64::from_le_bytes(list.nonce));
+        let is_compared = list.label.experiment != 0 && self.has_play_tallies(0);
+        let values = measured.as_ref().and_then(|measured| measured.values).filter(|_| is_compared);
         let mut unsent = self.unsent_counts.0.lock();
         if let Some(mut measured) = measured {
             let name = std::mem::take(&mut measured.name);
             measured.add_to_cell(unsent.count_in_census(day, name, Some(person)));
         }
         if let Some(person) = list.person {
-            let (lists, people) = unsent.tallies.entry(label).or_default();
-            *lists += 1;
+            let (tally, people) = unsent.tallies.entry(label).or_default();
+            tally.add_counts(0, &TallyKind::List.to_counts(1));
+            if let Some([diversity, _, small_creators, _]) = values {
+                tally.add_counts(0, &TallyKind::MeasuredList.to_counts(1));
+                for (kind, share) in
+                    [(TallyKind::Diversity, diversity), (TallyKind::SmallCreators, small_creators)]
+                {
+                    tally.add_counts(0, &kind.to_counts((100.0 * share).round() as u64));
+                }
+            }
             if people.len() < PEOPLE_MAX {
                 people.insert(person);
             }
@@ -128,9 +138,9 @@ impl EventService {
         let CountedCells { tallies, census } = std::mem::take(&mut *self.unsent_counts.0.lock());
         let tallies: Vec<_> = tallies
             .into_iter()
-            .map(|(label, (lists, people))| TallyChange {
+            .map(|(label, (tally, people))| TallyChange {
                 label: ListLabel::decode(label.as_slice()).ok(),
-                counts: TallyKind::List.to_counts(lists).into(),
+                counts: tally.buckets.iter().flat_map(counts_to_change).collect(),
                 people: people.into_iter().collect(),
                 ..TallyChange::default()
             })

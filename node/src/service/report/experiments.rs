@@ -102,11 +102,21 @@ fn compare_arms(group: Option<&String>, arms: &[Tally; 2], groups: usize) -> v1:
     };
     v1::ExperimentResult {
         group: group.cloned(),
-        main: Some(tally_to_line(main)),
-        control: Some(tally_to_line(control)),
+        main: Some(arm_to_line(main)),
+        control: Some(arm_to_line(control)),
         clicks: compare_counts(TallyKind::Click),
         purchases: compare_counts(TallyKind::Purchase),
+        plays: compare_counts(TallyKind::Play),
+        finished: compare_counts(TallyKind::Finished),
         revenue: main.revenue.keys().filter_map(compare_revenue).collect(),
+    }
+}
+
+fn arm_to_line(arm: &Tally) -> v1::ReportLine {
+    v1::ReportLine {
+        diversity: arm.find_mean(TallyKind::Diversity),
+        small_creators: arm.find_mean(TallyKind::SmallCreators),
+        ..tally_to_line(arm)
     }
 }
 

@@ -55,6 +55,8 @@ fn tally_to_line(tally: &Tally) -> v1::ReportLine {
         impressions: tally.sum_kind(TallyKind::Impression),
         clicks: tally.sum_kind(TallyKind::Click),
         purchases: tally.sum_kind(TallyKind::Purchase),
+        plays: tally.sum_kind(TallyKind::Play),
+        finished: tally.sum_kind(TallyKind::Finished),
         revenue: tally
             .revenue
             .iter()
@@ -140,7 +142,13 @@ fn report_quality(result: QualityResult, k_min: u32) -> v1::QualityReport {
         result.rows.into_iter().filter(|row| row.orders >= orders_min).map(to_row).collect();
     let since =
         u32::try_from(result.cut_ms / DAY_MS).ok().filter(|_| !rows.is_empty()).map(format_day);
-    v1::QualityReport { limit: QualityTest::LIST_ITEMS, orders_min, since, rows }
+    v1::QualityReport {
+        limit: QualityTest::LIST_ITEMS,
+        orders_min,
+        since,
+        rows,
+        is_of_plays: result.is_of_plays,
+    }
 }
 
 async fn read_cells(

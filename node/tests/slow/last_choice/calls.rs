@@ -73,6 +73,7 @@ impl Life<'_> {
         let (key, shard, _) = self.find_rows(&self.name, call.home.0).await;
         let node = TestCluster::of_domain(call.home.0);
         let event = UserEvent {
+            progress: None,
             id: item.parse().unwrap(),
             item: item.parse().unwrap(),
             kind: EventKind::View,

@@ -1,6 +1,6 @@
 //! Adds lists and reactions to the cells of the reports.
 
-use bailiwick_core::report::{PeopleSketch, TallyCounts, day_to_month};
+use bailiwick_core::report::{PeopleSketch, TallyKind, day_to_month};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::store::{
     CensusRow, ListLabel, RevenueChange, RevenueRow, TallyChange, TallyRow,
@@ -15,7 +15,8 @@ use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_dama
 use crate::rows::schema::UsersRowKind;
 use crate::rows::tally::{
     ListCells, StoredTally, TallyPeriod, census_key, census_to_row, label_to_cells,
-    label_to_revenue_cells, revenue_to_row, row_to_census, row_to_revenue, tally_key,
+    label_to_revenue_cells, numbers_to_counts, revenue_to_row, row_to_census, row_to_revenue,
+    tally_key,
 };
 
 /// Counts one change in its day's cell, and in its experiment's. In the first, the salt chooses each person's bit, so the
@@ -31,7 +32,11 @@ pub(super) fn add_tally(
     // A replica of an earlier release would skip the purpose.
     let has_purposes = batch.log_version() >= LogVersion::SALES;
     let label = ListLabel { purpose: if has_purposes { label.purpose } else { 0 }, ..label };
-    let counts: TallyCounts = change.counts.as_slice().try_into().map_err(|_| malformed())?;
+    let counts = numbers_to_counts(&change.counts);
+    let has_all = change.counts == counts && batch.log_version() >= LogVersion::PLAY_TALLIES;
+    if change.counts.len() != TallyKind::FIRST_KINDS && !has_all {
+        return Err(malformed().into());
+    }
     let ListLabel { day, experiment, bucket, .. } = label;
     let mut add_to_cell = |key: Vec<u8>, bucket: u32, seed: u64| {
         let stored = skip_damaged(batch.get_plain::<TallyRow>(&key))?.flatten();

@@ -1,12 +1,30 @@
 //! The rows behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
 
 use bailiwick_core::report::{
-    CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally,
+    CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally, TallyCounts, TallyKind,
 };
 use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, RevenueRow, TallyRow};
 use prost::Message as _;
 
 use super::schema::{FORMAT, UsersRowKind};
+
+/// The number of counts that log version 15 has added to each bucket.
+const FURTHER_KINDS: usize = size_of::<TallyCounts>() / size_of::<u64>() - TallyKind::FIRST_KINDS;
+
+/// Returns counts as a command holds them. Without further kinds, a replica of any release can apply them.
+pub fn counts_to_change(counts: &TallyCounts) -> Vec<u64> {
+    let (first, further) = counts.split_at(TallyKind::FIRST_KINDS);
+    if further == [0; FURTHER_KINDS] { first.into() } else { counts.into() }
+}
+
+/// Returns counts that begin with these numbers. Missing ones are 0.
+pub(crate) fn numbers_to_counts<'a>(numbers: impl IntoIterator<Item = &'a u64>) -> TallyCounts {
+    let mut counts = TallyCounts::default();
+    for (count, number) in counts.iter_mut().zip(numbers) {
+        *count = *number;
+    }
+    counts
+}
 
 /// One stored cell.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -20,8 +38,13 @@ pub struct StoredTally {
 impl From<TallyRow> for StoredTally {
     fn from(row: TallyRow) -> Self {
         let people = PeopleSketch(row.people.try_into().unwrap_or_default());
-        let tally =
-            Tally { buckets: row.counts.as_chunks().0.to_vec(), people, ..Tally::default() };
+        let mut further = row.further_counts.chunks(FURTHER_KINDS);
+        let mut tally = Tally { people, ..Tally::default() };
+        for first in row.counts.chunks_exact(TallyKind::FIRST_KINDS) {
+            tally
+                .buckets
+                .push(numbers_to_counts(first.iter().chain(further.next().unwrap_or_default())));
+        }
         Self { days: [row.first_day, row.last_day], tally }
     }
 }
@@ -30,13 +53,22 @@ impl StoredTally {
     pub(crate) fn into_row(self) -> TallyRow {
         let [first_day, last_day] = self.days;
         let Tally { buckets, people, .. } = self.tally;
-        TallyRow {
+        let mut row = TallyRow {
             format: FORMAT,
             first_day,
             last_day,
-            counts: buckets.into_flattened(),
             people: people.0.into(),
+            ..TallyRow::default()
+        };
+        for counts in &buckets {
+            let (first, further) = counts.split_at(TallyKind::FIRST_KINDS);
+            row.counts.extend(first);
+            row.further_counts.extend(further);
         }
+        if row.further_counts.iter().all(|count| *count == 0) {
+            row.further_counts.clear();
+        }
+        row
     }
 }
 

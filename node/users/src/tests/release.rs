@@ -60,6 +60,7 @@ impl TentShop {
             .map(|items| UserHistory {
                 tag: 0,
                 return_share: None,
+                has_plays: false,
                 home: "DE".parse().unwrap(),
                 items: items.clone(),
                 times: vec![NOW; items.len()],

@@ -1,16 +1,14 @@
 //! One experiment: the lift of the row over its control arm, for all users and for each group.
 
 use bailiwick_core::report::REACTIONS_MIN;
-use bailiwick_proto::v1::{ExperimentReport, ExperimentResult, Lift};
+use bailiwick_proto::v1::{ExperimentReport, ExperimentResult, Lift, ReportLine};
 use maud::{Markup, html};
 
+use super::ShownResults;
 use super::numbers::format_count;
 use super::plots::render_interval;
 use crate::console::parts::{render_panel, render_state, render_table};
 use crate::console::text::reveal_controls;
-
-const COLUMNS: [&str; 4] =
-    ["Users", "Clicks a list", "Purchases a list", "Lists, main and control"];
 
 fn render_lift(lift: Option<&Lift>) -> Markup {
     let percent = |share: f64| format!("{:+.1} %", 100.0 * share);
@@ -26,26 +24,51 @@ fn format_lists(result: &ExperimentResult) -> String {
     format!("{} and {}", format_count(main), format_count(control))
 }
 
-fn render_group(name: &str, result: &ExperimentResult) -> Markup {
+fn render_group(name: &str, result: &ExperimentResult, shown: ShownResults) -> Markup {
     html! { tr {
         th scope="row" { (name) (result.group()) }
         td { (render_lift(result.clicks.as_ref())) }
-        td { (render_lift(result.purchases.as_ref())) }
+        td { (render_lift(if shown.has_sales { &result.purchases } else { &result.finished }.as_ref())) }
         td { (format_lists(result)) }
     } }
 }
 
-fn render_measures(result: &ExperimentResult) -> Markup {
+/// Renders a measure of public value in both arms, once each has it.
+fn render_arms(
+    name: &str,
+    result: &ExperimentResult,
+    pick: fn(&ReportLine) -> Option<f64>,
+) -> Markup {
+    let shares = result.main.as_ref().and_then(pick).zip(result.control.as_ref().and_then(pick));
+    html! { @if let Some((main, control)) = shares { div {
+        dt { (name) }
+        dd { b { (format!("{:.0} %", 100.0 * main)) } small { (format!("{:.0} % in the control", 100.0 * control)) } }
+    } } }
+}
+
+fn render_measures(result: &ExperimentResult, shown: ShownResults) -> Markup {
     html! { dl.measures {
         div { dt { "Clicks a list" } dd { (render_lift(result.clicks.as_ref())) } }
-        div { dt { "Purchases a list" } dd { (render_lift(result.purchases.as_ref())) } }
+        @if shown.has_plays {
+            div { dt { "Plays a list" } dd { (render_lift(result.plays.as_ref())) } }
+            div { dt { "Finished plays a list" } dd { (render_lift(result.finished.as_ref())) } }
+        }
+        @if shown.has_sales { div { dt { "Purchases a list" } dd { (render_lift(result.purchases.as_ref())) } } }
         @for lift in &result.revenue {
             div { dt { "Revenue a list, " (lift.currency()) } dd { (render_lift(Some(lift))) } }
         }
+        (render_arms("Diversity", result, |arm| arm.diversity))
+        (render_arms("Small creators", result, |arm| arm.small_creators))
     } }
 }
 
-pub(super) fn render_experiment(experiment: &ExperimentReport, k_min: u32) -> Markup {
+pub(super) fn render_experiment(
+    experiment: &ExperimentReport,
+    k_min: u32,
+    shown: ShownResults,
+) -> Markup {
+    let goal = if shown.has_sales { "Purchases a list" } else { "Finished plays a list" };
+    let columns = ["Users", "Clicks a list", goal, "Lists, main and control"];
     let title = format!("Experiment on {}", reveal_controls(&experiment.row));
     render_panel(
         &title,
@@ -59,12 +82,12 @@ pub(super) fn render_experiment(experiment: &ExperimentReport, k_min: u32) -> Ma
                 ". Each 95 % interval holds however often you look."
             }
             @if let Some(result) = &experiment.result {
-                (render_measures(result))
+                (render_measures(result, shown))
                 details {
                     summary { (format_lists(result)) " lists, by place and age" }
-                    (render_table(&title, &COLUMNS, html! {
-                        @for place in &experiment.places { (render_group("Place ", place)) }
-                        @for age in &experiment.age_bands { (render_group("Age ", age)) }
+                    (render_table(&title, &columns, html! {
+                        @for place in &experiment.places { (render_group("Place ", place, shown)) }
+                        @for age in &experiment.age_bands { (render_group("Age ", age, shown)) }
                     }))
                 }
             } @else { p { "An arm has too few people so far. Each needs " (k_min) "." } }

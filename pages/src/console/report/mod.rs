@@ -16,8 +16,26 @@ use super::text::reveal_controls;
 use super::{PageQuery, StaffView};
 
 const PERIODS: [&str; 4] = ["7", "30", "90", "180"];
-const COUNT_COLUMNS: [&str; 6] =
-    ["Revenue", "Purchases", "Clicks per 100 lists", "Clicks", "Impressions", "Lists"];
+const COUNT_COLUMNS: [&str; 4] = ["Clicks per 100 lists", "Clicks", "Impressions", "Lists"];
+
+/// The results that a report shows beside its clicks.
+#[derive(Clone, Copy)]
+struct ShownResults {
+    has_sales: bool,
+    has_plays: bool,
+}
+
+impl ShownResults {
+    /// A feed shows sales only if it has some, and a shop shows plays only if it has some.
+    fn from_report(report: &Report, is_feed: bool) -> Self {
+        let total = sum_lines(&report.days);
+        let has_plays = is_feed || total.plays > 0;
+        Self {
+            has_sales: !has_plays || total.purchases > 0 || !report.revenue.is_empty(),
+            has_plays,
+        }
+    }
+}
 
 /// Returns the clicks that 100 lists get.
 fn click_rate(line: &ReportLine) -> f64 {
@@ -31,6 +49,8 @@ fn sum_lines<'a>(lines: impl IntoIterator<Item = &'a ReportLine>) -> ReportLine 
         sum.impressions += line.impressions;
         sum.clicks += line.clicks;
         sum.purchases += line.purchases;
+        sum.plays += line.plays;
+        sum.finished += line.finished;
         for (currency, amount) in &line.revenue {
             *sum.revenue.entry(currency.clone()).or_default() += amount;
         }
@@ -38,12 +58,22 @@ fn sum_lines<'a>(lines: impl IntoIterator<Item = &'a ReportLine>) -> ReportLine 
     sum
 }
 
-fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Markup) -> Markup {
+fn render_lines(
+    shown: ShownResults,
+    title: &str,
+    lines: &[ReportLine],
+    name: fn(&ReportLine) -> Markup,
+) -> Markup {
     let best = lines.iter().map(click_rate).fold(0.0, f64::max);
     let render_cells = |line: &ReportLine| {
         html! {
-            td { (render_revenue(line)) }
-            td { (format_count(line.purchases)) }
+            @if shown.has_sales {
+                td { (render_revenue(line)) }
+                td { (format_count(line.purchases)) }
+            }
+            @if shown.has_plays {
+                @for count in [line.finished, line.plays] { td { (format_count(count)) } }
+            }
             @if line.lists == 0 {
                 td.muted colspan="4" { "too few people to show their lists and clicks" }
             } @else {
@@ -56,7 +86,15 @@ fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Mark
         @for line in lines { tr { th scope="row" { (name(line)) } (render_cells(line)) } }
         tr.sum { th scope="row" { "Total" } (render_cells(&sum_lines(lines))) }
     };
-    html! { .sums { (render_table(title, &[title].into_iter().chain(COUNT_COLUMNS).collect::<Vec<_>>(), rows)) } }
+    let mut columns = vec![title];
+    if shown.has_sales {
+        columns.extend(["Revenue", "Purchases"]);
+    }
+    if shown.has_plays {
+        columns.extend(["Finished", "Plays"]);
+    }
+    columns.extend(COUNT_COLUMNS);
+    html! { .sums { (render_table(title, &columns, rows)) } }
 }
 
 /// Returns the variants with a line for the lists that have none there. So this table has the same total as the others.
@@ -90,40 +128,45 @@ fn name_place(line: &ReportLine) -> Markup {
     html! { @if line.place() == "EU" { "Rest of the EU" } @else { (line.place()) } }
 }
 
-fn render_figures(report: &Report, query: &PageQuery) -> Markup {
+fn render_figures(report: &Report, query: &PageQuery, shown: ShownResults) -> Markup {
     let name_variant = |line: &ReportLine| render_named_variant(line.variant());
     html! {
-        @if report.revenue.is_empty() { p.alert.calm { (explain_missing_revenue(report)) } }
+        @if shown.has_sales && report.revenue.is_empty() { p.alert.calm { (explain_missing_revenue(report)) } }
         .thirds {
             @for currency in report.revenue.keys() {
                 (render_revenue_days(report, currency))
             }
-            (render_days("Purchases", report, |line| line.purchases))
+            @if shown.has_sales { (render_days("Purchases", report, |line| line.purchases)) }
+            @if shown.has_plays {
+                (render_days("Finished plays", report, |line| line.finished))
+                (render_days("Plays", report, |line| line.plays))
+            }
             (render_days("Clicks", report, |line| line.clicks))
-            @if report.revenue.is_empty() { (render_days("Impressions", report, |line| line.impressions)) }
+            @if report.revenue.is_empty() && !shown.has_plays { (render_days("Impressions", report, |line| line.impressions)) }
         }
-        @for experiment in &report.experiments { (render_experiment(experiment, report.k_min)) }
+        @for experiment in &report.experiments { (render_experiment(experiment, report.k_min, shown)) }
         @if query.get("row").is_none_or(String::is_empty) {
-            (render_panel("By row", render_lines("Row", &report.rows, name_row)))
+            (render_panel("By row", render_lines(shown, "Row", &report.rows, name_row)))
         }
         (render_panel("By variant", html! {
             p.muted {
                 "Users who refuse get a less personal variant, as guests do. The gap between the variants estimates what "
                 "a refusal costs. These users differ in other ways too, so only an experiment proves a cause."
             }
-            (render_lines("Variant", &list_variants(report), name_variant))
+            (render_lines(shown, "Variant", &list_variants(report), name_variant))
         }))
-        (render_panel("By place", render_lines("Place", &report.places, name_place)))
-        details { summary { "Each day" } (render_lines("Day", &report.days, |line| html! { (line.day()) })) }
+        (render_panel("By place", render_lines(shown, "Place", &report.places, name_place)))
+        details { summary { "Each day" } (render_lines(shown, "Day", &report.days, |line| html! { (line.day()) })) }
     }
 }
 
 /// Renders the page.
 pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> String {
     let days = query.get("days").map_or("30", String::as_str);
+    let shown = ShownResults::from_report(report, view.is_feed);
     view.render_page("Report", "Report", &html! {
         (render_intro(
-            html! { "Do the lists " em { "pay?" } },
+            html! { "Do the lists " em { @if shown.has_sales { "pay?" } @else { "get played?" } } },
             html! { "Domain " (report.domain) ", " (report.from) " to " (report.until) ". Groups of fewer than "
                 (report.k_min) " people are joined as (other)." },
         ))
@@ -138,14 +181,15 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
                 @if !report.is_made_up { a href="?made_up=true" { "See a made-up month" } }
             }
             @if report.incomplete_days > 0 {
-                p.alert.calm { "On " (report.incomplete_days) " of these days, some lists had too few people to be shown. Their revenue stands under (other)." }
+                p.alert.calm { "On " (report.incomplete_days) " of these days, some lists had too few people to be shown." @if shown.has_sales { " Their revenue stands under (other)." } }
             }
             @if report.days.is_empty() {
                 p.alert.calm {
-                    "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list, or a list has earned money."
+                    "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list"
+                    @if shown.has_sales { ", or a list has earned money" } "."
                 }
-                @for experiment in &report.experiments { (render_experiment(experiment, report.k_min)) }
-            } @else { (render_figures(report, query)) }
+                @for experiment in &report.experiments { (render_experiment(experiment, report.k_min, shown)) }
+            } @else { (render_figures(report, query, shown)) }
         }
     })
 }
@@ -156,14 +200,27 @@ mod tests {
 
     use super::*;
 
+    fn render_json(report: serde_json::Value, is_feed: bool) -> String {
+        let report = serde_json::from_value(report).unwrap();
+        render_figures(&report, &PageQuery::new(), ShownResults::from_report(&report, is_feed))
+            .into_string()
+    }
+
+    #[test]
+    fn a_feed_s_report_has_plays_and_asks_for_no_purchase() {
+        let days = json!([{"lists": 40, "clicks": 40, "plays": 40, "finished": 17}]);
+        let html = render_json(json!({"days": days, "rows": days}), true);
+        assert!(html.contains("Finished plays") && html.contains("<td>17</td>"), "{html}");
+        assert!(!html.to_lowercase().contains("purchase"), "{html}");
+    }
+
     #[test]
     fn each_table_has_the_same_total_and_a_reason_for_each_gap() {
         let page = json!({"purchases": 12, "revenue": {"EUR": 700.1}});
         let mail = json!({"purpose": "notification", "purchases": 1, "revenue": {"EUR": 79.25}});
         let both = json!([page, mail]);
         let report = json!({"rows": both, "places": both, "days": both, "variants": [page], "revenue": {"EUR": 779.35}});
-        let html = render_figures(&serde_json::from_value(report).unwrap(), &PageQuery::new())
-            .into_string();
+        let html = render_json(report, false);
         assert_eq!(html.matches("779.35").count(), 5, "the headline and four tables");
         assert_eq!(html.matches("too few people").count(), 12);
     }

@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use super::plots::render_bar;
 use crate::console::parts::render_state;
 use crate::console::products::ROW_KINDS;
+use crate::console::view::adapt_label;
 
 /// Returns the question that the test puts to a row, and the orders that can put it.
 fn describe_test(row: &str) -> Option<(&'static str, &'static str)> {
@@ -23,6 +24,20 @@ fn describe_test(row: &str) -> Option<(&'static str, &'static str)> {
             ("Did it show a product of the next order that was new to the customer?", customers)
         }
         "again" => ("Did it show a product of the customer's next order?", customers),
+        _ => return None,
+    })
+}
+
+/// Does the same for a media service. A sitting is a user's plays without a long pause.
+fn describe_play_test(row: &str) -> Option<(&'static str, &'static str)> {
+    Some(match row {
+        "related" | "similar" => {
+            ("Beside one item: did it show another one of the sitting?", "with several items")
+        }
+        "for_you" => (
+            "Did it show an item that the user played next?",
+            "of returning users whose history may be stored",
+        ),
         _ => return None,
     })
 }
@@ -47,27 +62,31 @@ fn render_share(label: &str, hits: u32, orders: u32) -> Markup {
 
 /// Renders a part of the page Products.
 pub fn render_quality(quality: &QualityReport) -> String {
+    let is_of_plays = quality.is_of_plays;
+    let describe = if is_of_plays { describe_play_test } else { describe_test };
+    let cases = if is_of_plays { "sittings" } else { "orders" };
+    let items = if is_of_plays { "items" } else { "products" };
     let part = html! { @if let Some(since) = &quality.since {
         p.muted {
-            "The rows learned from your orders before " (since) ", and were tested on later ones. Each list had "
-            (quality.limit) " products, without your pins and filters."
+            "The rows learned from your " (if is_of_plays { "plays" } else { "orders" }) " before " (since) ", and were tested on later ones. Each list had "
+            (quality.limit) " " (items) ", without your pins and filters."
         }
-        ul.rows { @for (kind, label) in ROW_KINDS { @if let Some((question, needed)) = describe_test(kind) {
+        ul.rows { @for (kind, label) in ROW_KINDS { @if let Some((question, needed)) = describe(kind) {
             li { @if let Some(row) = quality.rows.iter().find(|row| row.row == kind) {
-                div { b { (label) } " " (render_state(judge_row(row))) small { (question) " " (row.orders) " orders." } }
+                div { b { (adapt_label(label, is_of_plays)) } " " (render_state(judge_row(row))) small { (question) " " (row.orders) " " (cases) "." } }
                 dl {
                     (render_share("This row", row.hits, row.orders))
-                    (render_share("Best sellers", row.best_seller_hits, row.orders))
+                    (render_share(if is_of_plays { "Most played" } else { "Best sellers" }, row.best_seller_hits, row.orders))
                 }
             } @else {
-                div { b { (label) } small { "Not tested. It needs " (quality.orders_min) " later orders " (needed) "." } }
+                div { b { (adapt_label(label, is_of_plays)) } small { "Not tested. It needs " (quality.orders_min) " later " (cases) " " (needed) "." } }
             } }
         } } }
-        small { "Trending and New change daily, so test them by an experiment. Only an experiment shows that a row sells more." }
+        small { "Trending and New change daily, so test them by an experiment. Only an experiment shows that a row " (if is_of_plays { "is played" } else { "sells" }) " more." }
     } @else {
         p.muted {
-            "There is no result yet. The test holds back the latest quarter of your orders. It needs " (quality.orders_min)
-            " of these with several products or a returning customer, and as many from earlier days. "
+            "There is no result yet. The test holds back the latest quarter of your " (cases) ". It needs " (quality.orders_min)
+            " of these with several " (items) " or a returning " (if is_of_plays { "user" } else { "customer" }) ", and as many from earlier days. "
             "After an upload, the result can take two minutes."
         }
     } };

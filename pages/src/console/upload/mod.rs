@@ -10,6 +10,7 @@ use maud::{Markup, html};
 
 use super::StaffView;
 use super::parts::{render_intro, render_panel};
+use super::view::adapt_label;
 
 /// The content of an uploaded file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +42,7 @@ impl UploadKind {
 
 /// Renders the page. `domain` is that of the router, which reads the files.
 pub fn render_upload(view: &StaffView, domain: &str) -> String {
-    let lead =
-        "Two exports of your shop are enough. You see how each is read before anything is stored.";
+    let lead = "Two exports are enough. You see how each is read before anything is stored.";
     let last_step = html! {
         p { "See what goes with a product, pin your own choice, and copy the HTML into your page." }
         .buttons { a.button.primary href="/console/products" { "See your rows" } }
@@ -53,21 +53,22 @@ pub fn render_upload(view: &StaffView, domain: &str) -> String {
             p.alert.calm #destination {
                 "A file that you choose is read in the domain " b { (domain) } ", by a server in " (view.law.location)
                 ". Your browser keeps the file, and no server stores it. Products go to all domains. "
-                "Orders of people who live in another domain are counted and dropped."
+                "Rows of people who live in another domain are counted and dropped."
             }
-            (render_panel("1. Upload your products", render_form(UploadKind::Products)))
-            (render_panel("2. Upload your orders", render_form(UploadKind::Orders)))
+            (render_panel(adapt_label("1. Upload your products", view.is_feed), render_form(UploadKind::Products, view.is_feed)))
+            (render_panel(adapt_label("2. Upload your orders", view.is_feed), render_form(UploadKind::Orders, view.is_feed)))
             (render_panel("3. Put a row on your page", last_step))
         }
     };
     view.render_page("Upload", "Upload", &content)
 }
 
-fn render_form(kind: UploadKind) -> Markup {
+fn render_form(kind: UploadKind, is_feed: bool) -> Markup {
     let name = kind.as_str();
+    let label = adapt_label(name, is_feed);
     html! {
         form id={ "upload-" (name) } data-kind=(name) {
-            label { "File of " (name) input type="file"; }
+            label { "File of " (label) input type="file"; }
             small {
                 "CSV, JSON or XML of up to " (kind.size_bytes_max() >> 20) " MiB, or a spreadsheet of up to 50 MiB."
             }
@@ -78,7 +79,7 @@ fn render_form(kind: UploadKind) -> Markup {
                 button.button type="button" { "Stop" }
             }
             output {}
-            button.button.primary.store type="button" hidden { "Store the " (name) }
+            button.button.primary.store type="button" hidden { "Store the " (label) }
         }
     }
 }

@@ -178,6 +178,7 @@ fn test_quality(items: &[u32], count: usize, k_min: u32) -> Vec<String> {
         history: vec![bought(BEANS, 1)],
     };
     let test = QualityTest {
+        is_of_plays: false,
         lists: lists_of_orders(&vec![vec![vec![GRINDER, BEANS]]; 100]),
         popular: (100..120)
             .map(|item| (name(item), 1.0 / f64::from(item)))

@@ -35,6 +35,7 @@ fn like_secret() -> KeptHistory {
         at: BEFORE_LAUNCH,
         other_kinds: Default::default(),
         purchase_times: Default::default(),
+        progress: None,
     };
     UserHistory { explicit: vec![like], ..UserHistory::default() }.into()
 }
