@@ -8,6 +8,8 @@ pub struct PopularItem {
     pub users: u32,
     /// The number of users, faded by the age of their events.
     pub weight: f64,
+    /// The mean share of its plays. `None` below `k_min`, and if no play of it is unfinished.
+    pub played_share: Option<f32>,
 }
 
 /// The popular items of a domain.
@@ -16,6 +18,8 @@ pub struct PopularList {
     ranked: Vec<PopularItem>,
     /// The position of each item in `ranked`.
     places: Vec<Option<u32>>,
+    /// The mean of the items' played shares, if any has one.
+    usual_share: Option<f32>,
 }
 
 impl PopularList {
@@ -28,7 +32,21 @@ impl PopularList {
         for (place, own) in (0..).zip(&ranked) {
             places[own.item as usize] = Some(place);
         }
-        Self { ranked, places }
+        let shares: Vec<_> = ranked.iter().filter_map(|own| own.played_share).collect();
+        let usual_share =
+            (!shares.is_empty()).then(|| shares.iter().sum::<f32>() / shares.len() as f32);
+        Self { ranked, places, usual_share }
+    }
+
+    /// Returns whether any item has a played share.
+    pub fn has_played_shares(&self) -> bool {
+        self.usual_share.is_some()
+    }
+
+    /// Returns an item's played share, as a multiple of the usual one. An item without a share is a usual one.
+    pub fn compare_share(&self, item: u32) -> f32 {
+        let share = self.find(item).and_then(|own| own.played_share);
+        share.zip(self.usual_share).map_or(1.0, |(share, usual)| share / usual)
     }
 
     /// Returns the items, the heaviest first.

@@ -1,5 +1,6 @@
 //! Chooses the users that a domain trains on, and reads their items.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -134,6 +135,7 @@ impl DepartedUsers<'_> {
 }
 
 /// The items of one user. They are personal data, so there is no `Debug`.
+#[derive(Clone)]
 pub struct UserHistory {
     /// The seed of the user's draws.
     pub tag: u64,
@@ -149,12 +151,24 @@ pub struct UserHistory {
     pub return_share: Option<f32>,
     /// Whether the user has played an item.
     pub has_plays: bool,
+    /// Those of `items` that the user has only skipped. They tell a taste in pairs, and make no item rise.
+    pub skipped: BTreeSet<u32>,
 }
 
 impl UserHistory {
     /// Returns the items with their times.
     pub fn timed(&self) -> TimedHistory<'_> {
         TimedHistory { items: &self.items, times: &self.times }
+    }
+
+    /// Returns the history without the skipped items.
+    pub fn drop_skips(&self) -> Cow<'_, Self> {
+        if self.skipped.is_empty() {
+            return Cow::Borrowed(self);
+        }
+        let taken = self.timed().events().filter(|(item, _)| !self.skipped.contains(item));
+        let (items, times) = taken.unzip();
+        Cow::Owned(Self { items, times, ..self.clone() })
     }
 }
 
@@ -223,6 +237,7 @@ impl DomainHistories {
                         .behavior
                         .iter()
                         .any(|it| it.kind == EventKind::Play.as_str()),
+                    skipped: list_skipped(&person.profile, find_number),
                     purchases,
                     tag: user_tag(&key),
                     home: person.facts.home.clone(),
@@ -321,6 +336,20 @@ fn list_purchases(
     purchases
 }
 
+fn list_skipped(
+    profile: &UserProfile,
+    find_number: impl Fn(&ItemId) -> Option<u32>,
+) -> BTreeSet<u32> {
+    let touches = profile.explicit.iter().chain(&profile.behavior);
+    let skips =
+        touches.clone().filter(|it| it.weight <= 0.0 && it.kind == EventKind::Play.as_str());
+    let mut skipped: BTreeSet<_> = skips.map(|it| &it.item).collect();
+    for taken in touches.filter(|it| it.weight > 0.0) {
+        skipped.remove(&taken.item);
+    }
+    skipped.into_iter().filter_map(find_number).collect()
+}
+
 /// The items that a user liked or used, oldest first, without those that the user dislikes. The user's `tag`
 /// shuffles the items of one moment, or lists would learn the order of ids.
 fn liked_items(
@@ -332,7 +361,8 @@ fn liked_items(
         profile.explicit.iter().filter(|touch| touch.weight < 0.0).map(|t| &t.item).collect();
     let mut newest = BTreeMap::new();
     for touch in profile.explicit.iter().chain(&profile.behavior) {
-        if touch.weight > 0.0
+        // Users who start the same items have a like taste, also if they skip some.
+        if (touch.weight > 0.0 || touch.kind == EventKind::Play.as_str())
             && !disliked.contains(&touch.item)
             && let Some(number) = find_number(&touch.item)
         {

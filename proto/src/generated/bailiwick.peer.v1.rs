@@ -974,6 +974,8 @@ pub struct PopularCount {
     pub users: u64,
     #[prost(double, tag = "3")]
     pub weight: f64,
+    #[prost(float, optional, tag = "4")]
+    pub played_share: ::core::option::Option<f32>,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct SharedTrend {

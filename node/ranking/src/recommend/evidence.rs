@@ -170,6 +170,19 @@ impl<'a> Evidence<'a> {
         self.repeat_rate(row) >= REPEAT_RATE_MIN
     }
 
+    /// Returns whether the domain's users leave plays unfinished, if this request may know.
+    pub(super) fn has_played_shares(&self) -> bool {
+        self.find_counts().is_some_and(|counts| counts.popular.has_played_shares())
+    }
+
+    /// Returns how far users play an item, as a multiple of the usual share.
+    pub(super) fn compare_played_share(&self, row: RowId) -> f32 {
+        let item = self.lists.and_then(|lists| lists.row_to_number(row));
+        self.find_counts()
+            .zip(item)
+            .map_or(1.0, |(counts, item)| counts.popular.compare_share(item))
+    }
+
     /// Returns the share of views that return to a recent item, if this request may use it.
     pub(super) fn return_rate(&self) -> Option<f32> {
         self.find_counts()?.return_rate

@@ -28,6 +28,9 @@ use crate::recommend::source_table::{FIT_KINDS, FitKind};
 
 /// The weight of the profile beside a session.
 const BESIDE_SESSION_SHARE: f32 = 0.5;
+/// The least weight of `rising` for a feed's profile. Its weights are learned from the play that came seconds later, but a
+/// profile alone ranks the next visit.
+const FEED_RISING_MIN: f32 = 0.15;
 /// The weight of the profile and of the session in the order of an item's slate.
 const ORDERING_SHARE: f32 = 0.25;
 
@@ -136,6 +139,9 @@ impl<'a> RankingPlan<'a> {
         match self.occasion() {
             Occasion::Session if part == BlendPart::Repeats => {
                 BESIDE_SESSION_SHARE * blends.get(Occasion::Profile).weight(part)
+            }
+            Occasion::Profile if part == BlendPart::Rising && self.evidence.has_played_shares() => {
+                blends.get(Occasion::Profile).weight(part).max(FEED_RISING_MIN)
             }
             leading => blends.get(leading).weight(part),
         }

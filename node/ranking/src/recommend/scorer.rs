@@ -63,6 +63,7 @@ impl RankingPlan<'_> {
             limit: 0,
             can_fill: true,
             fatigue: None,
+            weighs_plays: self.occasion() != Occasion::InView && self.evidence.has_played_shares(),
             turn_factors: OnceCell::new(),
             parameters: fits.into_iter().chain(others).collect(),
         }
@@ -115,6 +116,8 @@ pub(super) struct BlendScorer<'a> {
     limit: u32,
     /// Whether the slate may have items that no data speak for.
     can_fill: bool,
+    /// Whether an item fits better if users play it further.
+    weighs_plays: bool,
     /// `None` if no item is tired.
     fatigue: Option<Arc<Fatigue>>,
     turn_factors: OnceCell<BTreeMap<RowId, f32>>,
@@ -214,7 +217,9 @@ impl BlendScorer<'_> {
         } else {
             1.0
         };
-        by_kind * by_turn * by_scales * by_age
+        let by_plays =
+            if self.weighs_plays { self.plan.evidence.compare_played_share(row) } else { 1.0 };
+        by_kind * by_turn * by_scales * by_age * by_plays
     }
 
     /// Returns the weight of a source, as one of the fits or one of the others.

@@ -90,6 +90,8 @@ impl FederatedLearning {
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
         let lists = self.block_on_background(|| release.build_lists(&histories, &customers))??;
+        let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
+        let histories: Vec<_> = taken.iter().map(|user| user.timed()).collect();
         let trends = self
             .block_on_background(|| release.build_trends(&histories, UnixMillis(stamp.built_ms)))?;
         let is_trainable = |user: &&UserHistory| {
@@ -167,8 +169,10 @@ impl FederatedLearning {
         let popular: Vec<_> = leading
             .filter_map(|it| Some((numbering.item_ids().get(it.item as usize)?.clone(), it.weight)))
             .collect();
+        let taken: Vec<_> = draft.users.iter().map(UserHistory::drop_skips).collect();
+        let taken: Vec<_> = taken.iter().map(|user| user.timed()).collect();
         let lesson = BlendLesson {
-            timeline: &draft.release.build_timeline(&histories),
+            timeline: &draft.release.build_timeline(&taken),
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             cases: tested()
                 .flat_map(|(user, count)| (0..count).map(move |later| user.without_last(later)))

@@ -91,7 +91,14 @@ pub(super) fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory
     events
         .sort_unstable_by_key(|&(at, item)| (at, CounterRng::new(user.tag).draw_u64(item.into())));
     let (times, items) = events.into_iter().unzip();
-    UserHistory { home: user.home.clone(), items, times, purchases, ..*user }
+    UserHistory {
+        home: user.home.clone(),
+        skipped: user.skipped.clone(),
+        items,
+        times,
+        purchases,
+        ..*user
+    }
 }
 
 fn list_interactions(user: &UserHistory, numbering: &ItemNumbering) -> Vec<PastInteraction> {
@@ -125,6 +132,7 @@ mod tests {
             tag,
             return_share: None,
             has_plays: false,
+            skipped: Default::default(),
             home: "US".parse().unwrap(),
             items: vec![0, 1],
             times: vec![day(3); 2],

@@ -109,7 +109,7 @@ impl FederatedLearning {
 fn list_plays(user: &UserHistory) -> Vec<Purchase> {
     user.timed()
         .events()
-        .filter(|_| user.has_plays)
+        .filter(|(item, _)| user.has_plays && !user.skipped.contains(item))
         .map(|(item, at)| Purchase { at, item })
         .collect()
 }

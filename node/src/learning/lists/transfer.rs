@@ -160,19 +160,27 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
 }
 
 fn popular_to_proto(popular: &PopularList, numbering: &ItemNumbering) -> Vec<PopularCount> {
-    let counts = popular.as_slice().iter().filter_map(|&PopularItem { item, users, weight }| {
-        let item = numbering.item_ids().get(item as usize)?.to_string();
-        Some(PopularCount { item, users: users.into(), weight })
-    });
+    let counts = popular.as_slice().iter().filter_map(
+        |&PopularItem { item, users, weight, played_share }| {
+            let item = numbering.item_ids().get(item as usize)?.to_string();
+            Some(PopularCount { item, users: users.into(), weight, played_share })
+        },
+    );
     counts.collect()
 }
 
 /// A builder of release 0.5 also counts items that have left the catalog.
 fn popular_from_proto(counts: Vec<PopularCount>, numbering: &ItemNumbering) -> PopularList {
-    let items = counts.into_iter().filter_map(|PopularCount { item, users, weight }| {
-        let item = numbering.number_of(&item.parse().ok()?)?;
-        Some(PopularItem { item, users: u32::try_from(users).unwrap_or(u32::MAX), weight })
-    });
+    let items =
+        counts.into_iter().filter_map(|PopularCount { item, users, weight, played_share }| {
+            let item = numbering.number_of(&item.parse().ok()?)?;
+            Some(PopularItem {
+                item,
+                users: u32::try_from(users).unwrap_or(u32::MAX),
+                weight,
+                played_share,
+            })
+        });
     PopularList::new(items.collect())
 }
 

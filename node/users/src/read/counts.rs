@@ -26,6 +26,8 @@ pub struct GroupCount {
     pub former_users: u32,
     /// The number of events, faded until `day`.
     pub weight: f32,
+    /// The weight that plays have lost by their shares, faded until the same day.
+    pub unplayed: f32,
     /// The day of the newest event, counted from 1970.
     pub day: i64,
     /// The number of aggregate events, halved for each day before `recent_day`.
@@ -58,6 +60,7 @@ impl GroupCount {
             unlinked_users: row.day_best,
             former_users: row.former_best,
             weight: row.weight as f32,
+            unplayed: 0.0,
             day: row.at_ms.div_euclid(DAY_MS),
             recent: row.recent as f32,
             recent_day: UnixMillis(i64::from(row.recent_day) * DAY_MS),
@@ -87,6 +90,7 @@ pub fn read_counts(
             let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
             let weigh = |row: &CounterRow| GroupCount {
                 weight: weighting.weigh_counter(row) as f32,
+                unplayed: (row.weight - weighting.weigh_counter(row)) as f32,
                 ..GroupCount::from_row(row)
             };
             let count = weigh(&row);

@@ -26,8 +26,9 @@ pub(super) fn sum_items<'a>(
         if let Some(item) = numbering.number_of(item)
             && let Some(sum) = sums.get_mut(item as usize)
         {
-            let weight = count.weight * fade_count(today - count.day) as f32;
-            sum.add_count(item, &GroupCount { weight, ..*count });
+            let left = fade_count(today - count.day) as f32;
+            let weight = count.weight * left;
+            sum.add_count(item, &GroupCount { weight, unplayed: count.unplayed * left, ..*count });
         }
     }
     sums
@@ -41,6 +42,7 @@ impl ItemSum {
         self.total.former_users += count.former_users;
         self.total.joint_users += count.joint_users;
         self.total.weight += count.weight;
+        self.total.unplayed += count.unplayed;
         if count.recent > 0.0 {
             let none =
                 DailyCount { item, users: 0, day: count.recent_day, recent: 0.0, total: 0.0 };
@@ -58,6 +60,12 @@ impl ItemSum {
 
     pub(super) fn weight(&self) -> f32 {
         self.total.weight
+    }
+
+    /// Returns the mean share of the item's plays, if one of them is unfinished.
+    pub(super) fn find_played_share(&self) -> Option<f32> {
+        let GroupCount { weight, unplayed, .. } = self.total;
+        (unplayed > 0.0).then(|| weight / (weight + unplayed))
     }
 
     pub(super) fn find_daily(&self) -> Option<DailyCount> {

@@ -124,7 +124,13 @@ impl CountRelease {
             let full_daily = all.find_daily().filter(|daily| daily.users >= k_min);
             let users = all.count_people(0).max(confirmed.count_people(0));
             if users >= k_min {
-                popular.push(PopularItem { item, users, weight: all.weight().into() });
+                let played_share = all.find_played_share();
+                popular.push(PopularItem {
+                    item,
+                    users,
+                    weight: all.weight().into(),
+                    played_share,
+                });
             }
             if self.sensitive.contains(&item) {
                 self.daily.extend(full_daily);
@@ -136,7 +142,7 @@ impl CountRelease {
             if let Some(own) = self.items.get_mut(item as usize) {
                 own.users = sum.count_people(histories);
                 own.weight = sum.weight();
-                if users < k_min {
+                if users < k_min && own.weight > 0.0 {
                     popular.extend(own.round_popularity(item, self.floors.for_ordinary_items()));
                 }
             }

@@ -61,6 +61,7 @@ impl TentShop {
                 tag: 0,
                 return_share: None,
                 has_plays: false,
+                skipped: Default::default(),
                 home: "DE".parse().unwrap(),
                 items: items.clone(),
                 times: vec![NOW; items.len()],

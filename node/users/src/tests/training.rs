@@ -479,3 +479,32 @@ fn a_second_view_of_an_item_is_a_return_and_a_play_after_a_view_is_none() {
     );
     assert_eq!(users.unwrap().into_users(None)[0].return_share, Some(0.25));
 }
+
+#[test]
+fn a_skip_is_in_a_user_s_pairs_and_in_no_trend() {
+    let mut replica = UsersReplica::new();
+    let play =
+        |item, progress| UserEvent { progress: Some(progress), ..test_event(item, item, "play") };
+    let events =
+        [play("a", 0.5), play("b", 0.05), play("c", 0.05), test_event("like", "c", "like")];
+    let command = replica.builder.record_linked_events(
+        &replica.reader(),
+        &test_user_key("anna"),
+        &events,
+        Some(&facts(AgeBand::Adult)),
+        CountingPolicy::Counted,
+        NOW,
+    );
+    replica.apply(command.unwrap()).unwrap();
+    let users = DomainHistories::read_group(
+        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
+        &LocalDomain::from_certificate("eu".parse().unwrap()),
+        &ItemNumbering::new(["a", "b", "c"].map(|id| id.parse().unwrap()).into()),
+        &|_| TrainingPermission::Granted,
+        &|_, _| true,
+        None,
+    );
+    let anna = users.unwrap().into_users(None).remove(0);
+    assert_eq!((anna.items.len(), anna.drop_skips().items.len()), (3, 2));
+    assert_eq!(anna.skipped, [1].into());
+}

@@ -1,6 +1,7 @@
 //! Tests of feeds: skips, blocks, fatigue, and a row's own goals.
 
 use bailiwick_core::time::DAY_MS;
+use bailiwick_learning::{PopularItem, PopularList};
 use bailiwick_proto::store::NamedRowRow;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
@@ -97,6 +98,33 @@ fn a_skipped_or_blocked_film_is_no_seed() {
     viewer.play("f59", 0.05);
     assert_eq!(viewer.ask(json!({"limit": 3})), plain);
     assert!(viewer.ask(json!({"row": "again"})).is_empty());
+}
+
+#[test]
+fn of_films_that_fit_alike_the_one_that_people_finish_leads() {
+    for (finished, left) in [(52, 56), (56, 52)] {
+        let mut viewer = film_viewer();
+        viewer.popular.clear();
+        viewer.play("f59", 1.0);
+        let count =
+            |item, share| PopularItem { item, users: 30, weight: 1.0, played_share: Some(share) };
+        let popular = PopularList::new(vec![count(finished, 0.9), count(left, 0.2)]);
+        let ids = (0..60).map(|number| format!("f{number}").parse().unwrap());
+        viewer.replica.catalog.serve_lists(Arc::new(ServedLists {
+            numbering: Arc::new(ItemNumbering::new(ids.collect())),
+            lists: DomainLists {
+                popular,
+                floor: SupportFloor { item_min: 1000, pair_min: 1000 },
+                ..DomainLists::default()
+            },
+            ..ServedLists::default()
+        }));
+        let list = viewer.ask(json!({"limit": 5}));
+        assert!(
+            list[0] == format!("f{finished}") && !list.contains(&format!("f{left}")),
+            "{list:?}"
+        );
+    }
 }
 
 #[test]
