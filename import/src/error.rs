@@ -50,7 +50,7 @@ pub enum ReadError {
     },
     /// The file lacks a column that the caller named.
     #[error(
-        "has no column `{name}` (found: {found}): give --column one of these names, or a number from 1"
+        "has no column `{name}` (found: {found}): give --column or --attribute one of these names, or a number from 1"
     )]
     UnknownColumn {
         /// The given name.
@@ -58,6 +58,19 @@ pub enum ReadError {
         /// The file's columns.
         found: String,
     },
+    /// The caller has chosen more attributes than an item can have.
+    #[error("can't give its items {count} attributes: choose at most {count_max} with --attribute")]
+    TooManyAttributes {
+        /// The number of choices.
+        count: usize,
+        /// The limit.
+        count_max: usize,
+    },
+    /// Two chosen columns would be one attribute.
+    #[error(
+        "has two columns for the attribute `{0}`: name one otherwise, with --attribute NAME=COLUMN"
+    )]
+    RepeatedAttribute(String),
     /// Two columns can name the people, and their values disagree.
     #[error(
         "has two columns that can name the person, and they disagree: add --column 'person={one}' or --column 'person={other}'"
@@ -118,6 +131,8 @@ impl ReadError {
             Self::UnknownSheet { .. }
             | Self::MissingColumn { .. }
             | Self::UnknownColumn { .. }
+            | Self::TooManyAttributes { .. }
+            | Self::RepeatedAttribute(_)
             | Self::AmbiguousPerson { .. }
             | Self::UnreadLimit { .. }
             | Self::OtherEncoding(_)

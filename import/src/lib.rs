@@ -30,7 +30,9 @@ pub use error::ReadError;
 pub use events::{EventFile, EventOptions, EventRow, FormerIdentity, RatingScale};
 pub use feed::{FeedError, FeedLimits};
 pub use formats::{FilePreview, RemoteFile, SmallTable};
-pub use items::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE, SkuRow, VariantIndex};
+pub use items::{
+    AttributeChoice, ItemFile, ItemRow, ItemValue, REGULAR_PRICE, SkuRow, VariantIndex,
+};
 pub use options::ReadOptions;
 pub use progress::ReadProgress;
 pub use report::{ReadSummary, RowGroup, RowReport};

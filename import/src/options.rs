@@ -7,13 +7,15 @@ use encoding_rs::Encoding;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::{ColumnChoice, ColumnRole, DateOrder, ReadProgress, RemoteFile};
+use crate::{AttributeChoice, ColumnChoice, ColumnRole, DateOrder, ReadProgress, RemoteFile};
 
 /// The options for files of events and of items. By default the file decides.
 #[derive(Debug, Clone, Default)]
 pub struct ReadOptions {
     /// The columns that the caller names.
     pub columns: Vec<ColumnChoice>,
+    /// The columns of a file of items that become attributes.
+    pub attributes: Vec<AttributeChoice>,
     /// Whether the first row of a table is data for certain.
     pub has_no_header: bool,
     /// The sheet of a workbook.
@@ -30,8 +32,6 @@ pub struct ReadOptions {
     pub download: Option<Arc<File>>,
     /// The file of an upload. It is read in place of the path.
     pub remote: Option<RemoteFile>,
-    /// Whether a server sent the file, so that it may end early without an error.
-    pub is_feed: bool,
     /// The counter that shows how far the reader is.
     pub progress: ReadProgress,
 }

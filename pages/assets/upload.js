@@ -15,7 +15,7 @@ const askBeforeLeaving = (event) => event.preventDefault();
 /** Returns the form's choices as flags of `bailiwick import`. */
 function listOptions(form) {
   return [...form.querySelectorAll("[name]")].flatMap(({ name, type, checked, value }) => {
-    if (type === "checkbox") return checked ? [{ flag: name }] : [];
+    if (type === "checkbox") return checked ? [{ flag: name, ...(name === "attribute" && { value }) }] : [];
     const values = (name === "kind" ? value.split(",") : [value]).map((text) => text.trim());
     return values.filter(Boolean).map((text) => ({ flag: name, value: text }));
   });

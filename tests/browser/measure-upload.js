@@ -72,8 +72,8 @@ async function importByBrowser(folder, file) {
     const page = await browser.newPage();
     await page.goto(runDev(folder, "console").stdout.trim());
     await page.goto(new URL("/console/upload", page.url()).href);
-    await page.getByLabel("Buyers' country").fill("DE");
-    await page.getByLabel("Buyers' age").selectOption("18+");
+    await page.getByLabel("Users' country").fill("DE");
+    await page.getByLabel("Users' age").selectOption("18+");
     await page.getByLabel("Currency").fill("GBP");
     return (await uploadFile(page.locator("#upload-products"), products)) + (await uploadFile(page.locator("#upload-orders"), file));
   } finally {

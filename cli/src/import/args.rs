@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use bailiwick_cli_client::RouterArgs;
 use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
-    ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress, parse_age_band,
-    parse_currency,
+    AttributeChoice, ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress,
+    parse_age_band, parse_currency,
 };
 use clap::{Args, Subcommand};
 use encoding_rs::Encoding;
 use jiff::tz::TimeZone;
 
 use super::error::ImportError;
-use super::feed::{fetch_feed, file_to_address};
+use super::feed::fetch_feed;
 use super::upload::UploadBrowser;
 
 const TOKEN_HELP: &str = "Token with the scope `import` for events, or `catalog:write` for items. Give one for each domain. \
@@ -60,6 +60,9 @@ pub(crate) struct FileArgs {
     /// Name a column, as in person=user_id or item=2. `time=` reads no column as the time.
     #[arg(long = "column", value_name = "ROLE=COLUMN")]
     columns: Vec<ColumnChoice>,
+    /// Keep a column of items as a public attribute, as in city or place=City.
+    #[arg(long = "attribute", value_name = "[NAME=]COLUMN")]
+    attributes: Vec<AttributeChoice>,
     /// Read the first row as data.
     #[arg(long)]
     no_header: bool,
@@ -130,6 +133,7 @@ impl FileArgs {
     pub(super) fn prepare_file(&self, progress: ReadProgress) -> Result<ReadOptions, ImportError> {
         Ok(ReadOptions {
             columns: self.columns.clone(),
+            attributes: self.attributes.clone(),
             has_no_header: self.no_header,
             sheet: self.sheet.clone(),
             time_zone: self.time_zone.clone(),
@@ -141,7 +145,6 @@ impl FileArgs {
     /// Returns the options that hold for any file of the same shop. It fetches a feed.
     pub(super) fn prepare_other_file(&self, file: &Path) -> Result<ReadOptions, ImportError> {
         Ok(ReadOptions {
-            is_feed: file_to_address(file).is_some(),
             encoding: self.encoding,
             date_order: self.dates,
             download: if self.browser.is_none() { fetch_feed(file)? } else { None },

@@ -36,7 +36,7 @@ pub(super) fn fetch_feed(file: &Path) -> Result<Option<Arc<File>>, ImportError> 
 }
 
 /// A mistyped address such as `https:/host` counts too, so that no message shows it as a path.
-pub(super) fn file_to_address(file: &Path) -> Option<String> {
+fn file_to_address(file: &Path) -> Option<String> {
     let text = file.to_string_lossy();
     let is_address =
         text.contains("://") || text.starts_with("https:") || text.starts_with("http:");

@@ -16,7 +16,7 @@ async fn start_shop() -> String {
         .route("/s3cret/moved", get(async || Redirect::temporary("/s3cret/items")))
         .route("/s3cret/loop", get(async || Redirect::temporary("/s3cret/loop")))
         .route("/s3cret/private", get(async || Redirect::temporary("/login")))
-        .route("/s3cret/cut", get(async || "id,title,price\nmug,Mug,9\njug,Jug,1"))
+        .route("/s3cret/open", get(async || "id,title,price\nmug,Mug,9\njug,Jug,1"))
         .route(
             "/s3cret/packing",
             get(async |headers: HeaderMap| {
@@ -44,7 +44,7 @@ async fn a_feed_is_imported_or_gets_a_clear_answer() {
     for (path, succeeds, expected) in [
         ("items", true, "Blue Mug"),
         ("moved", true, "Blue Mug"),
-        ("cut", true, "line 3: the last line has no line end"),
+        ("open", true, "jug | Jug"),
         ("packing", true, "mug | gzip"),
         ("loop", false, "redirects too often"),
         ("private", false, "login page"),

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::ColumnRole::{self, *};
 use super::{ColumnMap, translate_availability, translate_item_name, translate_leaf};
 use crate::formats::{Table, list_names};
-use crate::values::age_limit::{is_age_label, parse_age_limit};
+use crate::values::age_limit::{USUAL_YEARS_MAX, is_age_label, parse_age_limit};
 use crate::values::text::{fold_text, has_word, present_value};
 use crate::values::words::{parse_availability, parse_flag};
 use crate::{ReadError, ReadOptions};
@@ -18,6 +18,8 @@ struct LimitKind {
     declining_role: ColumnRole,
     /// Whole words of a name.
     words: &'static str,
+    /// English words that follow each other in a name, without the blanks. The last one may be cut.
+    phrases: &'static str,
     /// Parts of a name, for languages that join their words.
     stems: &'static str,
 }
@@ -29,8 +31,8 @@ const LIMIT_KINDS: [LimitKind; 3] = [
         declining_role: MinAge,
         words: "age ages adult adults adultos adultes mature nsfw fsk usk pegi esrb mpaa bbfc cero alter edad idade \
             etaria wiek yas usia tuổi",
-        stems: "agelimit agerestrict agerating minage contentrating maturityrating parentalrating parentalguid over18 \
-            18plus alters jugend erwachsen leeftijd kijkwijzer aldersgr wiekow vekov korhatar varsta возраст взросл \
+        phrases: "agelimit agerestrict agerating minage contentrating maturityrating parentalrating parentalguid",
+        stems: "over18 18plus alters jugend erwachsen leeftijd kijkwijzer aldersgr wiekow vekov korhatar varsta возраст взросл \
             ηλικ 年齢 年龄 年齡 成人 アダルト 연령 성인",
     },
     LimitKind {
@@ -38,7 +40,8 @@ const LIMIT_KINDS: [LimitKind; 3] = [
         role: Stock,
         declining_role: Stock,
         words: "stock stocks instock inventory qty quantity availability soldout stok stoc",
-        stems: "onhand bestand lagerm lagerst verfugbar voorraad estoque existencia inventario giacenz disponib magazyn sklad \
+        phrases: "onhand",
+        stems: "bestand lagerm lagerst verfugbar voorraad estoque existencia inventario giacenz disponib magazyn sklad \
             keszlet остат наличи склад 在庫 库存 庫存 재고",
     },
     LimitKind {
@@ -47,13 +50,15 @@ const LIMIT_KINDS: [LimitKind; 3] = [
         declining_role: Hidden,
         words: "statut estado stato stav durum durumu visible visibility hidden published unpublished active inactive \
             draft discontinued online offline",
+        phrases: "",
         stems: "status sichtbar gesperrt freigegeben статус ステータス 公開 掲載 状态 狀態 상태",
     },
 ];
 /// Words that make a name about something else, as in `Tax status`, `Low stock amount` or Google's `age_group`.
 const OTHER_SUBJECTS: &str = "tax low max maximum group gruppe unit date at time year by scope code location policy \
     threshold config attribute image images media comment comments ping review reviews author seller shipping \
-    order pack package per step increments bestandteile altersgruppe";
+    order pack package per step increments photo picture size bestandteile altersgruppe";
+const CODE_CHARS_MAX: usize = 2;
 
 /// Splits `minAge_18` into `min` and `age`.
 fn split_words(name: &str) -> Vec<String> {
@@ -75,14 +80,20 @@ fn find_limit_kind(name: &str) -> Option<&'static LimitKind> {
         return None;
     }
     let has_other_subject = words.iter().any(|word| has_word(OTHER_SUBJECTS, word));
+    let mut tails: Vec<_> = (0..words.len()).map(|at| words.split_at(at).1.concat()).collect();
+    tails.push(english.clone());
     words.push(translate_leaf(name));
     let kind = LIMIT_KINDS.iter().find(|kind| {
         words.iter().any(|word| has_word(kind.words, word))
+            || kind
+                .phrases
+                .split_whitespace()
+                .any(|phrase| tails.iter().any(|it| it.starts_with(phrase)))
             || kind.stems.split(' ').any(|stem| english.contains(stem))
     })?;
     let has_any = |known| words.iter().any(|word| has_word(known, word));
     let is_other = match kind.role {
-        MinAge => has_any("group altersgruppe unit max maximum author"),
+        MinAge => has_any("group altersgruppe unit max maximum author size"),
         _ => has_other_subject || has_any("min minimum minimal"),
     };
     (!is_other).then_some(kind)
@@ -110,6 +121,24 @@ fn guess_limit_role(table: &Table, column: usize) -> Option<ColumnRole> {
         (values().all(|text| parse_availability(text).is_some()) && values().any(is_off_offer))
             .then_some(Available)
     }
+}
+
+/// Returns whether a column's first values could be those of a limit. `Active ingredient` has none that could.
+fn has_limit_values(table: &Table, column: usize, role: ColumnRole) -> bool {
+    let is_fit = |text: &str| match role {
+        MinAge => {
+            parse_flag(text).is_some()
+                || parse_age_limit(text).is_some_and(|years| years <= USUAL_YEARS_MAX)
+        }
+        Stock => {
+            parse_availability(text).is_some()
+                || text.starts_with(|c: char| c.is_ascii_digit() || "<>".contains(c))
+        }
+        // A status can be a code of the shop's own.
+        _ => parse_availability(text).is_some() || text.chars().count() <= CODE_CHARS_MAX,
+    };
+    let mut values = table.sample_values(column).peekable();
+    values.peek().is_none() || values.any(is_fit)
 }
 
 /// Options such as `M` or the tire size `R16` look like labels, and don't count.
@@ -149,7 +178,7 @@ fn select_filled(
 }
 
 impl ColumnMap {
-    /// Asks about an unread limit. If another column or the caller has settled its kind, a note names it instead.
+    /// Asks about an unread limit. A note names it instead if its kind is settled, or if its values fit no limit.
     ///
     /// `is_read` says whether a column gives the age limit, the stock or the status.
     pub(crate) fn check_unread_limits(
@@ -165,10 +194,15 @@ impl ColumnMap {
                 !self.is_used(*column) && guess_limit_role(table, *column) == Some(role)
             });
             let unread = select_filled(table, unread.collect(), role)?;
-            let Some(&first) = unread.first() else { continue };
+            if unread.is_empty() {
+                continue;
+            }
             let names =
                 list_names(unread.iter().map(|column| table.column_name(*column)), usize::MAX);
-            if !(is_read(role) || options.is_chosen(role) || options.is_chosen(declining_role)) {
+            let fitting = unread.iter().copied().find(|it| has_limit_values(table, *it, role));
+            let is_settled =
+                is_read(role) || options.is_chosen(role) || options.is_chosen(declining_role);
+            if let Some(first) = fitting.filter(|_| !is_settled) {
                 let advice = self.advise_on_limit(table, first, kind);
                 return Err(ReadError::UnreadLimit { meaning, columns: names, advice });
             }

@@ -11,7 +11,9 @@ mod translation;
 mod vocabulary;
 
 pub(crate) use lookalikes::is_like_limit;
-pub(crate) use names::{count_known_names, fold_name, is_list_of_events, translate_leaf};
+pub(crate) use names::{
+    count_known_names, fold_name, is_list_of_events, is_other_sort, translate_leaf,
+};
 pub use role::{ColumnChoice, ColumnRole, FileContent};
 pub(crate) use translation::{
     name_to_english, translate_availability, translate_item_name, translate_name,
@@ -30,6 +32,8 @@ use crate::ReadError;
 use crate::formats::{ColumnNaming, Table, list_names};
 use crate::values::text::{fold_text, present_value};
 use crate::values::{age_limit, kind, number, time, words};
+
+pub(crate) const UNREAD_NOTE: &str = "These columns are not read";
 
 /// The way in which a file is read, for the user to check.
 #[derive(Debug, Clone)]
@@ -117,6 +121,11 @@ impl ColumnMap {
             }
         }
         candidates.sort_unstable();
+        if is_nested {
+            // The text of an XML element comes before its attributes, as `category` before `category.term`.
+            let columns: Vec<_> = candidates.iter().map(|(.., column)| *column).collect();
+            candidates.sort_by_cached_key(|(.., column)| is_below_text(table, *column, &columns));
+        }
         let Some(&(_, best_rank, _, best)) = candidates.first() else { return Vec::new() };
         let takes_all = matches!(
             role,
@@ -134,7 +143,7 @@ impl ColumnMap {
                 | Price
                 | Image
                 | Description
-        );
+        ) || role == Creator && is_nested;
         // In nested records one field can stand in several places, such as `sku` and `products.sku`.
         let is_twin = |rank: names::NameRank| match role {
             // The first two words for an id are `id` and `ids`.
@@ -250,13 +259,21 @@ impl ColumnMap {
             .enumerate()
             .filter(|(column, name)| !self.is_used(*column) && !is_read_too(name));
         let unread = list_names(unread.map(|(_, name)| name), 20);
-        notes.extend((!unread.is_empty()).then(|| format!("These columns are not read: {unread}")));
+        notes.extend((!unread.is_empty()).then(|| format!("{UNREAD_NOTE}: {unread}")));
         let used = self.0.iter().filter(|(_, columns)| !columns.is_empty());
         let columns = used.map(|(role, columns)| {
             (*role, list_names(columns.iter().map(|column| table.column_name(*column)), 6))
         });
         Interpretation { format: table.format.clone(), columns: columns.collect(), notes }
     }
+}
+
+/// Returns whether a column is a part of one of `others` that has a text of its own.
+fn is_below_text(table: &Table, column: usize, others: &[usize]) -> bool {
+    let parent = table.column_name(column).rsplit_once('.').map(|(parent, _)| parent);
+    others.iter().any(|other| {
+        Some(table.column_name(*other)) == parent && table.sample_values(*other).next().is_some()
+    })
 }
 
 /// Returns the roles that files with this content know.
@@ -289,7 +306,7 @@ fn has_unclear_limits(table: &Table, column: usize, name: &ColumnName, role: Col
     }
 }
 
-fn find_column(table: &Table, name: &str) -> Result<usize, ReadError> {
+pub(crate) fn find_column(table: &Table, name: &str) -> Result<usize, ReadError> {
     let find = |is_same: &dyn Fn(&str) -> bool| table.names.iter().position(is_same);
     let folded = fold_text(name);
     let by_number =

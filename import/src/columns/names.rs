@@ -12,6 +12,7 @@ use crate::values::text::{fold_text, has_word};
 
 /// The types that RecBole writes after a colon.
 const TYPE_SUFFIXES: &str = "token float token_seq float_seq";
+const OTHER_SORTS: &str = "user customer member subscriber kunde kunden benutzer order interaction ranking feedback comment";
 /// The longest name that is looked up.
 const NAME_BYTES_MAX: usize = 200;
 
@@ -160,6 +161,11 @@ pub(crate) fn count_known_names(
     let words: std::collections::BTreeSet<_> =
         cells.iter().map(str::trim).filter(is_word).collect();
     words.into_iter().filter(is_known).count()
+}
+
+/// Returns whether a folded word names records that are never items, such as `users`.
+pub(crate) fn is_other_sort(word: &str) -> bool {
+    has_word(OTHER_SORTS, word.trim_end_matches('s'))
 }
 
 /// Returns whether each element of the list at `path` is an event, like the products of an order.

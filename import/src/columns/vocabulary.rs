@@ -296,6 +296,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
             Exact("objectid guid"),
             Exact(IDS),
             Exact(ITEMS),
+            Exact("referencenumber jobid"),
         ],
     ),
     (
@@ -313,11 +314,13 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
     (
         Category,
         &[
-            Pair("product item main produkt", CATEGORIES),
+            Pair("product item produkt", CATEGORIES),
+            Exact("maincategory maincategories maingenre categorymain"),
             Pair(CATEGORIES, "name names path text term"),
             Exact(CATEGORIES),
             Exact(
-                "producttype producttypename productcategoryname googleproductcategory categorycode listedin class collection department",
+                "producttype producttypename productcategoryname googleproductcategory categorycode listedin class collection department \
+            itunescategorytext",
             ),
         ],
     ),
@@ -343,13 +346,14 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         visibilityincatalog catalogvisibility productonline \
         \
         variantavailable availablefororder allowpurchases displaystatus productstatus itemstatus \
-        publicationstatus privacystatus privacy access public ispublic availableforsale isonline",
+        publicationstatus privacystatus privacy access public ispublic availableforsale isonline mediastatusstate",
         )],
     ),
     (
         Hidden,
         &[Exact(
-            "hidden ishidden deleted isdeleted discontinued archived disabled soldout outofstock draft isdraft",
+            "hidden ishidden deleted isdeleted discontinued archived disabled soldout outofstock draft isdraft \
+        itunesblock googleplayblock podcastblock",
         )],
     ),
     (
@@ -372,7 +376,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         Creator,
         &[Exact(
             "creator author authors bookauthor authorname artist artistname director brand brandname vendor \
-        manufacturer manufacturername autor auteur",
+        manufacturer manufacturername autor auteur itunesauthor",
         )],
     ),
     (Language, &[Exact("language lang languagecode originallanguage contentlanguage")]),

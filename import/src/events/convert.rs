@@ -64,7 +64,12 @@ impl<'a> EventConverter<'a> {
         let is_unowned =
             matches!(action, Some(RowAction::Event("purchase"))) && self.is_unowned_order(cells);
         let person = if is_unowned { "" } else { self.read_person(cells)? };
-        let former_person = layout.read_former_person(cells).unwrap_or(person).to_owned();
+        let with_fraction =
+            self.read_value(cells, Person).and_then(|cell| layout.person_ids.find_former_id(cell));
+        let former_person =
+            layout.read_former_person(cells).or(with_fraction.filter(|_| !is_unowned));
+        let former_person = former_person.unwrap_or(person).to_owned();
+        let former_item = items.and_then(|cell| layout.item_ids.find_former_id(cell));
         let person = layout.options.spell_person(person);
         let items = items
             .ok_or("no item id")?
@@ -122,6 +127,7 @@ impl<'a> EventConverter<'a> {
             let source = EventSource {
                 cells,
                 written_item: written,
+                former_item,
                 shop: self.read_value(cells, Shop),
                 former_person: &former_person,
             };

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use super::{EventFile, EventRow};
 use crate::ColumnRole::*;
 use crate::columns::ColumnMap;
-use crate::values::id::{strip_zero_fraction, unwrap_id};
+use crate::values::id::{strip_any_zeros, strip_zero_fraction, unwrap_id};
 
 /// The identity that an earlier import may have given to an event.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct FormerIdentity {
     pub ids: Vec<String>,
     /// The number of its order in release 0.4.
     pub order: Option<String>,
-    /// Its person in release 0.4: a tool's own id, or an address with its capitals.
+    /// Its person in release 0.4: a tool's own id, or an address with its capitals, or a number with its `,0`.
     pub person: Option<String>,
 }
 
@@ -26,6 +26,8 @@ pub(super) struct EventSource<'a> {
     pub(super) cells: &'a StringRecord,
     /// The item before a SKU is translated.
     pub(super) written_item: &'a str,
+    /// The item with a fraction such as `,0`, which release 0.5 kept.
+    pub(super) former_item: Option<&'a str>,
     /// The cell with the shop, of this row or of its order's first.
     pub(super) shop: Option<&'a str>,
     /// The person as release 0.4 read it.
@@ -44,11 +46,12 @@ impl EventFile {
     pub(super) fn identify_event(&self, event: EventRow, source: &EventSource<'_>) -> EventRow {
         let layout = &self.layout;
         let at = event.at.as_deref();
-        let number = read_order_number(&layout.columns, source.cells);
+        let written = read_order_number(&layout.columns, source.cells);
+        // An order `17.0` keeps its name, since earlier imports have stored it.
+        let number = written
+            .map(|text| strip_any_zeros(text).filter(|_| !text.ends_with(".0")).unwrap_or(text));
         let shop = source.shop.or(layout.options.shop.as_deref());
-        let with_shop = shop.zip(number).map(|(shop, number)| {
-            format!("{shop}:{}", strip_fraction(number.trim_start_matches('#')))
-        });
+        let with_shop = shop.zip(number).map(prefix_shop);
         let full_number = with_shop.as_deref().or(number);
         let id = self.derive_id(&event, source, at, full_number);
         let mut former = self.find_released_identity(&event, source).unwrap_or_default();
@@ -60,6 +63,20 @@ impl EventFile {
         // Without a time, this id would stand for all of the person's purchases of the item.
         if layout.has_late_numbers && at.is_some() {
             former.ids.push(self.derive_id(&event, source, at, None));
+        }
+        if number != written || source.former_item.is_some() {
+            let with_shop = shop.zip(written).map(prefix_shop);
+            let order = with_shop.as_deref().or(written);
+            let item = source.former_item.map_or_else(|| event.item.clone(), str::to_owned);
+            let written_item = source.former_item.unwrap_or(source.written_item);
+            let as_written = EventSource { written_item, ..*source };
+            former.ids.push(self.derive_id(
+                &EventRow { item, ..event.clone() },
+                &as_written,
+                at,
+                order,
+            ));
+            former.order = former.order.or(order.filter(|_| number != written).map(name_order));
         }
         former.ids.retain(|own| *own != id);
         former.ids.dedup();
@@ -127,6 +144,10 @@ impl EventFile {
         }
         shorten_id(hash)
     }
+}
+
+fn prefix_shop((shop, number): (&str, &str)) -> String {
+    format!("{shop}:{}", strip_fraction(number.trim_start_matches('#')))
 }
 
 /// A data frame writes `17.0` in a column with gaps.

@@ -55,7 +55,6 @@ impl NumberEndings {
 }
 
 struct DelimitedRows {
-    is_feed: bool,
     input: InputFile,
     separator: Separator,
     names: StringRecord,
@@ -95,13 +94,7 @@ pub(super) fn open_delimited(
         }
         _ => format!("a table with {separator_name}, without a header"),
     };
-    let rows = DelimitedRows {
-        is_feed: options.is_feed,
-        input,
-        separator,
-        names: header.names.clone(),
-        first_line,
-    };
+    let rows = DelimitedRows { input, separator, names: header.names.clone(), first_line };
     Ok(Table::new(format, header.names, header.naming, rows))
 }
 
@@ -112,7 +105,7 @@ impl RowSource for DelimitedRows {
         let mut endings = NumberEndings::default();
         while let Some((line, problem)) = rows.next_row()? {
             let flow = match problem {
-                None if rows.has_open_end() && (self.is_feed || endings.is_cut(rows.cells())) => {
+                None if rows.has_open_end() && endings.is_cut(rows.cells()) => {
                     visit(line, Err(OPEN_END))
                 }
                 None => {

@@ -9,6 +9,7 @@ use crate::values::text::has_word;
 /// The elements that hold a name and a value.
 const PARAMETERS: &str =
     "param parameter attribute attr property feature field postmeta productdetail customattribute";
+const WORDPRESS_MARKS: &str = "product_type product_visibility product_shipping_class post_format";
 const CATEGORIES_MAX: usize = 50_000;
 /// The most bytes of a category's id, parent and name.
 const CATEGORY_BYTES_MAX: usize = 512;
@@ -57,6 +58,31 @@ pub(super) fn name_element(name: String, element: NestedValue) -> (String, Neste
         && let Some((age, unit)) = read_text(&element).zip(read_field(&element, "unit"))
     {
         return (name, NestedValue::Text(format!("{age} {unit}")));
+    }
+    // WordPress writes each of its taxonomies as a category.
+    if folded == "category"
+        && let Some(taxonomy) = read_field(&element, "domain")
+    {
+        if taxonomy.ends_with("_tag") {
+            return ("tags".to_owned(), element);
+        }
+        if taxonomy.starts_with("pa_") || has_word(WORDPRESS_MARKS, taxonomy) {
+            return ("taxonomy".to_owned(), element);
+        }
+    }
+    if name == "media:restriction"
+        && read_field(&element, "relationship") == Some("deny")
+        && let Some(places) = read_text(&element)
+    {
+        if places == "all" {
+            return ("hidden".to_owned(), NestedValue::Text("yes".to_owned()));
+        }
+        if read_field(&element, "type") == Some("country") && places != "none" {
+            return (
+                "barred_in".to_owned(),
+                NestedValue::Text(places.to_uppercase().replace(' ', ",")),
+            );
+        }
     }
     // In Atom, only the link without a relation or with `alternate` leads to the page.
     if folded == "link"

@@ -8,11 +8,11 @@ use serde_json::value::RawValue;
 use super::input::{InputFile, is_remark};
 use super::json_splitter::split_json;
 use super::nested::{DEPTH_MAX, NestedValue, RecordSource, RecordVisitor};
-use super::{LISTING_COLUMN, continue_if, list_names};
+use super::{LISTING_COLUMN, NO_ITEMS, continue_if, list_names};
 use crate::ReadError;
-use crate::columns::FileContent;
+use crate::columns::{FileContent, is_other_sort};
 use crate::text::{LINE_BYTES_MAX, TextLine, TextReader};
-use crate::values::text::has_word;
+use crate::values::text::{fold_text, has_word};
 
 /// Keys of lists that are parts of one record.
 const PART_LISTS: [&str; 6] =
@@ -100,8 +100,13 @@ fn find_layout(text: &mut TextReader, content: FileContent) -> Result<JsonLayout
     if shared.iter().any(|(name, _)| name == "blocked") {
         sizes.entry(usual_key.to_owned()).or_default();
     }
-    let best = sizes.iter().max_by_key(|(key, size)| (*key == usual_key, **size));
+    let best = sizes.iter().max_by_key(|(key, size)| {
+        (*key == usual_key, is_events || !is_other_sort(&fold_text(key)), **size)
+    });
     let Some(key) = best.map(|(key, _)| key.clone()) else { return Ok(JsonLayout::Sequence) };
+    if !is_events && is_other_sort(&fold_text(&key)) {
+        return Err(ReadError::UnsupportedFormat(NO_ITEMS));
+    }
     let other_keys = sizes.into_keys().filter(|other| *other != key).collect();
     // The title or the status of a whole answer says nothing about its records.
     shared.retain(|(name, _)| {

@@ -36,6 +36,7 @@ use crate::{ReadError, ReadOptions, ReadProgress};
 pub(crate) const LIST_SEPARATOR: char = '\u{1f}';
 /// The column with the whole JSON of an item as `GET /v1/items` writes it.
 pub(crate) const LISTING_COLUMN: &str = "$json";
+const NO_ITEMS: &str = "a list of users or orders, and not of items: export the items";
 /// The number of rows whose values help to recognise the columns.
 const SAMPLE_ROWS: usize = 1000;
 const SAMPLE_BYTES_MAX: usize = 16 << 20;

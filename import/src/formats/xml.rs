@@ -3,32 +3,41 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io::{Read as _, Take};
+use std::ops::ControlFlow;
 
 use html_escape::decode_html_entities;
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
+use super::NO_ITEMS;
 use super::feed_fields::{FeedCategories, name_element};
 use super::input::InputFile;
 use super::nested::{DEPTH_MAX, NestedValue, RecordSource, RecordVisitor};
 use crate::ReadError;
-use crate::columns::{FileContent, fold_name};
+use crate::columns::{FileContent, fold_name, is_other_sort};
 use crate::text::TextReader;
 use crate::values::text::has_word;
 
 /// The usual names of the element of one record.
-const RECORD_NAMES: [&str; 12] = [
+const RECORD_NAMES: [&str; 13] = [
     "item", "entry", "product", "offer", "shopitem", "article", "artikel", "listing", "order",
-    "event", "row", "record",
+    "event", "row", "record", "job",
 ];
 /// The age limits of a channel. They hold for each record that lacks its own.
 const CHANNEL_LIMITS: &str = "itunes:explicit media:rating";
+/// The other fields of a channel that do so.
+const CHANNEL_FIELDS: &str = "language dc:language author dc:creator itunes:author category itunes:category itunes:image \
+    itunes:block googleplay:block podcast:block media:restriction";
 /// The number of tokens that are searched for that element.
 const HEAD_TOKENS: usize = 200_000;
 /// The most bytes of one record. The limit keeps a tag that is never closed from filling the memory.
 const RECORD_BYTES_MAX: u64 = 16 << 20;
 /// The most elements and attributes of one record. Each takes some hundred bytes.
 const RECORD_NODES_MAX: usize = 50_000;
+/// Each entry repeats the fields of its channel, so longer ones are not read.
+const CHANNEL_FIELD_BYTES_MAX: u64 = 4096;
+/// Further channels of one file share their fields.
+const CHANNELS_MAX: usize = 1000;
 /// The most elements that are open at once, as in libxml2.
 const NESTING_MAX: usize = 256;
 
@@ -36,7 +45,11 @@ pub(super) struct XmlRecords {
     input: InputFile,
     content: FileContent,
     element: String,
+    /// The fields of each channel, if a first pass has read them. They can stand below the entries.
+    channels: Vec<ChannelFields>,
 }
+
+type ChannelFields = BTreeMap<String, NestedValue>;
 
 enum XmlToken {
     Start(OpenElement),
@@ -62,9 +75,23 @@ struct XmlTokenizer {
 }
 
 impl XmlRecords {
-    /// Finds the element of the records: the first with a usual name, or else the outermost that repeats.
     pub(super) fn open(input: InputFile, content: FileContent) -> Result<Self, ReadError> {
-        let mut tokens = XmlTokenizer::new(&input)?;
+        let element = Self::find_element(&input, content)?;
+        let mut records = Self { input, content, element, channels: Vec::new() };
+        if content == FileContent::Items && has_word("item entry", &records.element) {
+            let mut channels = Vec::new();
+            records.scan_channels(&mut channels, &mut |_, _| ControlFlow::Continue(()))?;
+            records.channels = channels;
+        }
+        Ok(records)
+    }
+
+    /// Finds the element of the records: the first with a usual name, or else the outermost that repeats.
+    fn find_element(input: &InputFile, content: FileContent) -> Result<String, ReadError> {
+        let mut tokens = XmlTokenizer::new(input)?;
+        // The depth of an open user or order. Neither it nor its parts are items.
+        let mut skipped_depth = None;
+        let mut has_other_sorts = false;
         let mut counts = BTreeMap::<(usize, String), usize>::new();
         let mut usual = None;
         for _ in 0..HEAD_TOKENS {
@@ -77,13 +104,22 @@ impl XmlRecords {
                     "a web page or an XML spreadsheet: download the export again, or save it as CSV",
                 ));
             }
+            skipped_depth = skipped_depth.filter(|depth| *depth < tokens.depth);
+            let is_inside = usual.as_ref().is_some_and(|(depth, _)| *depth < tokens.depth);
+            if content == FileContent::Items && !is_inside && is_other_sort(&lower) {
+                skipped_depth.get_or_insert(tokens.depth);
+                has_other_sorts = true;
+            }
+            if skipped_depth.is_some() {
+                continue;
+            }
             // An element without children or attributes is a field, whatever its name.
             if let Some((_, element)) = usual.take().filter(|(depth, _)| *depth < tokens.depth) {
-                return Ok(Self { input, content, element });
+                return Ok(element);
             }
             if tokens.depth > 1 && RECORD_NAMES.contains(&lower.as_str()) {
                 if !children.is_empty() {
-                    return Ok(Self { input, content, element: name });
+                    return Ok(name);
                 }
                 usual = Some((tokens.depth, name.clone()));
             }
@@ -91,7 +127,12 @@ impl XmlRecords {
         }
         let inner = counts.into_iter().filter(|((depth, _), _)| *depth > 1);
         let best = inner.min_by_key(|((depth, _), count)| (*count == 1, *depth, Reverse(*count)));
-        best.map(|((_, element), _)| Self { input, content, element }).ok_or(ReadError::NoRows)
+        let missing = if has_other_sorts {
+            ReadError::UnsupportedFormat(NO_ITEMS)
+        } else {
+            ReadError::NoRows
+        };
+        best.map(|((_, element), _)| element).ok_or(missing)
     }
 
     fn is_in_record(&self, open: &[OpenElement]) -> bool {
@@ -105,9 +146,21 @@ impl RecordSource for XmlRecords {
     }
 
     fn scan_records(&self, visit: RecordVisitor<'_>) -> Result<Option<u64>, ReadError> {
+        self.scan_channels(&mut Vec::new(), visit)
+    }
+}
+
+impl XmlRecords {
+    /// Visits the records, and collects the fields of each channel.
+    fn scan_channels(
+        &self,
+        channels: &mut Vec<ChannelFields>,
+        visit: RecordVisitor<'_>,
+    ) -> Result<Option<u64>, ReadError> {
         let mut tokens = XmlTokenizer::new(&self.input)?;
         let mut open: Vec<OpenElement> = Vec::new();
-        let mut channel_limits = BTreeMap::<String, String>::new();
+        let mut channel = ChannelFields::new();
+        let mut field_depth = None;
         let mut categories = FeedCategories::default();
         while let Some(token) = tokens.next_token()? {
             // Records can also stand inside their category.
@@ -123,9 +176,21 @@ impl RecordSource for XmlRecords {
                 (XmlToken::Start(element), None)
                     if element.name == self.element
                         || element.name == "category"
-                        || has_word(CHANNEL_LIMITS, &element.name) =>
+                        || has_word(CHANNEL_LIMITS, &element.name)
+                        || (field_depth == Some(tokens.depth)
+                            && has_word(CHANNEL_FIELDS, &element.name)) =>
                 {
                     open.push(element)
+                }
+                (XmlToken::Start(mut element), None) if has_word("channel feed", &element.name) => {
+                    tokens.renew_limit();
+                    if channels.len() < CHANNELS_MAX {
+                        channels.push(std::mem::take(&mut channel));
+                    }
+                    let language = element.children.remove("xml:lang").and_then(|mut it| it.pop());
+                    channel.extend(language.map(|tag| ("language".to_owned(), tag)));
+                    field_depth =
+                        Some(tokens.depth + 1).filter(|_| self.content == FileContent::Items);
                 }
                 (XmlToken::Start(mut element), Some(parent)) => {
                     element.is_inline =
@@ -138,25 +203,29 @@ impl RecordSource for XmlRecords {
                 }
                 (XmlToken::Text(text), Some(element)) => element.text.push_str(&text),
                 (XmlToken::End, Some(element)) => {
+                    let name = if depth == 1 { element.name.clone() } else { String::new() };
                     if depth == 1 && is_record {
-                        for (name, limit) in &channel_limits {
+                        for (name, value) in self.channels.get(channels.len()).unwrap_or(&channel) {
                             element
                                 .children
                                 .entry(name.clone())
-                                .or_insert_with(|| vec![NestedValue::Text(limit.clone())]);
+                                .or_insert_with(|| vec![value.clone()]);
                         }
-                    } else if depth == 1 && has_word(CHANNEL_LIMITS, &element.name) {
-                        channel_limits.insert(
-                            element.name.clone(),
-                            element.text.trim().chars().take(32).collect(),
-                        );
                     }
+                    let is_short = RECORD_BYTES_MAX - tokens.reader.get_ref().limit()
+                        < CHANNEL_FIELD_BYTES_MAX;
                     let Some((line, mut record)) = close_element(&mut open, self.content) else {
                         continue;
                     };
                     tokens.renew_limit();
                     if !is_record {
                         categories.add_category(&record);
+                        let is_field = field_depth == Some(tokens.depth + 1)
+                            || has_word(CHANNEL_LIMITS, &name);
+                        if is_field && is_short {
+                            let (name, value) = name_element(name, record);
+                            channel.entry(name).or_insert(value);
+                        }
                         continue;
                     }
                     if self.content == FileContent::Items {
@@ -169,6 +238,7 @@ impl RecordSource for XmlRecords {
                 _ => tokens.renew_limit(),
             }
         }
+        channels.push(channel);
         Ok(tokens.reader.get_ref().get_ref().first_legacy_line())
     }
 }

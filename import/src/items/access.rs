@@ -10,17 +10,8 @@ use crate::values::words::parse_flag;
 
 const RESTRICTED_STATES: &str =
     "private protected restricted internal confidential members membersonly staffonly";
-/// The starts of the types under which WordPress stores other things than content.
-const INTERNAL_POST_TYPES: &str = "attachment revision nav_menu_item custom_css customize_ oembed_ user_request wp_ shop_ \
-    acf- wpcf7_ flamingo_ feedback";
 
 impl ItemLayout {
-    pub(super) fn is_internal_post(&self, cells: &StringRecord) -> bool {
-        let post_type = self.post_type.and_then(|column| cells.get(column));
-        post_type
-            .is_some_and(|own| INTERNAL_POST_TYPES.split(' ').any(|start| own.starts_with(start)))
-    }
-
     pub(super) fn is_restricted(&self, cells: &StringRecord) -> bool {
         self.read_values(cells, Restricted).any(|text| parse_flag(text) != Some(false))
             || self.read_named_values(cells, Available).any(|(text, name)| {

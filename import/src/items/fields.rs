@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use csv::StringRecord;
 
+use super::attributes::cell_to_value;
 use super::categories::split_categories;
 use super::variants::{ItemLimits, Offer, ProductGroup, RowFacts};
 use super::{ItemLayout, ItemRow, ItemValue};
@@ -15,7 +16,7 @@ use crate::RowReport;
 use crate::columns::{AGE_LIMITS, translate_item_name};
 use crate::formats::{LIST_SEPARATOR, RowCells};
 use crate::values::age_limit::{is_age_label, parse_age_limit};
-use crate::values::id::unwrap_id;
+use crate::values::id::{IdParser, unwrap_id};
 use crate::values::number::parse_number;
 use crate::values::text::{fold_text, has_word, present_value, to_plain_line, to_plain_text};
 use crate::values::time::{parse_time, parse_year};
@@ -60,32 +61,32 @@ impl ItemLayout {
         cells: &RowCells<'_>,
         product: &mut Option<String>,
     ) -> Result<RowFacts, String> {
-        if self.is_internal_post(cells) {
-            return Err("an attachment, a menu or another internal record, not an item".to_owned());
-        }
+        self.sorts.check_row(&self.columns, cells)?;
         let has_title = self.columns.read_cells(cells, Title).next().is_some();
         let image = self.read_address(cells, Image).and_then(Result::ok);
         let row_type =
             self.columns.read_value(cells, RowType).map(fold_text).filter(|own| own != "product");
         let own_id = self.ids.parse_id(self.columns.read_value(cells, Item));
-        let find_other = |role| {
+        let find_other = |role, parser: IdParser| {
             self.columns
                 .read_value(cells, role)
                 .and_then(unwrap_id)
+                .map(|id| parser.strip_fraction(id))
                 .filter(|id| *id != "0" && own_id != Ok(id))
         };
         let parent = match &row_type {
             Some(_) => {
                 Some(product.clone().ok_or("a variant or a picture without a product above it")?)
             }
-            None => find_other(Parent)
+            None => find_other(Parent, self.parent_ids)
+                .filter(|_| self.sorts.can_be_variant(cells))
                 .or_else(|| self.find_listing_parent(cells, own_id.as_ref().ok()?))
                 .map(str::to_owned),
         };
         if row_type.as_ref().is_some_and(|own| !has_word("variant sku", own)) {
             return Ok(RowFacts { number, parent, image, ..RowFacts::default() });
         }
-        let group = if parent.is_none() { find_other(Group) } else { None };
+        let group = if parent.is_none() { find_other(Group, self.group_ids) } else { None };
         if row_type.is_none() {
             *product = own_id.as_ref().ok().map(|id| (*id).to_owned());
         }
@@ -97,8 +98,8 @@ impl ItemLayout {
             let id = id.to_owned();
             return Ok(RowFacts { number, id, parent, is_variant: true, ..RowFacts::default() });
         }
-        let mut skus: Vec<_> =
-            self.read_values(cells, Sku).filter_map(unwrap_id).map(str::to_owned).collect();
+        let skus = self.read_values(cells, Sku).filter_map(unwrap_id);
+        let mut skus: Vec<_> = skus.map(|id| self.sku_ids.strip_fraction(id).to_owned()).collect();
         // Below a row type, variants are numbered apart from products.
         match (group, &parent) {
             (Some(_), _) => skus.insert(0, id.to_owned()),
@@ -221,8 +222,9 @@ impl ItemLayout {
         let known = known.into_iter().filter(|(role, _)| self.columns.has_role(*role));
         let mut attributes: BTreeMap<_, _> =
             known.map(|(role, value)| (role.as_str().to_owned(), value)).collect();
-        attributes
-            .extend(has_brands.then(|| ("brand".to_owned(), text(Creator).map(ItemValue::Text))));
+        attributes.extend(
+            has_brands.then(|| ("brand".to_owned(), self.read_creator(cells).map(ItemValue::Text))),
+        );
         for (column, (name, cell)) in
             self.table.names.iter().zip(cells).enumerate().filter(|(_, (_, cell))| !cell.is_empty())
         {
@@ -235,14 +237,17 @@ impl ItemLayout {
             if is_offer() {
                 continue;
             }
-            let value = if cell.contains(LIST_SEPARATOR) {
-                ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect())
-            } else {
-                ItemValue::Text(cell.to_owned())
-            };
-            attributes.insert(name.trim_start_matches("param.").to_owned(), Some(value));
+            let name = name.trim_start_matches("param.").to_owned();
+            attributes.insert(name, Some(cell_to_value(cell)));
         }
+        attributes.extend(self.attributes.iter().map(|it| (it.name.clone(), it.read_value(cells))));
         attributes
+    }
+
+    fn read_creator(&self, cells: &StringRecord) -> Option<String> {
+        let mut names =
+            self.read_values(cells, Creator).map(|it| to_plain_text(&strip_addresses(it)));
+        names.find(|name| !name.is_empty())
     }
 
     fn parse_field<T>(
@@ -314,10 +319,7 @@ impl ItemLayout {
             expires_at: self.parse_field(cells, ExpiresAt, parse_instant)?,
             vector: self.parse_field(cells, Vector, parse_vector)?.unwrap_or_default(),
             editorial_rank: self.parse_field(cells, EditorialRank, parse_whole)?,
-            creator: self
-                .read_values(cells, Creator)
-                .map(to_plain_text)
-                .find(|name| !name.is_empty()),
+            creator: self.read_creator(cells),
             language: or_remark(self.parse_field(cells, Language, parse_language)),
             series: self
                 .read_values(cells, Series)
@@ -329,6 +331,18 @@ impl ItemLayout {
             attributes: self.read_attributes(cells, group, link),
         })
     }
+}
+
+/// Returns the name in `jo@example.org (Jo Doe)`, as RSS writes an author, and in `Jo Doe <jo@example.org>`.
+fn strip_addresses(text: &str) -> String {
+    let is_address = |word: &&str| {
+        word.split_once('@').is_some_and(|(name, host)| !name.is_empty() && host.contains('.'))
+    };
+    let (addresses, words): (Vec<_>, Vec<_>) = text.split_whitespace().partition(is_address);
+    if addresses.is_empty() {
+        return text.to_owned();
+    }
+    words.join(" ").trim_matches(['(', ')', '"', ',']).to_owned()
 }
 
 fn parse_adult_flag(text: &str) -> Option<u32> {

@@ -5,9 +5,11 @@ use std::path::Path;
 
 use jiff::Timestamp;
 
+use super::attributes::{AttributeColumn, find_attribute_columns};
 use super::children::ChildIndex;
 use super::options::{OptionColumns, find_option_columns};
 use super::prices::{DecimalSigns, list_sale_times};
+use super::sorts::RecordSorts;
 use super::stock::StockLayout;
 use crate::ColumnRole::{self, *};
 use crate::columns::{ColumnMap, FileContent, translate_item_name};
@@ -30,13 +32,16 @@ pub(super) struct ItemLayout {
     pub(super) table: Table,
     pub(super) columns: ColumnMap,
     pub(super) ids: IdParser,
+    pub(super) parent_ids: IdParser,
+    pub(super) group_ids: IdParser,
+    pub(super) sku_ids: IdParser,
     pub(super) options: Vec<OptionColumns>,
     pub(super) stock: StockLayout,
     pub(super) children: ChildIndex,
     /// Magento's column that is blank in a product's own row, and names a store in its translations.
     pub(super) store_view: Option<usize>,
-    /// WordPress's column that tells content from attachments, menus and orders.
-    pub(super) post_type: Option<usize>,
+    pub(super) sorts: RecordSorts,
+    pub(super) attributes: Vec<AttributeColumn>,
     /// The column by which Etsy's prices must be divided.
     pub(super) price_divisor: Option<usize>,
     /// The column with the whole record of an item that a cluster has listed.
@@ -60,6 +65,8 @@ impl ItemLayout {
         let table = Table::open(path, FileContent::Items, options)?;
         let mut columns = ColumnMap::recognize(&table, FileContent::Items, &options.columns)?;
         columns.require_role(&table, Item, "name it with --column item=NAME")?;
+        let sorts = RecordSorts::new(&table, &columns, options);
+        let attributes = find_attribute_columns(&table, &options.attributes, notes)?;
         // The wrong file would overwrite titles and prices.
         let is_chosen = |role| options.is_chosen(role);
         let as_events = ColumnMap::recognize(&table, FileContent::Events, &[])?;
@@ -67,6 +74,7 @@ impl ItemLayout {
             && as_events.has_role(Person)
             && as_events.has_role(Item)
             && !is_chosen(Item)
+            && !(sorts.is_mixed && columns.has_role(Title))
         {
             return Err(ReadError::EventsAsItems {
                 column: as_events.name_of(&table, Person).to_owned(),
@@ -74,7 +82,10 @@ impl ItemLayout {
         }
         let is_partial = !(is_chosen(Title)
             || [Title, Category, Vector].iter().any(|role| columns.has_role(*role)));
-        if is_partial && !CHANGING_ROLES.iter().any(|role| columns.has_role(*role)) {
+        if is_partial
+            && attributes.is_empty()
+            && !CHANGING_ROLES.iter().any(|role| columns.has_role(*role))
+        {
             columns.require_role(&table, Title, "name it with --column title=NAME, or store items without titles with --column title=")?;
         }
         settle_structure(&table, options, &mut columns);
@@ -101,7 +112,11 @@ impl ItemLayout {
             .filter(|column| table.sample_values(*column).count() < table.sample.len());
         let options = find_option_columns(&table);
         Ok(Self {
-            post_type: locate("posttype"),
+            sorts,
+            attributes,
+            parent_ids: IdParser::new(&table, &columns, Parent, false),
+            group_ids: IdParser::new(&table, &columns, Group, false),
+            sku_ids: IdParser::new(&table, &columns, Sku, false),
             listing: table.names.iter().position(|name| name == LISTING_COLUMN),
             price_divisor: locate("pricedivisor"),
             has_category_lists: locate("visibilityincatalog").is_some(),

@@ -1,6 +1,7 @@
 //! Files of items.
 
 mod access;
+mod attributes;
 mod categories;
 mod children;
 mod fields;
@@ -9,9 +10,11 @@ mod listing;
 mod offers;
 mod options;
 mod prices;
+mod sorts;
 mod stock;
 mod variants;
 
+pub use attributes::AttributeChoice;
 pub use prices::REGULAR_PRICE;
 pub use variants::VariantIndex;
 
@@ -25,6 +28,7 @@ use self::layout::ItemLayout;
 use self::options::OptionColumns;
 use self::variants::{ProductGroups, RowFacts};
 use crate::ColumnRole::{self, *};
+use crate::columns::UNREAD_NOTE;
 use crate::formats::{ColumnNaming, LISTING_COLUMN, RowCells};
 use crate::{Interpretation, ReadError, ReadOptions, ReadSummary, RowReport};
 
@@ -189,14 +193,21 @@ impl ItemFile {
 
     /// Returns the way in which the file is read.
     pub fn interpretation(&self) -> Interpretation {
-        let ItemLayout { table, columns, options, .. } = &self.layout;
+        let ItemLayout { table, columns, options, attributes, .. } = &self.layout;
         let options = options.iter().flat_map(OptionColumns::list_columns);
+        let options = options.chain(attributes.iter().map(|it| it.column));
         let options: Vec<_> = options.map(|column| table.column_name(column)).collect();
-        columns.to_interpretation(table, self.notes.clone(), |name| {
+        let mut found = columns.to_interpretation(table, self.notes.clone(), |name| {
             name.starts_with(fields::ATTRIBUTE_PREFIX)
                 || name == LISTING_COLUMN
                 || options.contains(&name)
-        })
+        });
+        if found.notes.last().is_some_and(|note| note.starts_with(UNREAD_NOTE)) {
+            found
+                .notes
+                .push("--attribute COLUMN keeps one of these, for filters and cards.".into());
+        }
+        found
     }
 
     /// Returns whether a column has this role.

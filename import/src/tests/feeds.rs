@@ -65,15 +65,12 @@ fn a_feed_that_never_ends_is_given_up() {
 fn a_cut_line_gives_no_price() {
     let rows: String = (10..22).map(|id| format!("p{id},Lamp,120.50\n")).collect();
     let whole = format!("id,title,price\n{rows}");
-    for is_feed in [true, false] {
-        let options = ReadOptions { is_feed, ..ReadOptions::default() };
-        for lost_bytes in [0, 1, 2, 4, 6, 9] {
-            let is_cut = lost_bytes > 1 || (is_feed && lost_bytes == 1);
-            with_file(&whole[..whole.len() - lost_bytes], |path| {
-                assert_eq!(ItemFile::open(path, &options).unwrap().has_broken_end(), is_cut);
-                let (items, _) = read_items_with(path, &options).unwrap();
-                assert_eq!(items.len(), if is_cut { 11 } else { 12 });
-            });
-        }
+    for lost_bytes in [0, 1, 2, 4, 6, 9] {
+        let is_cut = lost_bytes > 1;
+        with_file(&whole[..whole.len() - lost_bytes], |path| {
+            let file = ItemFile::open(path, &ReadOptions::default()).unwrap();
+            assert_eq!(file.has_broken_end(), is_cut);
+            assert_eq!(read_items(path).unwrap().0.len(), if is_cut { 11 } else { 12 });
+        });
     }
 }

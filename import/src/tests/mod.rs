@@ -1,5 +1,6 @@
 //! Tests of whole files.
 
+mod catalogs;
 mod feeds;
 mod formats;
 mod identities;

@@ -27,7 +27,11 @@ const PLACEHOLDERS: [&str; 11] = [
 pub(crate) struct IdParser {
     role: ColumnRole,
     /// Whether whole numbers are written as `17.0`. A data frame does that to a column with gaps.
-    has_floats: bool,
+    has_point_fractions: bool,
+    /// Whether they are written as `17,0`, as by a German spreadsheet.
+    has_comma_fractions: bool,
+    /// Whether release 0.5 has dropped the fractions after a point too.
+    was_point_dropped: bool,
     is_literal: bool,
 }
 
@@ -38,20 +42,39 @@ impl IdParser {
         role: ColumnRole,
         is_literal: bool,
     ) -> Self {
-        let values = || table.sample.iter().filter_map(|cells| columns.read_value(cells, role));
-        let floats = values().filter(|id| strip_zero_fraction(id).is_some()).count();
-        let has_floats =
-            !is_literal && floats > 0 && floats == values().filter(|id| id.contains('.')).count();
-        Self { role, has_floats, is_literal }
+        let has_only = |sign: char, strip: fn(&str) -> Option<&str>| {
+            let values = table.sample.iter().filter_map(|cells| columns.read_value(cells, role));
+            let mut signed = values.filter(|id| id.contains(sign)).peekable();
+            !is_literal && signed.peek().is_some() && signed.all(|id| strip(id).is_some())
+        };
+        Self {
+            role,
+            has_point_fractions: has_only('.', strip_any_zeros),
+            has_comma_fractions: has_only(',', strip_any_zeros),
+            was_point_dropped: has_only('.', strip_zero_fraction),
+            is_literal,
+        }
     }
 
     pub(crate) fn to_note(self) -> Option<String> {
-        self.has_floats.then(|| {
-            format!(
-                "The {} ids are written like `17.0`. They are read like `17`.",
-                self.role.as_str()
-            )
+        let example = if self.has_comma_fractions { "17,0" } else { "17.0" };
+        (self.has_point_fractions || self.has_comma_fractions).then(|| {
+            let role = self.role.as_str();
+            format!("The {role} ids are written like `{example}`. They are read like `17`.")
         })
+    }
+
+    pub(crate) fn strip_fraction(self, id: &str) -> &str {
+        let is_dropped =
+            if id.contains(',') { self.has_comma_fractions } else { self.has_point_fractions };
+        strip_any_zeros(id).filter(|_| is_dropped).unwrap_or(id)
+    }
+
+    /// Returns an id as release 0.5 read it, if that kept a fraction which is dropped now.
+    pub(crate) fn find_former_id(self, cell: &str) -> Option<&str> {
+        let id = unwrap_id(cell)?;
+        let was_dropped = self.was_point_dropped && strip_zero_fraction(id).is_some();
+        (!was_dropped && self.strip_fraction(id) != id).then_some(id)
     }
 
     pub(crate) fn parse_id(self, cell: Option<&str>) -> Result<&str, String> {
@@ -68,8 +91,7 @@ impl IdParser {
             _ if has_exponent(id) => {
                 "is lost: a spreadsheet rounded it to a form like 1.23E+11; export the column as text"
             }
-            _ if self.has_floats => return Ok(strip_zero_fraction(id).unwrap_or(id)),
-            _ => return Ok(id),
+            _ => return Ok(self.strip_fraction(id)),
         };
         Err(format!("the {role} id {problem}"))
     }
@@ -103,6 +125,12 @@ fn is_digits(text: &str) -> bool {
 
 pub(crate) fn strip_zero_fraction(id: &str) -> Option<&str> {
     id.strip_suffix(".0").filter(|whole| is_digits(whole))
+}
+
+/// Strips the zeros of `17.0`, `17,0` and `17,00`. Three of them may be a thousand.
+pub(crate) fn strip_any_zeros(id: &str) -> Option<&str> {
+    let (whole, zeros) = id.split_once(['.', ','])?;
+    (is_digits(whole) && matches!(zeros, "0" | "00")).then_some(whole)
 }
 
 /// `12E45` is an ordinary id. A rounded number has a decimal sign or a plus.

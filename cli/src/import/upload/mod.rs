@@ -86,7 +86,7 @@ fn run_command(command: &ImportCommand, report: &mut UploadReport) -> Result<(),
     let options = args.prepare_file(ReadProgress::default())?;
     let preview = FilePreview::open(&args.file, content, &options)
         .map_err(ImportError::read_error(&args.file))?;
-    let mut output = PageOutput::new(report, preview, &options.columns);
+    let mut output = PageOutput::new(report, preview, &options, content);
     let outcome = command.import_file(&mut output);
     let homes = output.into_homes();
     let clients = ClusterClients::connect(args)?;

@@ -5,7 +5,8 @@ use std::io;
 use std::path::Path;
 
 use bailiwick_import::{
-    ColumnChoice, EventRow, FilePreview, Interpretation, ItemRow, ItemValue, ReadSummary,
+    EventRow, FileContent, FilePreview, Interpretation, ItemRow, ItemValue, ReadOptions,
+    ReadSummary,
 };
 use bailiwick_pages::console::upload::{ColumnSample, RoleChoice, UploadReport};
 
@@ -35,15 +36,20 @@ impl<'a> PageOutput<'a> {
     pub(super) fn new(
         report: &'a mut UploadReport,
         preview: FilePreview,
-        choices: &[ColumnChoice],
+        options: &ReadOptions,
+        content: FileContent,
     ) -> Self {
-        for (name, value) in preview.list_columns().take(COLUMNS_MAX) {
-            report
-                .columns
-                .push(ColumnSample { name: name.to_owned(), first_value: value.to_owned() });
+        for (index, (name, value)) in preview.list_columns().take(COLUMNS_MAX).enumerate() {
+            let number = (index + 1).to_string();
+            let is_chosen = options.attributes.iter().any(|choice| choice.column == number);
+            report.columns.push(ColumnSample {
+                name: name.to_owned(),
+                first_value: value.to_owned(),
+                is_attribute: (content == FileContent::Items).then_some(is_chosen),
+            });
         }
         for role in preview.list_roles() {
-            let choice = choices.iter().find(|choice| choice.role == role);
+            let choice = options.columns.iter().find(|choice| choice.role == role);
             report.roles.push(RoleChoice {
                 name: role.as_str(),
                 meaning: role.describe_meaning(),

@@ -20,8 +20,8 @@ struct OptionField {
 
 /// The fields that most files of orders need. They are always in view.
 const BUYER_FIELDS: &[OptionField] = &[
-    OptionField { flag: "home", label: "Buyers' country", input: Text("DE") },
-    OptionField { flag: "age", label: "Buyers' age", input: Choice(&["18+", "16-17", "unknown"]) },
+    OptionField { flag: "home", label: "Users' country", input: Text("DE") },
+    OptionField { flag: "age", label: "Users' age", input: Choice(&["18+", "16-17", "unknown"]) },
     OptionField { flag: "currency", label: "Currency", input: Text("EUR") },
 ];
 const ORDER_FIELDS: &[OptionField] = &[
@@ -56,6 +56,9 @@ fn find_label(flag: &str) -> Option<&'static str> {
     if flag == "column" {
         return Some("Columns");
     }
+    if flag == "attribute" {
+        return Some("Attributes");
+    }
     let mut fields = BUYER_FIELDS.iter().chain(ORDER_FIELDS).chain(FILE_FIELDS);
     fields.find(|field| field.flag == flag).map(|field| field.label)
 }
@@ -70,7 +73,7 @@ pub(super) fn render_options(kind: UploadKind) -> Markup {
     html! {
         @if has_orders {
             (render_fields(BUYER_FIELDS))
-            small { "These hold for the rows that name none. The law of each buyer's country decides what is stored." }
+            small { "These hold for the rows that name none. The law of each user's country decides what is stored." }
         }
         details {
             summary { "More options" }

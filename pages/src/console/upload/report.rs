@@ -38,6 +38,8 @@ pub struct UploadReport {
 pub struct ColumnSample {
     pub name: String,
     pub first_value: String,
+    /// Whether the person keeps the column as an attribute. `None` in a file of orders.
+    pub is_attribute: Option<bool>,
 }
 
 /// A role that a column can have.
@@ -122,7 +124,22 @@ fn render_roles(report: &UploadReport) -> Markup {
             summary { "More roles" }
             .choices { @for role in unused { (render_role(role, &report.columns)) } }
         }
+        (render_attributes(&report.columns))
     }
+}
+
+fn render_attributes(columns: &[ColumnSample]) -> Markup {
+    html! { @if columns.iter().any(|column| column.is_attribute.is_some()) {
+        details open[columns.iter().any(|column| column.is_attribute == Some(true))] {
+            summary { "Attributes" }
+            small { "Rows can filter by these columns, and show them. Any visitor can read them." }
+            .choices { @for (index, column) in columns.iter().enumerate() { label {
+                input type="checkbox" name="attribute" value=(index + 1) data-role={ "attribute-" (index + 1) }
+                    checked[column.is_attribute == Some(true)];
+                (shorten_cell(&column.name))
+            } } }
+        }
+    } }
 }
 
 fn render_role(role: &RoleChoice, columns: &[ColumnSample]) -> Markup {
