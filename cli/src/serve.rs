@@ -126,14 +126,17 @@ pub async fn run_node(args: ServeArgs) -> Result<(), ServeError> {
     serve_node(&args.config, &args.process, prepare_process(&args.process)?).await
 }
 
+pub(crate) fn load_node_config(file: &Path) -> Result<node::NodeConfig, ServeError> {
+    let config = node::RawConfig::load(file).and_then(node::NodeConfig::try_from);
+    config.map_err(|errors| ServeError::Config(errors.to_string()))
+}
+
 pub(crate) async fn start_node(
-    file: &Path,
+    config: node::NodeConfig,
     args: &ProcessArgs,
     stop: &CancellationToken,
     tasks: &TaskSupervisor,
 ) -> Result<Node, ServeError> {
-    let config = node::RawConfig::load(file).and_then(node::NodeConfig::try_from);
-    let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
     match Node::start(config.clone(), render_audit_file, tasks).await {
         Ok(node) => Ok(node),
         Err(error) => {
@@ -157,7 +160,7 @@ pub(crate) async fn serve_node(
     stop: CancellationToken,
 ) -> Result<(), ServeError> {
     let tasks = TaskSupervisor::new();
-    let node = start_node(file, args, &stop, &tasks).await?;
+    let node = start_node(load_node_config(file)?, args, &stop, &tasks).await?;
     let ended = wait_for_shutdown(&stop, &tasks).await;
     if ended.is_ok() {
         node.stop(STOP_TIMEOUT).await;

@@ -7,13 +7,15 @@ services:
     image: ${BAILIWICK_IMAGE:-bailiwick:0.6.0}
     # Further flags go here, such as --host-places, --edge and --backup.
     command: [serve, --location, "${BAILIWICK_LOCATION:?name the place of this machine, such as DE}", --host, 127.0.0.1]
-    environment: [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT]
+    # The AWS_ variables of a bucket. The file keeps them for a start from another shell.
+    env_file: [{path: serve.env, required: false}]
     working_dir: /srv/bailiwick
     volumes:
       - pki:/srv/bailiwick/pki
       - keys:/srv/bailiwick/keys
       - data:/srv/bailiwick/data
       - ./import:/import:ro
+      - ./tls:/tls:ro
     # Open the first port to others once it has TLS. The second has the console and the metrics.
     ports: ["127.0.0.1:8080:8080", "127.0.0.1:9080:9080"]
     restart: unless-stopped

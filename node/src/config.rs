@@ -170,6 +170,8 @@ pub struct NodeConfig {
     pub users_groups: u16,
     /// The public URL of the domain's routers.
     pub edge_url: Option<String>,
+    /// The router of `bailiwick serve`. Links to *My data* begin with it while the domain has no public URL.
+    pub local_edge_url: Option<String>,
     /// The settings that decide which tokens are accepted.
     pub tokens: TokenSettings,
     /// The kind of service of requests without a token.
@@ -337,6 +339,7 @@ impl TryFrom<RawConfig> for NodeConfig {
                 seeds,
                 users_groups,
                 edge_url: raw.edge,
+                local_edge_url: None,
                 tokens,
                 anonymous_service,
                 state_cache_bytes: raw.state_cache_bytes,

@@ -34,7 +34,7 @@ function describeError(error) {
 
 async function call(method, path, message) {
   const headers = { authorization: `Bearer ${sessionStorage.getItem("token")}`, "x-request-timeout-ms": "30000" };
-  const response = await fetch(path, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
+  const response = await fetch(`.${path}`, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
     throw new ReadableError(formatText("no_answer"), { cause });
   });
   if (response.type === "opaqueredirect") throw new ReadableError(formatText("elsewhere"));
@@ -163,7 +163,7 @@ function showChoices({ consent: { consent, sensitive, toggle, purposes, refusals
 
 async function showPlace({ found, consent, visitor_slices, guests }) {
   const { edges } = await call("GET", "/v1/edges");
-  const own = edges.find(({ url }) => new URL(url).origin === location.origin);
+  const own = edges.find(({ url }) => new URL(`${url.replace(/\/$/, "")}/`).href === new URL(".", location).href);
   const home = own ? formatText("stored_in", { place: nameDomain(own.domain) }) : formatText("stored_at_home");
   const slices = new Set([...visitor_slices, ...guests.flatMap((guest) => guest.visitor_slices)]);
   const abroad = [...slices].map((domain) => formatText("stored_abroad", { place: nameDomain(domain) }));

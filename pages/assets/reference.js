@@ -3,7 +3,7 @@
 const token = document.querySelector("#token");
 
 function buildRequest(form) {
-  let { path } = form.dataset;
+  let path = `.${form.dataset.path}`;
   const query = new URLSearchParams();
   const headers = new Headers();
   for (const { dataset, value } of form.querySelectorAll("input")) {

@@ -20,9 +20,14 @@ pub enum SiteKind {
 }
 
 impl SiteKind {
+    /// Returns the address of a file. The pages of the public port may stand below a proxy's path.
+    pub(crate) fn locate(self, asset: Asset) -> &'static str {
+        if self == Self::Production { asset.path.trim_start_matches('/') } else { asset.path }
+    }
+
     fn links(self) -> &'static [(&'static str, &'static str)] {
         match self {
-            Self::Production => &[("/docs", "API reference")],
+            Self::Production => &[("docs", "API reference")],
             Self::Development => {
                 &[("/", "Shop"), ("/staff", "Console"), ("/docs", "API reference")]
             }
@@ -57,14 +62,14 @@ impl PageFrame<'_> {
                     meta charset="utf-8";
                     meta name="viewport" content="width=device-width, initial-scale=1";
                     title { (self.title) " · Bailiwick" }
-                    link rel="icon" href=(LOGO.path);
-                    link rel="stylesheet" href=(STYLE.path);
-                    @if let Some(script) = self.script { script type="module" src=(script.path) {} }
+                    link rel="icon" href=(self.site.locate(LOGO));
+                    link rel="stylesheet" href=(self.site.locate(STYLE));
+                    @if let Some(script) = self.script { script type="module" src=(self.site.locate(script)) {} }
                 }
                 body {
                     header.masthead {
                         a.skip href="#content" { "Skip to the content" }
-                        span.brand { img src=(LOGO.path) alt="" width="26" height="26"; "Bailiwick" }
+                        span.brand { img src=(self.site.locate(LOGO)) alt="" width="26" height="26"; "Bailiwick" }
                         nav aria-label="Pages" { (links) }
                     }
                     main #content tabindex="-1" { (content) }

@@ -7,6 +7,7 @@ use bailiwick_languages::{Language, TextCatalog};
 use bailiwick_proto::v1;
 use maud::{DOCTYPE, Markup, html};
 
+use crate::SiteKind;
 use crate::assets::{LOGO, MY_DATA_SCRIPT, STYLE};
 use crate::shop_identity::{load_texts, render_brand, render_contact};
 
@@ -57,9 +58,9 @@ pub fn render_my_data(language: Language, shop: &v1::Shop) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) @if !shop.name.is_empty() { " · " (shop.name) } }
-                link rel="icon" href=(LOGO.path);
-                link rel="stylesheet" href=(STYLE.path);
-                script type="module" src=(MY_DATA_SCRIPT.path) {}
+                link rel="icon" href=(SiteKind::Production.locate(LOGO));
+                link rel="stylesheet" href=(SiteKind::Production.locate(STYLE));
+                script type="module" src=(SiteKind::Production.locate(MY_DATA_SCRIPT)) {}
             }
             body {
                 @if !shop.name.is_empty() { header.masthead { (render_brand(shop)) } }

@@ -88,16 +88,37 @@ impl fmt::Display for HostAddress {
 
 /// The error for text that is no public address of a router.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("write a URL without a path, such as https://paris.example.org")]
+#[error(
+    "write a URL such as https://paris.example.org; a path such as /recs has no blanks, `..`, `?` or `#`"
+)]
 pub struct ParseEdgeError;
 
-/// Returns the one spelling of a router's public URL: in lower case, without the default port and the last slash.
+/// Returns whether a text is empty, or a path that browsers and proxies pass on as it is, such as `/shop/recs`.
+pub fn is_edge_path(path: &str) -> bool {
+    let is_plain = |part: &str| {
+        !part.trim_matches('.').is_empty()
+            && part.chars().all(|it| it.is_ascii_alphanumeric() || "-._~".contains(it))
+    };
+    path.is_empty() || path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_plain))
+}
+
+/// Splits a URL before its path, and drops the last slash.
+pub fn split_edge_url(url: &str) -> (&str, &str) {
+    let url = url.strip_suffix('/').unwrap_or(url);
+    url.split_at(url.match_indices('/').nth(2).map_or(url.len(), |(at, _)| at))
+}
+
+/// Returns the one spelling of a router's public URL: its host in lower case, without the default port and the last slash.
 /// The ledger judges by it, so a change needs a log version.
 ///
 /// # Errors
-/// [`ParseEdgeError`] unless the text has only `http` or `https`, a host, and perhaps a port.
+/// [`ParseEdgeError`] unless the text has only `http` or `https`, a host, and perhaps a port and a path.
 pub fn parse_edge_url(text: &str) -> Result<String, ParseEdgeError> {
-    let text = text.strip_suffix('/').unwrap_or(text).to_ascii_lowercase();
+    let (origin, path) = split_edge_url(text);
+    if !is_edge_path(path) {
+        return Err(ParseEdgeError);
+    }
+    let text = origin.to_ascii_lowercase();
     let (scheme, rest) = text.split_once("://").ok_or(ParseEdgeError)?;
     let default_port = match scheme {
         "http" => ":80",
@@ -106,7 +127,7 @@ pub fn parse_edge_url(text: &str) -> Result<String, ParseEdgeError> {
     };
     let address = rest.parse::<HostAddress>().or_else(|_| format!("{rest}{default_port}").parse());
     let address = address.map_err(|_| ParseEdgeError)?.to_string();
-    Ok(format!("{scheme}://{}", address.strip_suffix(default_port).unwrap_or(&address)))
+    Ok(format!("{scheme}://{}{path}", address.strip_suffix(default_port).unwrap_or(&address)))
 }
 
 #[cfg(test)]
@@ -119,10 +140,21 @@ mod tests {
             ("HTTPS://Paris.example:443/", "https://paris.example"),
             ("http://10.0.0.1:8080", "http://10.0.0.1:8080"),
             ("http://[::1]", "http://[::1]"),
+            ("https://Shop.example/en/Recs/", "https://shop.example/en/Recs"),
         ] {
             assert_eq!(parse_edge_url(text).as_deref(), Ok(expected));
         }
-        for text in ["", "a:80", "ftp://a", "http://", "http://a/v1", "http://a?b", "http://u@a"] {
+        for text in [
+            "",
+            "a:80",
+            "ftp://a",
+            "http://",
+            "http://a/b c",
+            "http://a/b/../c",
+            "http://a//b",
+            "http://a?b",
+            "http://u@a",
+        ] {
             assert_eq!(parse_edge_url(text), Err(ParseEdgeError), "{text}");
         }
     }

@@ -1,5 +1,6 @@
 //! The certificates of a router: its own towards nodes, and that of the public port. Both follow their files.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,12 +8,14 @@ use std::time::Duration;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::certificates::{CertificateCell, FILE_CHECK_INTERVAL, FileStamps};
+use bailiwick_net::certificates::{
+    CertificateCell, FILE_CHECK_INTERVAL, FileStamps, list_public_problems,
+};
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::TlsError;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::Topology;
-use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tonic::transport::Channel;
 
@@ -25,6 +28,7 @@ use crate::{NodeConnector, StartError};
 const DOMESTIC_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// TCP and TLS take two round trips, and one around the earth takes over 300 ms.
 const FOREIGN_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const PEM_REMEDY: &str = "name a chain and its key, both as PEM";
 
 /// Opens channels with mutual TLS. A node must prove its identity with its certificate.
 pub(crate) struct MutualTlsConnector(pub(crate) Arc<ProcessCertificates>);
@@ -73,6 +77,17 @@ impl NodeConnector for MutualTlsConnector {
     }
 }
 
+fn refuse_file(path: &Path, error: &pem::Error) -> StartError {
+    let reason = match error {
+        pem::Error::Io(cause) if cause.kind() == ErrorKind::PermissionDenied => format!(
+            "{cause}; copy both files for the user of this process, as the renewal hook in docs/one-machine.md does"
+        ),
+        pem::Error::Io(cause) => format!("{cause}; correct the path"),
+        _ => format!("{error}; {PEM_REMEDY}"),
+    };
+    StartError::PublicTls { path: path.to_owned(), reason }
+}
+
 /// The certificate of the public port.
 pub(crate) struct PublicCertificate {
     files: RawTls,
@@ -87,19 +102,26 @@ impl RawTls {
     pub fn check_files(&self) -> Result<(), StartError> {
         PublicCertificate::load(self.clone()).map(drop)
     }
+
+    /// Returns the faults for which browsers refuse these files at the URL `edge`, now or soon.
+    pub fn list_problems(&self, edge: Option<&str>) -> Vec<String> {
+        match PublicCertificate::load(self.clone()) {
+            Ok(public) => public.list_problems(edge),
+            Err(error) => vec![error.to_string()],
+        }
+    }
 }
 
 impl PublicCertificate {
     pub(crate) fn load(files: RawTls) -> Result<Self, StartError> {
-        let refused = |path: &Path, reason: &dyn std::fmt::Display| StartError::PublicTls {
-            path: path.to_owned(),
-            reason: reason.to_string(),
-        };
         let chain = CertificateDer::pem_file_iter(&files.certificate).and_then(Iterator::collect);
-        let chain = chain.map_err(|error| refused(&files.certificate, &error))?;
-        let key = PrivateKeyDer::from_pem_file(&files.key).map_err(|e| refused(&files.key, &e))?;
-        let cell = CertificateCell::new(chain, key)
-            .map_err(|error| refused(&files.certificate, &error))?;
+        let chain = chain.map_err(|error| refuse_file(&files.certificate, &error))?;
+        let key = PrivateKeyDer::from_pem_file(&files.key);
+        let key = key.map_err(|error| refuse_file(&files.key, &error))?;
+        let cell = CertificateCell::new(chain, key).map_err(|error| StartError::PublicTls {
+            path: files.certificate.clone(),
+            reason: format!("{error}; {PEM_REMEDY}"),
+        })?;
         Ok(Self { files, cell: Arc::new(cell) })
     }
 
@@ -111,6 +133,13 @@ impl PublicCertificate {
             .with_cert_resolver(self.cell.clone());
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))
+    }
+
+    fn list_problems(&self, edge: Option<&str>) -> Vec<String> {
+        let edge = edge.and_then(|url| url.parse::<http::Uri>().ok());
+        // An edge with a path is a proxy, which shows a certificate of its own.
+        let host = edge.as_ref().filter(|url| url.path() == "/").and_then(http::Uri::host);
+        list_public_problems(&self.cell.chain(), host, system_clock())
     }
 
     /// Takes the files if they have changed since `read`.
@@ -125,6 +154,13 @@ impl PublicCertificate {
             }
         }
     }
+}
+
+/// Returns the URL under which browsers reach this router itself. A proxy shows a certificate of its own.
+fn find_direct_edge(state: &RouterState) -> Option<String> {
+    let view = state.cluster_view.current();
+    let edge = state.config.own_edge_url.as_ref().or(view.edge_urls.get(&state.local_domain));
+    edge.filter(|_| state.config.trusted_proxies.is_empty()).cloned()
 }
 
 /// All certificates of a router.
@@ -143,6 +179,8 @@ impl RouterCertificates {
             loop {
                 if let Some(public) = &self.public {
                     public.follow_files(&mut read);
+                    let problems = public.list_problems(find_direct_edge(&state).as_deref());
+                    *state.certificate_problems.write() = problems;
                 }
                 let public = self
                     .public
@@ -161,7 +199,8 @@ impl RouterCertificates {
                         .get_or_create(&CertificateLabels { certificate })
                         .set(left);
                 }
-                let warnings = self.process.list_warnings();
+                let mut warnings = self.process.list_warnings();
+                warnings.extend(state.certificate_problems.read().iter().cloned());
                 for text in warnings.iter().filter(|text| !logged.contains(*text)) {
                     tracing::warn!("{text}");
                 }

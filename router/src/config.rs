@@ -13,7 +13,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::resolve::resolve_listen_address;
-use bailiwick_proto::address::{HostAddress, parse_edge_url};
+use bailiwick_proto::address::{HostAddress, is_edge_path, parse_edge_url, split_edge_url};
 
 pub use crate::admission::address_places::AddressPlaces;
 use crate::config::console::ConsoleConfig;
@@ -256,7 +256,8 @@ pub(crate) fn is_base_url(text: &str) -> bool {
     text.parse::<http::Uri>().is_ok_and(|uri| {
         matches!(uri.scheme_str(), Some("http" | "https"))
             && uri.host().is_some_and(|host| !host.is_empty())
-            && uri.path_and_query().is_none_or(|path| path.as_str() == "/")
+            && uri.query().is_none()
+            && is_edge_path(split_edge_url(text).1)
     })
 }
 

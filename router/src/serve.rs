@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use axum::response::{IntoResponse as _, Redirect};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::supervisor::TaskHandle;
 use http::header::CONTENT_TYPE;
@@ -70,6 +71,10 @@ impl PortRoutes {
         request.extensions_mut().insert(standing);
         request.extensions_mut().insert(PeerAddress(peer));
         if let Some(uri) = trim_slashes(request.uri()) {
+            // These pages name their files relative to their own address, since a proxy may add a path.
+            if request.uri().path().ends_with('/') && matches!(uri.path(), "/me" | "/docs") {
+                return Redirect::temporary(&format!("..{uri}")).into_response();
+            }
             *request.uri_mut() = uri;
         }
         let wants_grpc = request

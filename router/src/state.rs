@@ -77,6 +77,8 @@ pub(crate) struct RouterState {
     pub(crate) tokens: Arc<TokenVerifier>,
     pub(crate) cluster_view: ClusterViewCell,
     pub(crate) edges: RwLock<EdgeDirectory>,
+    /// The faults of the public certificate, each with its mend.
+    pub(crate) certificate_problems: RwLock<Vec<String>>,
     pub(crate) hints: HintCache,
     pub(crate) metrics: RouterMetrics,
     /// The places at the nodes. A request takes one only while it calls nodes.
@@ -113,7 +115,7 @@ pub(crate) enum Rejection {
     Failed(CodedFailure),
     /// The request belongs to another domain's router.
     Redirect {
-        /// The URL of that router, without a path.
+        /// The URL of that router.
         edge: String,
     },
 }
@@ -146,6 +148,7 @@ impl RouterState {
             clients,
             key_quotas: KeyQuotas::default(),
             edges: RwLock::default(),
+            certificate_problems: RwLock::default(),
             hints: HintCache::default(),
             metrics: RouterMetrics::new(&local_domain),
             draining: AtomicBool::new(false),
@@ -427,6 +430,7 @@ impl RouterState {
 ));
         }
         warnings.extend(self.edges.read().problem.clone());
+        warnings.extend(self.certificate_problems.read().iter().cloned());
         warnings
     }
 }

@@ -59,7 +59,8 @@ class ServeStory(unittest.TestCase):
         (self.root / "products.csv").write_text(PRODUCTS)
 
     def run_command(self, *words, code=0, launch=(PROGRAM,), **env):
-        done = run_to_end([*launch, *words], cwd=self.shop, timeout=120, env=os.environ | env)
+        command = [*launch, *map(str, words)]
+        done = run_to_end(command, cwd=self.shop, timeout=120, env=os.environ | env)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stderr if code else done.stdout.strip()
 
@@ -67,7 +68,7 @@ class ServeStory(unittest.TestCase):
         self.assertRegex(self.run_command("serve", *flags, code=1, **options), pattern)
 
     def launch_serve(self, *flags, launch=(PROGRAM,)):
-        (log := self.root / "serve.log").write_text("")
+        (log := self.root / f"{self.shop.name}.log").write_text("")
         serve = Process([*launch, "serve", *map(str, flags)], log, cwd=self.shop)
         self.addCleanup(serve.kill)
         return serve
@@ -94,11 +95,14 @@ class ServeStory(unittest.TestCase):
         browser = urllib.request.build_opener(*handlers)
         with browser.open(link) as first:
             console = first.url.removesuffix("/upload")
+        pages = {}
         for page in ("cluster", "upload", "products", "v1/items", "report", "requests", "audit"):
             with browser.open(f"{console}/{page}") as answer:
-                self.assertNotRegex(answer.read().decode(), "bwk_|lacks the scope")
+                pages[page] = answer.read().decode()
+                self.assertNotRegex(pages[page], "bwk_|lacks the scope")
         self.assertEqual(call(link)[0], 401, "a link works once")
         self.assertEqual(call(f"{console}/links", "POST", "bwk_eu_unknown")[0], 401)
+        return pages
 
 
 class FirstDay(ServeStory):
@@ -116,6 +120,9 @@ class FirstDay(ServeStory):
         advice = r"import items.*\n.*key create.*\n.*curl(?s:.*)Copy \S*/pki/.*No backup opens"
         self.assertRegex(serve.log.read_text(), advice)
         self.assertEqual({path.name for path in self.shop.iterdir()}, {"pki", "keys", "data"})
+        user = {"X-User": "ann", "X-User-Home": "GB"}
+        minted = require(f"{self.edge}/v1/tokens", "POST", {}, self.key, headers=user)
+        self.assertTrue(minted["data_page"].startswith(f"{self.edge}/me#"))
         british = self.mint_token("ann", "GB")
         require(f"{self.edge}/v1/me/consent", "PUT", {"consent": "granted"}, british)
         self.assertIn("policy:read", self.run_command("console", "--token", self.key, code=1))
@@ -167,6 +174,11 @@ class FirstDay(ServeStory):
         self.assert_refused("copy of pki/", *self.flags, "--restore")
         self.assert_refused("another disk", *self.flags, "--backup", "../shop/data/backup")
         self.assertIn("https://", self.run_command("serve", "--edge", "shop.invalid", code=2))
+        for path in ("my recs", "a/../b"):
+            edge = ["--edge", f"https://shop.invalid/{path}"]
+            self.assertIn("no blanks, `..`", self.run_command("serve", *edge, code=2))
+        image = {"BAILIWICK_ROUTER_LISTEN": "0.0.0.0:8080"}
+        self.assert_refused(f"ROUTER_LISTEN=127.0.0.1:{self.port}", *self.flags, **image)
         tls = ["--tls-certificate", "../products.csv", "--tls-key", "../products.csv"]
         self.assert_refused("products.csv.*PEM", *self.flags, *tls)
         for port in (self.port, self.port + 2100):
@@ -185,6 +197,30 @@ class FirstDay(ServeStory):
         (self.shop / ".bailiwick/tokens/signing.pem").touch()
         for folder in (".", ".bailiwick"):
             self.assert_refused("`bailiwick dev`.*--dir", *self.flags, "--dir", folder)
+
+    def write_certificate(self, name, days):
+        request = ["openssl", "req", "-new", "-newkey", "ed25519", "-nodes", "-subj", "/CN=shop"]
+        request += ["-addext", f"subjectAltName=DNS:{name}", "-keyout", "new.key", "-out", "csr"]
+        sign = ["openssl", "x509", "-req", "-in", "csr", "-key", "new.key", "-days", str(days)]
+        for command in (request, [*sign, "-copy_extensions", "copy", "-out", "new.pem"]):
+            subprocess.run(command, cwd=self.root, check=True, capture_output=True)
+        for ending in ("key", "pem"):
+            (self.root / f"new.{ending}").rename(self.root / f"public.{ending}")
+
+    def test_a_bad_public_certificate_is_named_until_it_is_renewed(self):
+        self.write_certificate("shop.invalid", days=-1)
+        tls = ["--tls-certificate", "../public.pem", "--tls-key", "../public.key"]
+        serve = self.start_serve(*self.flags, *tls, "--edge", "https://shop.invalid")
+        self.assertRegex(serve.log.read_text(), "Warning: .* has expired on .*: renew it")
+        for mend in ("browsers refuse it: renew it", "is not for shop.invalid: get one"):
+            for command in ("status", "doctor"):
+                words = [PROGRAM, command]
+                eventually(lambda w=words, m=mend: m in run_to_end(w, cwd=self.shop).stdout)
+            self.assertIn(mend, serve.log.read_text())
+            self.assertIn(mend, self.visit_console()["cluster"])
+            self.write_certificate("other.invalid", days=90)
+        self.write_certificate("shop.invalid", days=90)
+        eventually(lambda: "is well" in self.run_command("status"))
 
     def test_a_full_disk_is_named(self):
         script = f'mount -t tmpfs -o size=4k none {self.shop} && exec "$@"'
@@ -220,6 +256,19 @@ class LaterDays(ServeStory):
         assert "4 of 4 nodes" in done.stdout and "us has no usable address" in done.stdout, done
         return "things to mend: 1\n" in done.stderr
 
+    def try_restore_on(self, machine):
+        """Runs a trial beside the real cluster. Neither may learn of the other."""
+        self.run_command("backup", "now", "--domain", "eu")
+        shop, edge = self.shop, self.edge
+        self.shop = self.root / "trial"
+        shutil.copytree(shop / "pki", self.shop / "pki")
+        self.start_on(machine, "--restore", "--trial")
+        self.assertEqual(len(ask_list(self.edge, self.key)["items"]), 20)
+        status = run_to_end([PROGRAM, "status", "--domain", "eu"], cwd=self.shop).stdout
+        self.assertIn("1 of 1 nodes", status)
+        self.shop, self.edge = shop, edge
+        self.assertTrue(self.lacks_only_a_router_in_us())
+
     def test_it_grows_to_three_nodes_and_a_second_domain_under_load(self):
         self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")
         self.open_shop_on("a")
@@ -232,6 +281,7 @@ class LaterDays(ServeStory):
         first = ["--domain", "us", "--region", "us-east", "--host", "d"]
         self.net.join("d", self.run_command("cluster", "invite", *first))
         eventually(self.lacks_only_a_router_in_us)
+        self.try_restore_on("t")
         load.finish()
         self.assertTrue(self.run_command("key", "create", "mail").startswith("bwk_eu_"))
 

@@ -42,6 +42,8 @@ enum BackupCommand {
     List(OfflineArgs),
     /// Read the whole backup. The exit code is 1 if an object is missing, cut or changed.
     Verify(OfflineArgs),
+    /// Make this domain the only writer of its backup. Any other writer stops, and a restore then brings this one's data.
+    TakeOver,
 }
 
 #[derive(Debug, Args)]
@@ -74,14 +76,18 @@ pub(crate) struct RestoreOptions {
     /// Divide the users into this many groups: a multiple of the number in the backup. It also sets `users_groups`.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(super) groups: Option<u16>,
+    /// Only `serve` has this flag: a trial needs a folder with its own copy of pki/.
+    #[arg(skip)]
+    pub(crate) is_trial: bool,
 }
 
 impl RestoreOptions {
     pub(super) fn to_order(&self, lost_ms: Option<i64>) -> RestoreOrder {
         RestoreOrder {
-            lost_ms,
+            lost_ms: lost_ms.filter(|_| !self.is_trial),
+            is_trial: self.is_trial,
             until_ms: self.until.map(jiff::Timestamp::as_millisecond),
-            whole_cluster: self.whole_cluster,
+            whole_cluster: self.whole_cluster || self.is_trial,
             skips_damage: self.skip_damaged,
             groups: self.groups.map(u32::from),
         }
@@ -144,6 +150,9 @@ impl BackupArgs {
             BackupCommand::Now { full: true } => (BackupOrder::Full, None),
             BackupCommand::List(offline) => (BackupOrder::List, offline.config),
             BackupCommand::Verify(offline) => (BackupOrder::Verify, offline.config),
+            BackupCommand::TakeOver => {
+                return OperatorSession::open(&self.access)?.take_backup().await;
+            }
         };
         if let Some(config) = config {
             let reader = BackupReader::open(&load_config(&config)?).await?;
@@ -181,6 +190,12 @@ impl OperatorSession {
                 "warning: the backup does not have this yet, so a restore would undo it; see `bailiwick status`, and run `bailiwick backup now`"
             );
         }
+    }
+
+    async fn take_backup(&self) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        self.apply_everywhere(&survey, &Action::TakeBackup(rand::random())).await?;
+        self.order_backup(BackupOrder::Full).await
     }
 
     async fn order_backup(&self, order: BackupOrder) -> Result<(), OperationError> {

@@ -215,9 +215,9 @@ impl OperatorSession {
         }
         // A node whose certificate has ended still has newer data than the backup.
         self.accept_ended_certificates();
-        if self.fetch_report().await.is_ok() {
+        if !args.restore_options.is_trial && self.fetch_report().await.is_ok() {
             return Err(OperationError::refused(
-                "a node of the domain answers: use `cluster recover` or `cluster revive`, or stop all its nodes",
+                "a node of the domain answers: use `cluster recover` or `cluster revive`, or stop all its nodes. `serve --restore --trial` tries a restore beside it",
             ));
         }
         let settings = self.folder.home().join(SETTINGS_FILE);
@@ -277,10 +277,14 @@ impl OperatorSession {
             |domain: &&bailiwick_core::ids::DomainId| !folder.dir.join(domain.as_str()).is_dir();
         if let Some(other) = folder.bundle.domains.keys().find(is_unknown)
             && nodes.is_empty()
+            && !args.restore_options.is_trial
         {
             return Err(OperationError::refused(format!(
                 "this node would found a cluster beside that of {other}: copy {other}/roster.toml from its operator into the folder"
             )));
+        }
+        if args.restore_options.is_trial {
+            nodes.clear();
         }
         Ok(Founding {
             issuer: Some(self.create_issuer()?),

@@ -163,6 +163,11 @@ impl DoctorReport {
 
     async fn check_router(&mut self, config: RouterConfig) {
         self.check_certificates(&config.identity, &config.trust, ProcessRole::Router);
+        if let Some(tls) = &config.tls {
+            let edge = config.routing.own_edge_url.as_deref();
+            let edge = edge.filter(|_| config.routing.trusted_proxies.is_empty());
+            self.record("the public certificate is valid and whole", tls.list_problems(edge));
+        }
         // The nodes in the settings may have been replaced since.
         let remembered = config.routing.nodes_file.map(|file| file.read_nodes());
         let nodes = remembered.filter(|nodes| !nodes.is_empty()).unwrap_or(config.routing.seeds);

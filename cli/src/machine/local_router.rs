@@ -7,7 +7,9 @@ use bailiwick_router::Router;
 use tokio_util::sync::CancellationToken;
 
 use super::JoinTarget;
-use crate::serve::{ProcessArgs, STOP_TIMEOUT, serve_node_and_router, start_node, start_router};
+use crate::serve::{
+    ProcessArgs, STOP_TIMEOUT, load_node_config, serve_node_and_router, start_node, start_router,
+};
 use crate::setup::OperationError;
 
 /// The router's folder, inside the node's.
@@ -45,7 +47,8 @@ impl JoinTarget {
         stop: &CancellationToken,
     ) -> Result<(), OperationError> {
         let tasks = TaskSupervisor::new();
-        let node = start_node(&self.dir.join("node.toml"), process, stop, &tasks).await?;
+        let config = load_node_config(&self.dir.join("node.toml"))?;
+        let node = start_node(config, process, stop, &tasks).await?;
         let starting = stop.run_until_cancelled(router.join_and_start_router(router_line, &tasks));
         let started = tokio::select! {
             started = starting => started.transpose(),

@@ -8,7 +8,7 @@ use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_base::secret::FileError;
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_node::config::{NodeConfig, RawConfig};
-use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::address::{HostAddress, ParseEdgeError, is_edge_path, split_edge_url};
 use bailiwick_proto::edge::{Invitation, KnownNode};
 use toml::{Spanned, Table, Value};
 
@@ -219,15 +219,11 @@ pub(crate) fn rewrite_settings(path: &Path, text: &str) -> std::io::Result<()> {
 }
 
 /// Reads the public URL of a domain's routers.
-pub(crate) fn parse_edge(text: &str) -> Result<String, &'static str> {
-    let is_web = |url: reqwest::Url| {
-        matches!(url.scheme(), "http" | "https") && url.path() == "/" && url.query().is_none()
-    };
-    if reqwest::Url::parse(text).is_ok_and(is_web) {
-        Ok(text.trim_end_matches('/').to_owned())
-    } else {
-        Err("write a URL without a path, such as https://shop.example.org")
-    }
+pub(crate) fn parse_edge(text: &str) -> Result<String, ParseEdgeError> {
+    let (origin, path) = split_edge_url(text);
+    let is_web = reqwest::Url::parse(origin)
+        .is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.query().is_none());
+    if is_web && is_edge_path(path) { Ok(format!("{origin}{path}")) } else { Err(ParseEdgeError) }
 }
 
 /// Returns the setting `users_groups`, with its place in the text.

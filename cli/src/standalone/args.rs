@@ -48,7 +48,7 @@ pub(crate) struct StandaloneArgs {
     /// The name under which further nodes reach this machine. The default is its host name.
     #[arg(long)]
     pub(super) host: Option<String>,
-    /// The router's public URL. Links to My data begin with it, and other domains send travelers there.
+    /// The router's public URL, with a proxy's path if it has one. Links to My data begin with it, and other domains send travelers there.
     #[arg(long, value_name = "URL", value_parser = parse_edge)]
     pub(super) edge: Option<String>,
     /// The PEM file with the router's certificate chain. It is read again when it changes.
@@ -60,9 +60,12 @@ pub(crate) struct StandaloneArgs {
     /// The place of the backup: a folder, or s3://BUCKET/PREFIX with the AWS_ variables.
     #[arg(long, value_name = "PLACE", value_parser = parse_place)]
     pub(super) backup: Option<BackupPlace>,
-    /// Fill an empty data/ from the backup. The folder needs your copy of pki/.
+    /// Fill an empty data/ from the backup, and take the backup over. The folder needs your copy of pki/.
     #[arg(long)]
     pub(super) restore: bool,
+    /// Only try the restore, as for staging: never write to the backup, and call no node of the real cluster.
+    #[arg(long, requires = "restore", help_heading = "With --restore")]
+    pub(super) trial: bool,
     /// Only set the folder up, for a service that starts afterwards.
     #[arg(long)]
     pub(super) no_serve: bool,

@@ -2,13 +2,19 @@
 
 use std::path::Path;
 
+use bailiwick_router::config::RawTls;
+
 use super::plan::{ProcessSettings, ServePlan};
 use crate::setup::{OperationError, print_line};
+
+const COPY_WARNING: &str = "This folder is a copy. It writes to its original's backup only after `bailiwick backup take-over`. \
+    For staging, give it its own --edge and --backup: see docs/staging.md.";
 
 impl ServePlan {
     /// Prints where the router is. `state` is a word such as "ready".
     pub(super) fn print_banner(&self, state: &str, is_first: bool) -> Result<(), OperationError> {
-        let ProcessSettings { node, router } = ProcessSettings::read(&self.folder)?;
+        let settings = ProcessSettings::read(&self.folder)?;
+        let node = &settings.node;
         let client = self.folder.connect_router().map_err(OperationError::refused)?;
         let address = client.address();
         let mut lines = vec![format!(
@@ -24,14 +30,33 @@ impl ServePlan {
                 "There is no backup: add --backup with a folder or s3://BUCKET/PREFIX.".into(),
             );
         }
-        if !router.table.contains_key("tls") && !self.listen.ip().is_loopback() {
-            lines.push(format!(
-                "Other machines reach port {} in clear text: add --tls-certificate and --tls-key, or --bind 127.0.0.1 behind a proxy.",
-                self.listen.port()
-            ));
+        for address in settings.list_addresses() {
+            lines.extend(address.list_warnings(client.has_tls()));
+        }
+        lines.extend(self.list_tls_warnings(&settings));
+        if self.is_new_copy {
+            lines.push(COPY_WARNING.into());
         }
         print_line(lines.join("\n"));
         Ok(())
+    }
+
+    fn list_tls_warnings(&self, settings: &ProcessSettings) -> Vec<String> {
+        let paths = ["tls.certificate", "tls.key"].map(|key| settings.router.find_text(key));
+        let [Some(certificate), Some(key)] = paths else { return Vec::new() };
+        let files = RawTls { certificate: certificate.into(), key: key.into() };
+        let edge = settings.router.find_text("edge").or(settings.node.find_text("edge"));
+        let has_proxy = settings.router.table.contains_key("trusted_proxies");
+        let problems = files.list_problems(edge.filter(|_| !has_proxy));
+        let mut warnings: Vec<_> =
+            problems.iter().map(|text| format!("Warning: {text}.")).collect();
+        let is_hidden = [certificate, key]
+            .iter()
+            .any(|path| path.starts_with("/home/") || path.starts_with("/root/"));
+        if self.args.no_serve && is_hidden {
+            warnings.push("The systemd unit can't read /home or /root: copy the certificate and its key to /etc/bailiwick-serve.".into());
+        }
+        warnings
     }
 
     fn describe_next_steps(&self, address: &str) -> String {

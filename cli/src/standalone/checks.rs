@@ -9,11 +9,12 @@ use bailiwick_base::durable;
 use bailiwick_base::secret::FileError;
 use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_net::resolve::resolve_address;
-use bailiwick_node::backup::BackupPlace;
+use bailiwick_node::backup::{BackupPlace, is_trial};
 use bailiwick_node::machine::{DiskSpace, Severity};
 use bailiwick_router::config::RawTls;
 
-use super::plan::{ProcessSettings, ServePlan};
+use super::plan::{ProcessSettings, ServePlan, is_own_host};
+use super::ports::{ListenAddress, PortKind};
 use super::settings_file::SettingsFile;
 use crate::cluster::RestoreOptions;
 use crate::setup::OperationError;
@@ -30,9 +31,13 @@ fn has_files(dir: &Path) -> bool {
     dir.read_dir().into_iter().flatten().flatten().any(|entry| entry.file_name() != "lost+found")
 }
 
-fn check_port<S>(address: Option<&str>, bind: fn(&str) -> std::io::Result<S>) -> CheckResult {
-    let Some(address) = address else { return Ok(()) };
-    let Err(error) = bind(address) else { return Ok(()) };
+fn check_port(listen: &ListenAddress) -> CheckResult {
+    let address = listen.bound.as_str();
+    let bound = match listen.kind {
+        PortKind::NodePeers => UdpSocket::bind(address).map(drop),
+        _ => TcpListener::bind(address).map(drop),
+    };
+    let Err(error) = bound else { return Ok(()) };
     let remedy = match error.kind() {
         ErrorKind::AddrInUse => "stop the process that has the port, or choose another --port",
         ErrorKind::PermissionDenied => "choose a --port from 1024 on",
@@ -100,9 +105,12 @@ impl ServePlan {
         if let (Some(certificate), Some(key)) = (args.tls_certificate.clone(), args.tls_key.clone())
             && let Err(error) = (RawTls { certificate, key }).check_files()
         {
-            return refuse(format!(
-                "{error}; give --tls-certificate a chain and --tls-key its key, both as PEM"
-            ));
+            return refuse(error);
+        }
+        if args.trial && self.has_data() && !is_trial(&self.folder.data_dir()) {
+            return refuse(
+                "--trial needs a new folder with only a copy of pki/: name it with --dir",
+            );
         }
         let own = [self.folder.data_dir(), self.folder.keys_dir(), self.folder.pki_dir()];
         if let Some(BackupPlace::Folder(place)) = &args.backup
@@ -184,16 +192,25 @@ impl ServePlan {
     }
 
     async fn check_addresses(&self) -> CheckResult {
-        let ProcessSettings { node, router } = self.build_settings()?;
-        for address in [
-            router.find_text("listen"),
-            router.find_text("admin_listen"),
-            node.find_text("listen.edge"),
-            node.find_text("listen.admin"),
-        ] {
-            check_port(address, |address| TcpListener::bind(address))?;
+        let addresses = self.build_settings()?.list_addresses();
+        let mends: Vec<_> = addresses.iter().filter_map(|it| it.find_mend(&self.args)).collect();
+        if !mends.is_empty() {
+            return refuse(format!(
+                "variables would override --bind or --port: unset them, or set {}",
+                mends.join(" ")
+            ));
         }
-        check_port(node.find_text("listen.peers"), |address| UdpSocket::bind(address))?;
+        addresses.iter().try_for_each(check_port)?;
+        if self.is_new_copy
+            && self.args.host.is_none()
+            && !self.host.contains(':')
+            && !is_own_host(&self.host)
+        {
+            return refuse(format!(
+                "this folder is a copy, and its router would call the node at {}: name this machine with --host",
+                self.host
+            ));
+        }
         let [own, _] = advertised_addresses(&self.host, self.node_port().into())?;
         match resolve_address(&own).await {
             Ok(_) => Ok(()),
@@ -205,13 +222,21 @@ impl ServePlan {
     async fn check_backup(&self, stored: &ProcessSettings) -> CheckResult {
         let Some(place) = &self.args.backup else { return Ok(()) };
         let domain = &self.domain;
-        if self.has_data()
-            && stored.node.find_text("storage.backup") == Some(place.to_string().as_str())
-        {
+        let is_known = stored.node.find_text("storage.backup") == Some(place.to_string().as_str());
+        if self.has_data() && (is_known || self.args.trial) {
             return Ok(());
         }
         let has_backup = place.has_backup(domain).await?;
-        if self.has_data() || has_backup == self.args.restore {
+        if has_backup && self.args.restore && !self.has_data() {
+            if self.args.trial {
+                return Ok(());
+            }
+            place.try_writing(domain).await.or_else(|error| {
+                refuse(format!(
+                    "{error}. A restore takes the backup over, and with --trial it only reads"
+                ))
+            })
+        } else if self.has_data() || has_backup == self.args.restore {
             Ok(place.try_writing(domain).await?)
         } else if has_backup {
             refuse(format!(

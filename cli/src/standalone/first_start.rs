@@ -16,7 +16,7 @@ use super::plan::ServePlan;
 use super::wait_until_ready;
 use crate::cluster::LocalInvitee;
 use crate::machine::JoinTarget;
-use crate::serve::{STOP_TIMEOUT, start_node};
+use crate::serve::{STOP_TIMEOUT, load_node_config, start_node};
 use crate::setup::OperationError;
 use crate::setup::places::write_hosted_packs;
 use crate::setup::settings::find_identity;
@@ -54,7 +54,8 @@ impl ServePlan {
         }
         self.save_settings()?;
         let tasks = TaskSupervisor::new();
-        let node = start_node(&self.folder.node_config(), &self.args.process, stop, &tasks).await?;
+        let config = load_node_config(&self.folder.node_config())?;
+        let node = start_node(config, &self.args.process, stop, &tasks).await?;
         let key = tokio::select! {
             key = self.join_router(&node) => key,
             fatal = tasks.wait_fatal_error() => return Err(OperationError::refused(fatal.reason)),
@@ -82,7 +83,7 @@ impl ServePlan {
         self.join_into(folder.node_dir(), &line).await?;
         if args.restore && !self.has_data() {
             return Err(OperationError::refused(
-                "a node of the domain still writes the backup: stop it first",
+                "a node of the domain still writes the backup: stop it first, or add --trial",
             ));
         }
         Ok(())

@@ -7,6 +7,7 @@ mod banner;
 mod checks;
 mod first_start;
 mod plan;
+mod ports;
 mod settings_file;
 
 use std::net::SocketAddr;
@@ -14,15 +15,17 @@ use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_cli_client::ApiClient;
+use bailiwick_node::backup::mark_as_copy;
 use bytes::Bytes;
 use http::Method;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::args::StandaloneArgs;
-use self::plan::ServePlan;
+use self::plan::{ProcessSettings, ServePlan};
 use crate::serve::{
-    STOP_TIMEOUT, prepare_process, serve_node_and_router, start_node, start_router,
+    STOP_TIMEOUT, load_node_config, prepare_process, serve_node_and_router, start_node,
+    start_router,
 };
 use crate::setup::OperationError;
 
@@ -80,6 +83,9 @@ impl ServePlan {
                 "Nothing is restored, since data/ holds a node's data. A restore needs it empty."
             );
         }
+        if self.is_new_copy && self.has_data() {
+            mark_as_copy(&self.folder.data_dir())?;
+        }
         if self.is_set_up() {
             self.save_settings()?;
         } else if self.args.no_serve {
@@ -102,7 +108,10 @@ impl ServePlan {
             matches!(waited, Some(Ok(())))
         };
         let tasks = TaskSupervisor::new();
-        let node = start_node(&self.folder.node_config(), &self.args.process, stop, &tasks).await?;
+        let mut config = load_node_config(&self.folder.node_config())?;
+        let has_tls = ProcessSettings::read(&self.folder)?.router.table.contains_key("tls");
+        config.local_edge_url = Some(self.format_local_url(has_tls));
+        let node = start_node(config, &self.args.process, stop, &tasks).await?;
         let is_node_ready = wait_for(node.admin_address()).await;
         let router = match start_router(&self.folder.router_config(), &tasks) {
             Ok(router) => router,

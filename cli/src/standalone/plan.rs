@@ -2,23 +2,25 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::path::PathBuf;
 
 use bailiwick_base::secret::FileError;
 use bailiwick_cli_client::ServeFolder;
 use bailiwick_core::ids::{DomainId, Jurisdiction};
-use bailiwick_node::backup::check_empty;
+use bailiwick_node::backup::{check_empty, is_new_copy, is_trial};
+use bailiwick_router::NodesFile;
 use toml::Value;
 
 use super::StandaloneArgs;
+use super::ports::choose_console_port;
 use super::settings_file::SettingsFile;
 use crate::cluster::LocalOperator;
 use crate::setup::OperationError;
 use crate::setup::places::{find_domain, find_hosted_packs};
 use crate::setup::settings::{
-    ROUTER_PORT, advertised_addresses, find_identity, node_ports, read_host_name,
+    IDENTITY_DIR, ROUTER_PORT, advertised_addresses, find_identity, node_ports, read_host_name,
 };
 
-const CONSOLE_PORT_OFFSET: u16 = 1000;
 const NODE_PORT_OFFSET: u16 = 2000;
 const SCOPES_OF_USERS: [&str; 4] = ["recommend", "events", "person", "guardian"];
 
@@ -32,20 +34,24 @@ pub(super) struct ServePlan {
     /// The router's public port.
     pub(super) listen: SocketAddr,
     pub(super) host: String,
+    /// True at the first start of a copied folder.
+    pub(super) is_new_copy: bool,
 }
 
 pub(super) struct ProcessSettings {
     pub(super) node: SettingsFile,
     pub(super) router: SettingsFile,
+    /// The place from which the folder was moved or copied.
+    former_root: Option<PathBuf>,
 }
 
 impl ProcessSettings {
     pub(super) fn read(folder: &ServeFolder) -> Result<Self, OperationError> {
         let mut node = SettingsFile::read(folder.node_config())?;
         let mut router = SettingsFile::read(folder.router_config())?;
-        node.follow_root("trust_dir", folder.root());
+        let former_root = node.follow_root("trust_dir", folder.root());
         router.follow_root("trust", folder.root());
-        Ok(Self { node, router })
+        Ok(Self { node, router, former_root })
     }
 
     pub(super) fn find_location(&self) -> Option<Jurisdiction> {
@@ -67,10 +73,13 @@ fn choose_host(bind: IpAddr) -> String {
         return bind.to_string();
     }
     let name = read_host_name();
-    let found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten();
+    if is_own_host(&name) { name } else { Ipv4Addr::LOCALHOST.to_string() }
+}
+
+pub(super) fn is_own_host(name: &str) -> bool {
+    let found = (name, 0).to_socket_addrs().into_iter().flatten();
     let found: BTreeSet<_> = found.filter(SocketAddr::is_ipv4).collect();
-    let is_own = found.len() == 1 && found.iter().all(|address| UdpSocket::bind(address).is_ok());
-    if is_own { name } else { Ipv4Addr::LOCALHOST.to_string() }
+    found.len() == 1 && found.iter().all(|address| UdpSocket::bind(address).is_ok())
 }
 
 fn format_local(port: u16) -> String {
@@ -78,7 +87,8 @@ fn format_local(port: u16) -> String {
 }
 
 impl ServePlan {
-    pub(super) fn new(args: StandaloneArgs) -> Result<Self, OperationError> {
+    pub(super) fn new(mut args: StandaloneArgs) -> Result<Self, OperationError> {
+        args.restore_options.is_trial = args.trial;
         let root = std::path::absolute(&args.dir).map_err(FileError::io("find", &args.dir))?;
         let folder = ServeFolder::new(&root.canonicalize().unwrap_or(root));
         let stored = ProcessSettings::read(&folder)?;
@@ -96,7 +106,13 @@ impl ServePlan {
         // The former name may not lead to a new address.
         let former_host = stored.find_host().filter(|_| listen.ip() == former.ip());
         let host = args.host.as_deref().or(former_host);
+        // An earlier release has left no mark in data/, and a snapshot of a file system keeps the mark true.
+        let has_original = stored.former_root.as_ref().is_some_and(|former| {
+            check_empty(&ServeFolder::new(former).data_dir()).is_err()
+                && former.canonicalize().is_ok_and(|real| real != folder.root())
+        });
         Ok(Self {
+            is_new_copy: has_original || is_new_copy(&folder.data_dir()),
             operator: LocalOperator::new(&folder.pki_dir(), &domain),
             hosted: find_hosted_packs(&domain, &args.host_places)?,
             host: host.map_or_else(|| choose_host(listen.ip()), str::to_owned),
@@ -120,12 +136,26 @@ impl ServePlan {
         self.has_data() && self.folder.operator_key_file().exists()
     }
 
+    /// Returns the router's URL for a caller on this machine.
+    pub(super) fn format_local_url(&self, has_tls: bool) -> String {
+        let mut address = self.listen;
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        format!("{}://{address}", if has_tls { "https" } else { "http" })
+    }
+
     /// Applies the flags that hold for all nodes of the domain.
     pub(super) fn edit_domain(&self, file: &mut SettingsFile) {
         if let Some(edge) = &self.args.edge {
             file.set_value("edge", edge.as_str());
+        } else if self.args.trial && !self.is_set_up() {
+            // The copy of pki/ names the real edge, and clients would go there.
+            file.set_value("edge", self.format_local_url(self.args.tls_key.is_some()));
         }
-        if let Some(place) = &self.args.backup {
+        if self.args.trial && is_trial(&self.folder.data_dir()) {
+            file.remove_backup();
+        } else if let Some(place) = &self.args.backup {
             file.set_value("storage.backup", place.to_string());
         }
         self.edit_service(file);
@@ -146,7 +176,7 @@ impl ServePlan {
         let stored = ProcessSettings::read(&self.folder)?;
         let has_new_ports = stored.find_listen() != Some(self.listen);
         let has_new_host = stored.find_host() != Some(self.host.as_str());
-        let ProcessSettings { mut node, mut router } = stored;
+        let ProcessSettings { mut node, mut router, former_root } = stored;
         self.edit_domain(&mut node);
         self.edit_service(&mut router);
         if has_new_ports {
@@ -168,11 +198,11 @@ impl ServePlan {
             router.set_value("tls.certificate", certificate.display().to_string());
             router.set_value("tls.key", key.display().to_string());
         }
-        Ok(ProcessSettings { node, router })
+        Ok(ProcessSettings { node, router, former_root })
     }
 
     fn edit_console(&self, router: &mut SettingsFile) {
-        let address = format_local(self.listen.port().saturating_add(CONSOLE_PORT_OFFSET));
+        let address = format_local(choose_console_port(self.listen.port()));
         if !router.table.contains_key("console") {
             router.set_value("console.links", true);
         }
@@ -184,7 +214,12 @@ impl ServePlan {
 
     /// Writes the flags into those settings that exist: the node's, the router's, and those of later invitations.
     pub(super) fn save_settings(&self) -> Result<(), OperationError> {
-        let ProcessSettings { node, mut router } = self.build_settings()?;
+        let ProcessSettings { node, mut router, .. } = self.build_settings()?;
+        if self.is_new_copy {
+            // The router would go on calling the original's node.
+            NodesFile::from_identity_dir(&self.folder.router_dir().join(IDENTITY_DIR))
+                .write_nodes(&[])?;
+        }
         let own = find_identity(&self.folder.node_dir());
         if let (Some(own), Some(edge)) = (own, node.find_text("advertise.edge")) {
             let seeds = router.table.get_mut("nodes").and_then(Value::as_array_mut);

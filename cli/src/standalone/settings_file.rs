@@ -61,15 +61,20 @@ impl SettingsFile {
         set_in_table(&mut self.table, key, value.into());
     }
 
-    /// Lets the paths follow a folder that was moved or copied to `root`. The setting `key` names a folder of `join`.
-    pub(super) fn follow_root(&mut self, key: &str, root: &Path) {
-        let keys = self.find_text(key).and_then(|path| Path::new(path).parent()?.parent());
-        let former = keys.filter(|keys| keys.is_absolute() && keys.ends_with("keys"));
-        if let Some(former) =
-            former.and_then(Path::parent).filter(|it| *it != root).map(Path::to_owned)
-        {
-            move_in_table(&mut self.table, &former, root);
+    pub(super) fn remove_backup(&mut self) {
+        if let Some(Value::Table(storage)) = self.table.get_mut("storage") {
+            storage.remove("backup");
         }
+    }
+
+    /// Lets the paths follow a folder that was moved or copied to `root`, and returns its former place. The setting
+    /// `key` names a folder of `join`.
+    pub(super) fn follow_root(&mut self, key: &str, root: &Path) -> Option<PathBuf> {
+        let keys = Path::new(self.find_text(key)?).parent()?.parent();
+        let keys = keys.filter(|keys| keys.is_absolute() && keys.ends_with("keys"))?;
+        let former = keys.parent().filter(|it| *it != root)?.to_owned();
+        move_in_table(&mut self.table, &former, root);
+        Some(former)
     }
 
     pub(super) fn save_changes(&self) -> Result<(), OperationError> {

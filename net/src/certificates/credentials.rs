@@ -50,6 +50,11 @@ impl CertificateCell {
         *self.0.write() = newer;
     }
 
+    /// Returns the certificates, the holder's first.
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.current().cert.clone()
+    }
+
     /// Returns the facts of each certificate in the chain, the holder's first.
     pub fn details(&self) -> Vec<CertificateDetails> {
         self.current().cert.iter().filter_map(|der| CertificateDetails::from_der(der)).collect()
@@ -125,7 +130,7 @@ impl TlsCredentials {
 
     /// Returns the certificates, the process's own first.
     pub fn certificate_chain(&self) -> Vec<CertificateDer<'static>> {
-        self.cell.current().cert.clone()
+        self.cell.chain()
     }
 }
 

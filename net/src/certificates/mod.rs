@@ -12,6 +12,7 @@ mod file_stamps;
 pub mod identity;
 mod open_connections;
 pub mod pki;
+mod public_chain;
 mod revocation_file;
 mod signed_document;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub use details::is_name_revoked;
 pub use details::{CertificateDetails, hash_public_key};
 pub use file_stamps::{FILE_CHECK_INTERVAL, FileStamps};
 pub(crate) use open_connections::{ConnectionGuard, OpenConnections};
+pub use public_chain::list_public_problems;
 pub(crate) use revocation_file::read_revocations;
 pub use revocation_file::write_revocations;
 pub use signed_document::{DocumentError, DocumentSigner, verify_documents};

@@ -60,13 +60,16 @@ impl BackupWriter {
         &self,
         group: &RaftGroup,
         manifest: &mut BackupManifest,
+        claim_id: u64,
         wants_snapshot: bool,
     ) -> Result<(), BackupError> {
         let (now, Some(applied)) = (self.now(), group.reader().applied_state().last_applied) else {
             return Ok(());
         };
+        // A copy can have other entries under the same terms and indexes, so no chain of another writer goes on.
+        let is_new_writer = manifest.claim_id != claim_id;
         let mut follows = false;
-        if let Some(chain) = manifest.chains.last_mut() {
+        if let Some(chain) = manifest.chains.last_mut().filter(|_| !is_new_writer) {
             follows = self
                 .has_entry(group, LogPosition { term: chain.last_term, index: chain.last_index });
             if follows {
@@ -103,7 +106,8 @@ impl BackupWriter {
             follows = self.copy_entries(group, before, covered).await.is_ok();
         }
         let file = &snapshot.snapshot;
-        let mut chain = BackupChain { began_ms: now.0, follows, ..Default::default() };
+        let mut chain =
+            BackupChain { began_ms: now.0, follows, is_new_writer, ..Default::default() };
         chain.restored_until_ms =
             self.find_restore_mark(group.id(), manifest, covered).filter(|_| !follows);
         chain.snapshot_index = covered.index;
@@ -121,6 +125,7 @@ impl BackupWriter {
             .await?;
         self.copy_entries(group, &mut chain, applied).await?;
         manifest.chains.push(chain);
+        manifest.claim_id = claim_id;
         self.write_manifest(group, manifest, now).await
     }
 
@@ -209,9 +214,14 @@ impl BackupWriter {
         group: &GroupId,
         manifest: &BackupManifest,
     ) -> Result<Vec<(UnixMillis, u64)>, BackupError> {
+        let takeover = manifest.chains.iter().rfind(|chain| chain.is_new_writer);
         let mut snapshots = Vec::new();
         for name in self.store.list(&group.to_string()).await? {
-            let Some((began_ms, index)) = parse_pair(&name) else { continue };
+            let Some((began_ms, mut index)) = parse_pair(&name) else { continue };
+            // Another writer may never have seen this group's erasures.
+            if takeover.is_some_and(|first| began_ms < first.began_ms) {
+                index = 0;
+            }
             let is_named = manifest.chains.iter().any(|chain| chain.began_ms == began_ms);
             if is_named || self.store.has_objects(&format!("{group}/{name}")).await? {
                 snapshots.push((UnixMillis(began_ms), index));

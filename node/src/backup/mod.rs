@@ -6,12 +6,14 @@
 //! <domain>/<group>/<ms>-<index>/log/<first>-<last>    and the entries after it
 //! <domain>/models/manifest, <file>/<part>
 //! <domain>/decisions/<log>/manifest, <file>/<part>
+//! <domain>/writer/claim, protest                      after a restore or a takeover
 //! ```
 //! Each object is sealed under a key of the domain, and bound to its name. A manifest is written after what it names.
 //! No chain is ever rewritten: an erased user leaves the backup when the chains before the erasure expire.
 
 mod bucket_state;
 mod chains;
+mod claim;
 mod files;
 mod place;
 mod reader;
@@ -28,6 +30,7 @@ use std::time::Duration;
 
 use bailiwick_proto::failure::Failure;
 
+pub use self::claim::{is_new_copy, is_trial, mark_as_copy};
 pub use self::reader::BackupReader;
 pub use self::restore::{check_empty, restore_node};
 pub(crate) use self::store::BackupStore;
@@ -80,6 +83,12 @@ pub enum BackupError {
     /// The folder or the bucket refuses.
     #[error("the place of the backup refuses: {0}; {remedy}", remedy = advise_on_refusal(.0))]
     Refused(String),
+    /// The place can't be opened, for example because a variable is missing.
+    #[error("{0}")]
+    Closed(String),
+    /// The backup has another writer.
+    #[error("{0}")]
+    NotWriter(String),
     /// An object is missing, cut or changed.
     #[error("{name} in the backup {what}")]
     Damaged {
@@ -130,6 +139,12 @@ impl BackupError {
 
     fn damaged(name: &str, what: &'static str) -> Self {
         Self::Damaged { name: name.to_owned(), what }
+    }
+
+    fn other_cluster() -> Self {
+        Self::other(
+            "its place holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another place",
+        )
     }
 
     pub(crate) fn not_configured() -> Self {

@@ -1,5 +1,8 @@
 //! Reads a backup: what it holds, and whether all of it is there.
 
+use std::time::Duration;
+
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_node_users::crypto::{DomainSecret, KekRing, keys};
@@ -25,6 +28,8 @@ pub struct BackupReader {
     pub(super) store: BackupStore,
     pub(super) groups: Vec<GroupId>,
     pub(super) newest_epoch: u32,
+    /// The time between two rounds of a writer.
+    pub(super) interval: Duration,
 }
 
 /// Returns the number of the first chain from which the log reaches the end. A restore can't begin before a gap.
@@ -53,10 +58,11 @@ pub(super) async fn open_with_keys(
         Box::new(SystemRandom::new()),
     );
     let keys = keys.map_err(BackupError::other)?;
-    let store = BackupStore::open(&settings.place, &identity.domain, &keys.domain_secret)?;
+    let store = BackupStore::open(&settings.place, &identity.domain, &keys.domain_secret);
     Ok((
         BackupReader {
             store,
+            interval: settings.interval,
             groups: config.list_groups(&identity.domain),
             newest_epoch: keys.kek_ring.newest_epoch(),
         },
@@ -124,9 +130,12 @@ impl BackupReader {
     /// Reads and opens every object that a manifest names. Returns the result in words.
     ///
     /// # Errors
-    /// [`BackupError`] that names the objects that are missing, cut or changed.
+    /// [`BackupError`] that names the objects that are missing, cut or changed, or a second writer.
     pub async fn verify(&self) -> Result<String, BackupError> {
         self.check_groups().await?;
+        if let Some(conflict) = self.store.find_conflict(system_clock(), self.interval).await? {
+            return Err(BackupError::Other(conflict));
+        }
         let mut faults = Vec::new();
         let mut chains = 0;
         let mut oldest_ms = i64::MAX;

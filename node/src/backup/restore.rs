@@ -22,7 +22,7 @@ use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, find_place, meas
 use bailiwick_node_users::read::read_lineage;
 use bailiwick_node_users::{AppliedPart, RowCipher, UsersMachine};
 use bailiwick_proto::edge::RestoreOrder;
-use bailiwick_proto::store::BackupChain;
+use bailiwick_proto::store::{BackupChain, LocalClaim};
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupStateMachine};
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
@@ -34,6 +34,7 @@ use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 
 use super::chains::chain_folder;
+use super::claim::write_local;
 use super::reader::{find_unbroken, format_time, open_with_keys};
 use super::recovery_point::{GroupReach, MARKS_DIR, RecoveryPoint};
 use super::shard_split::GroupLayout;
@@ -118,7 +119,14 @@ pub async fn restore_node(
     check_empty(data_dir)?;
     remove_tree(&unfinished).map_err(BackupError::other)?;
     remove_tree(&data_dir.join(WATERMARKS_FILE)).map_err(BackupError::other)?;
+    let claim = LocalClaim {
+        id: rand::random(),
+        takes_over: !options.is_trial,
+        is_trial: options.is_trial,
+        dir_birth_ns: None,
+    };
     let restored = restore_into(&unfinished, config, options).await;
+    let restored = restored.and_then(|report| write_local(data_dir, claim).map(|()| report));
     let moved =
         RESTORED_ENTRIES.iter().filter(|name| restored.is_ok() && unfinished.join(name).exists());
     let moved = moved
@@ -177,6 +185,12 @@ async fn restore_into(
     point.save_marks(path).map_err(BackupError::other)?;
     restore.report.extend(damaged_files);
     restore.report.extend(point.describe(&restore.identity.domain, &restore.control.view().ledger));
+    let ownership = if options.is_trial {
+        "This is a trial: it writes nothing to the backup, and calls no other node."
+    } else {
+        "This node takes the backup over, so its former writer stops. `serve --restore --trial` only reads it."
+    };
+    restore.report.push(ownership.to_owned());
     Ok(restore.report)
 }
 

@@ -33,7 +33,8 @@ const FORMAT: u32 = 1;
 /// Reads and writes the objects of one domain.
 #[derive(Debug, Clone)]
 pub(crate) struct BackupStore {
-    objects: Arc<dyn ObjectStore>,
+    /// The place, or the reason why it can't be opened.
+    objects: Result<Arc<dyn ObjectStore>, String>,
     /// The path of the domain's objects.
     root: String,
     /// The same as a folder, if the backup is in one.
@@ -72,16 +73,19 @@ fn list_parts(name: &str, length: u64) -> Vec<(String, u64, usize)> {
 }
 
 impl BackupStore {
-    /// Opens the place, and calls nothing yet.
-    pub(crate) fn open(
-        place: &BackupPlace,
-        domain: &DomainId,
-        secret: &DomainSecret,
-    ) -> Result<Self, BackupError> {
-        let OpenedPlace { objects, root, folder } = place.open_objects(domain)?;
+    /// Opens the place, and calls nothing yet. If that fails, each later call tells why, and the node still serves.
+    pub(crate) fn open(place: &BackupPlace, domain: &DomainId, secret: &DomainSecret) -> Self {
+        let (objects, root, folder) = match place.open_objects(domain) {
+            Ok(OpenedPlace { objects, root, folder }) => (Ok(objects), root, folder),
+            Err(error) => (Err(error.to_string()), domain.to_string(), None),
+        };
         let key = secret.backup_key().clone();
         let key_check = key.keyed_hash("check", &[]);
-        Ok(Self { objects, root, folder, key_check, key, state: Arc::default() })
+        Self { objects, root, folder, key_check, key, state: Arc::default() }
+    }
+
+    fn objects(&self) -> Result<&dyn ObjectStore, BackupError> {
+        self.objects.as_deref().map_err(|why| BackupError::Closed(why.clone()))
     }
 
     fn locate(&self, name: &str) -> Result<ObjectPath, BackupError> {
@@ -96,9 +100,9 @@ impl BackupStore {
         let object = [&self.key_check[..], &sealed.nonce, &sealed.sealed].concat();
         let path = self.locate(name)?;
         let written = if self.is_guarded(name) {
-            self.state.replace_manifest(&*self.objects, &path, object.into()).await?
+            self.state.replace_manifest(self.objects()?, &path, object.into()).await?
         } else {
-            self.objects.put(&path, object.into()).await.map_err(BackupError::refused)?
+            self.objects()?.put(&path, object.into()).await.map_err(BackupError::refused)?
         };
         self.state.note_write(&written);
         Ok(())
@@ -115,9 +119,9 @@ impl BackupStore {
         self.state.keeps_versions.load(Ordering::Relaxed)
     }
 
-    async fn find(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
+    pub(super) async fn find(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
         let path = self.locate(name)?;
-        let found = self.objects.get(&path).await;
+        let found = self.objects()?.get(&path).await;
         if self.is_guarded(name) {
             self.state.note_tag(&path, found.as_ref().ok().and_then(|it| it.meta.e_tag.clone()));
         }
@@ -250,7 +254,7 @@ impl BackupStore {
     /// Lists the names of the folders and objects right in a folder.
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>, BackupError> {
         let found = self
-            .objects
+            .objects()?
             .list_with_delimiter(Some(&self.locate(folder)?))
             .await
             .map_err(BackupError::refused)?;
@@ -264,7 +268,7 @@ impl BackupStore {
         if self.folder.is_some() {
             return Ok(true);
         }
-        let first = self.objects.list(Some(&self.locate(name)?)).try_next().await;
+        let first = self.objects()?.list(Some(&self.locate(name)?)).try_next().await;
         Ok(first.map_err(BackupError::refused)?.is_some())
     }
 
@@ -311,8 +315,9 @@ impl BackupStore {
         if let Some(path) = self.folder.as_ref().map(|folder| folder.join(name)) {
             return run_blocking(move || remove_tree(&path)).await;
         }
-        let paths = self.objects.list(Some(&self.locate(name)?)).map_ok(|object| object.location);
-        self.objects
+        let paths =
+            self.objects()?.list(Some(&self.locate(name)?)).map_ok(|object| object.location);
+        self.objects()?
             .delete_stream(paths.boxed())
             .try_collect::<Vec<_>>()
             .await

@@ -71,6 +71,8 @@ pub(crate) struct BackupWriter {
     /// One round at a time for each part. Each holds the number of rounds that have failed in a row.
     rounds: BTreeMap<PartName, Mutex<u32>>,
     failures: parking_lot::Mutex<BTreeMap<PartName, String>>,
+    /// Held while the file with this node's claim changes.
+    pub(super) claim_file: parking_lot::Mutex<()>,
 }
 
 impl BackupWriter {
@@ -83,15 +85,30 @@ impl BackupWriter {
         let groups = parts.machine.config.list_groups(parts.context.domain());
         let subjects = groups.into_iter().map(PartName::Group).chain([PartName::Files]);
         let rounds = subjects.map(|subject| (subject, Mutex::default())).collect();
-        Self { parts, store, settings, log, rounds, failures: Default::default() }
+        Self {
+            parts,
+            store,
+            settings,
+            log,
+            rounds,
+            failures: Default::default(),
+            claim_file: Default::default(),
+        }
     }
 
     pub(crate) fn reader(&self) -> BackupReader {
         BackupReader {
             store: self.store.clone(),
+            interval: self.settings.interval,
             newest_epoch: self.parts.machine.key_ring.newest_epoch(),
             groups: self.parts.machine.config.list_groups(self.parts.context.domain()),
         }
+    }
+
+    /// Reads the whole backup. It is no backup of this node's data unless this node is its writer.
+    pub(crate) async fn verify(&self) -> Result<String, BackupError> {
+        self.require_claim(BackupRound::Timed).await?;
+        self.reader().verify().await
     }
 
     pub(super) fn now(&self) -> UnixMillis {
@@ -171,17 +188,16 @@ impl BackupWriter {
             let copied = self.run_round(BackupPart::Group(&group), BackupRound::Timed).await;
             let failed_rounds =
                 *self.rounds.get(&PartName::Group(group.id().clone()))?.lock().await;
-            if self.settings.interval * failed_rounds < HELD_REWRITE_MAX {
-                copied.err()
-            } else {
-                None
-            }
+            let may_wait = self.settings.interval * failed_rounds < HELD_REWRITE_MAX;
+            // A takeover begins new chains, so no entry is kept for it.
+            copied.err().filter(|error| may_wait && !matches!(error, BackupError::NotWriter(_)))
         });
         if let Some(error) = join_all(groups).await.into_iter().flatten().next() {
             return Err(BackupError::other(format!("the rewrite waits for the backup: {error}")));
         }
         if let Some(expiry) = expiry
             && self.parts.learning.leads_domain()
+            && self.require_claim(BackupRound::Timed).await.is_ok()
             && let Err(error) = self.store.expire_decisions(expiry).await
         {
             tracing::warn!(%error, "the decisions in the backup did not expire");
@@ -207,6 +223,9 @@ impl BackupWriter {
             Err(error @ BackupError::Refused(_)) if !has_worked => {
                 failures.insert(subject, format!("the backup fails: {error}"))
             }
+            Err(BackupError::Closed(why) | BackupError::NotWriter(why)) => {
+                failures.insert(subject, format!("the backup has stopped: {why}"))
+            }
             Err(error) if *failed_rounds >= LATE_ROUNDS => {
                 failures.insert(subject, format!("the backup is late: {error}"))
             }
@@ -227,6 +246,13 @@ impl BackupWriter {
     }
 
     async fn copy_files(&self, round: BackupRound) -> Result<(), BackupError> {
+        let claimed = self.require_claim(round).await;
+        let mut conflict = None;
+        if claimed.is_ok() {
+            conflict = self.store.find_conflict(self.now(), self.settings.interval).await?;
+        }
+        self.parts.machine.report("backup writers", conflict);
+        claimed?;
         let data_dir = &self.parts.machine.config.data_dir;
         self.store.copy_decisions(data_dir, self.now(), round).await?;
         match round {
@@ -251,12 +277,12 @@ impl BackupWriter {
     }
 
     /// Reads a group's manifest, or begins one. A backup that has vanished may return, and with it erased users.
-    async fn open_manifest(
+    pub(super) async fn open_manifest(
         &self,
-        group: &RaftGroup,
+        group: &GroupId,
         round: BackupRound,
     ) -> Result<BackupManifest, BackupError> {
-        let name = group.id().to_string();
+        let name = group.to_string();
         let place = self.settings.place.to_string();
         let seen = self.parts.machine.config.data_dir.join(SEEN_DIR).join(&name);
         let was_seen = fs::read_to_string(&seen).is_ok_and(|seen| seen == place);
@@ -286,20 +312,22 @@ impl BackupWriter {
         if cluster_id == 0 || group.reader().applied_state().last_applied.is_none() {
             return Ok(());
         }
-        let mut manifest = self.open_manifest(group, round).await?;
+        let claim_id = self.require_claim(round).await?;
+        let mut manifest = self.open_manifest(group.id(), round).await?;
+        let is_new_writer = manifest.claim_id != claim_id && manifest.cluster_id == cluster_id;
         let peers = self.parts.peer_statuses.select_peers(|hello| Some(hello.raft_id)).into_iter();
         let living = peers
             .filter(|(_, peer)| Some(&peer.domain) == group.id().pinned_to())
             .map(|(id, _)| id);
-        if !continues_chain(
-            &manifest,
-            cluster_id,
-            &group.reader().applied_state(),
-            &living.collect::<Vec<_>>(),
-        ) {
-            return Err(BackupError::other(
-                "its place holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another place",
-            ));
+        if !is_new_writer
+            && !continues_chain(
+                &manifest,
+                cluster_id,
+                &group.reader().applied_state(),
+                &living.collect::<Vec<_>>(),
+            )
+        {
+            return Err(BackupError::other_cluster());
         }
         let is_cut_off = group.id().pinned_to().is_none() && self.parts.order.leases.is_alone();
         let is_behind = manifest
@@ -315,6 +343,7 @@ impl BackupWriter {
             self.extend(
                 group,
                 &mut manifest,
+                claim_id,
                 matches!(round, BackupRound::Now | BackupRound::Full),
             )
             .await?;

@@ -37,6 +37,9 @@ pub use problem::{NodeProblem, Severity};
 /// Names are looked up this often, to tell of wrong ones before a dial needs them.
 const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const VAULT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The warnings of a router that has fallen silent end after this time.
+const ROUTER_WARNING_LIFETIME: Duration = Duration::from_secs(60);
+const ROUTER_WARNINGS_MAX: usize = 4;
 const ROUTER_MEMORY: Duration = Duration::from_secs(24 * 3600);
 /// Below this, the log is about to end the process. Snapshots stop at the same mark.
 const FREE_BYTES_MIN: u64 = 16 << 20;
@@ -111,6 +114,8 @@ pub struct LocalMachine {
     /// The findings of checks that run in the background, by topic.
     findings: Mutex<BTreeMap<&'static str, Vec<String>>>,
     router_calls: Mutex<BTreeMap<String, Instant>>,
+    /// The warnings of each router, with the time at which it last told them.
+    router_warnings: Mutex<BTreeMap<NodeName, (Instant, Vec<String>)>>,
 }
 
 /// The keys that a node reads at its start.
@@ -164,6 +169,7 @@ impl LocalMachine {
             is_stopping: false.into(),
             findings: Mutex::default(),
             router_calls: Mutex::default(),
+            router_warnings: Mutex::default(),
         }
     }
 
@@ -195,6 +201,13 @@ impl LocalMachine {
         for (topic, warnings) in self.findings.lock().iter() {
             found.extend(warnings.iter().map(|why| NodeProblem::warning(topic, why)));
         }
+        let mut routers = self.router_warnings.lock();
+        routers.retain(|_, (told_at, _)| told_at.elapsed() < ROUTER_WARNING_LIFETIME);
+        for (router, (_, warnings)) in routers.iter() {
+            for text in warnings {
+                found.push(NodeProblem::warning("routers", format!("at {router}, {text}")));
+            }
+        }
         found
     }
 
@@ -214,6 +227,11 @@ impl LocalMachine {
     /// Notes that a router of this domain has called.
     pub(crate) fn note_router(&self, name: &NodeName) {
         self.router_calls.lock().insert(name.to_string(), Instant::now());
+    }
+
+    pub(crate) fn note_router_warnings(&self, name: &NodeName, warnings: &[String]) {
+        let warnings = warnings.iter().take(ROUTER_WARNINGS_MAX).cloned().collect();
+        self.router_warnings.lock().insert(name.clone(), (Instant::now(), warnings));
     }
 
     /// Returns the seconds since the last call of each router. One that is silent for a day is forgotten.

@@ -63,6 +63,7 @@ grpc_service!(
                 && self.is_own_router(identity)
             {
                 machine.note_router(&identity.name);
+                machine.note_router_warnings(&identity.name, &request.get_ref().warnings);
                 let stated = view.ledger.find_router_edge(&identity.node_id());
                 report.caller_url = stated.map(|edge| edge.url.clone()).unwrap_or_default();
                 report.caller_region = identity.region.to_string();

@@ -67,6 +67,7 @@ impl OperatorService {
             Action::Expire(accepts_clock) => return self.expire(accepts_clock).await,
             Action::Rewrite(_) => self.upkeep.rewrite(RewritePace::Now).await,
             Action::AdoptDecisions(name) => self.adopt_decisions(&name).await,
+            Action::TakeBackup(claim_id) => return self.take_backup(claim_id).await,
             Action::Backup(order) => return self.handle_backup(order).await,
             Action::CloseDomain(order) => return self.close_domain(&order).await,
             Action::Drain(name) => self.state_change(Change::Drain(name)).await,
@@ -271,6 +272,7 @@ fn describe_action(action: &Action) -> String {
         Action::Expire(accepts_clock) => format!("expire; accepts the clock: {accepts_clock}"),
         Action::Rewrite(_) => "rewrite the files".into(),
         Action::AdoptDecisions(name) => format!("copy the decisions of {name:?}"),
+        Action::TakeBackup(_) => "take the backup over".to_owned(),
         Action::Backup(order) => format!("backup order {order}"),
     }
 }

@@ -29,6 +29,12 @@ impl OperatorService {
         self.users.decisions.adopt_logs(&node).await
     }
 
+    pub(super) async fn take_backup(&self, claim_id: u64) -> Result<Vec<String>, Failure> {
+        let backup = self.upkeep.backup.as_ref().ok_or_else(BackupError::not_configured)?;
+        backup.take_over(claim_id).await?;
+        Ok(Vec::new())
+    }
+
     pub(super) async fn handle_backup(&self, order: i32) -> Result<Vec<String>, Failure> {
         let backup = self.upkeep.backup.as_ref().ok_or_else(BackupError::not_configured)?;
         let list_warnings = |()| {
@@ -40,7 +46,7 @@ impl OperatorService {
         };
         Ok(match BackupOrder::try_from(order).map_err(to_failure)? {
             BackupOrder::List => backup.reader().describe().await?,
-            BackupOrder::Verify => vec![backup.reader().verify().await?],
+            BackupOrder::Verify => vec![backup.verify().await?],
             BackupOrder::Now => backup.copy_all(BackupRound::Now).await.map(list_warnings)?,
             BackupOrder::Ledger => backup
                 .copy_ledger()

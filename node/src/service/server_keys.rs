@@ -114,8 +114,9 @@ grpc_service!(
                 user.role = TokenRole::Guest;
             }
             let token = self.context.mint_token(&user);
+            let page_edge = home_edge.as_ref().or(self.local_edge_url.as_ref());
             Ok(Response::new(v1::UserToken {
-                data_page: home_edge.as_ref().and_then(|edge| self.context.mint_link(edge, &user)),
+                data_page: page_edge.and_then(|edge| self.context.mint_link(edge, &user)),
                 expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
                 token,
                 home_edge,

@@ -38,6 +38,8 @@ pub struct UserService {
     pub(crate) control: Arc<ControlState>,
     pub(crate) decisions: DecisionFinder,
     pub(crate) event_scans: ScanQueue,
+    /// The start of links to *My data* while the domain has no public URL.
+    pub(crate) local_edge_url: Option<String>,
 }
 
 grpc_service!(

@@ -82,6 +82,7 @@ impl NodeComponents {
             items: Arc::clone(&items),
             decisions: self.build_decision_finder(config, offload),
             event_scans: ScanQueue::new(offload),
+            local_edge_url: config.local_edge_url.clone(),
         });
         let recommendations = Arc::new(self.build_recommend_service(config, &items, &events));
         NodeServices {

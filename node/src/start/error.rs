@@ -22,9 +22,6 @@ use bailiwick_raft::wal::LogError;
 /// An error that keeps a node from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The place of the backup can't be used.
-    #[error(transparent)]
-    Backup(#[from] crate::backup::BackupError),
     /// The file with the first policy keys can't be used.
     #[error("{}: {problem}", path.display())]
     Owners {
@@ -159,7 +156,7 @@ impl StartError {
             | Self::WrongKeys { .. } => ErrorKind::Invalid,
             Self::OlderDisk(_) => ErrorKind::Stale,
             Self::Bind { .. } | Self::Socket(_) => ErrorKind::Unavailable,
-            Self::Raft { .. } | Self::Decisions(_) | Self::Backup(_) => ErrorKind::Broken,
+            Self::Raft { .. } | Self::Decisions(_) => ErrorKind::Broken,
         }
     }
 }

@@ -40,11 +40,11 @@ pub use failure::explain_start_failure;
 pub use groups::AdvertisedAddresses;
 pub use routes::NodeServices;
 
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_users::crypto::{KeyRing as _, keys};
 
-use crate::backup::BackupRound;
-use crate::backup::{BackupSettings, BackupStore};
+use crate::backup::{BackupRound, BackupSettings, BackupStore, is_trial};
 use crate::config::NodeConfig;
 pub use crate::environment::system_clock;
 use crate::environment::{Environment, ReportRenderer};
@@ -135,7 +135,8 @@ impl NodeCore {
         let cluster_key = keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
         let registration =
             NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
-        let control = Arc::default();
+        let only_node = is_trial(&config.data_dir).then(|| identity.node_id());
+        let control = Arc::new(ControlState::new(only_node));
         let clock = Arc::clone(&environment.clock);
         let keys = ReplaceableKeys::new(
             &identity.domain,
@@ -173,7 +174,7 @@ impl NodeCore {
         let open_backup = |it: &BackupSettings| {
             BackupStore::open(&it.place, &identity.domain, &domain_keys.domain_secret)
         };
-        let backup = config.storage.backup.as_ref().map(open_backup).transpose()?;
+        let backup = config.storage.backup.as_ref().map(open_backup);
         opening.check_keys(&domain_keys.receipt_seed)?;
         let (components, running) =
             opening.open_groups(domain_keys.domain_secret, verifier).await?;

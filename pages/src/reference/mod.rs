@@ -26,7 +26,7 @@ pub fn render_reference(document: &Value, site: SiteKind) -> String {
                 .intro {
                     h1 { "API reference" }
                     (prose::render_paragraphs(text_at(document, "/info/description")))
-                    p { "Programs read the same from " a href="/openapi.json" { "openapi.json" } "." }
+                    p { "Programs read the same from " a href="openapi.json" { "openapi.json" } "." }
                 }
                 (render_token_field(site))
                 @for group in &groups {

@@ -3143,6 +3143,38 @@ pub struct BackupManifest {
     /// For a group: the newest key epoch in use.
     #[prost(uint32, tag = "7")]
     pub epoch: u32,
+    /// For a group: the id of the claim under which the last chain was written.
+    #[prost(fixed64, tag = "8")]
+    pub claim_id: u64,
+}
+/// The right to write a backup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupClaim {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(int64, tag = "2")]
+    pub at_ms: i64,
+    /// The node that has made it, in words.
+    #[prost(string, tag = "3")]
+    pub holder: ::prost::alloc::string::String,
+    /// The claim that a restore has replaced, in the belief that its nodes are lost.
+    #[prost(fixed64, optional, tag = "4")]
+    pub former_id: ::core::option::Option<u64>,
+}
+/// The claim of a data directory.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocalClaim {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    /// The time at which the directory was made, if its file system tells.
+    #[prost(uint64, optional, tag = "2")]
+    pub dir_birth_ns: ::core::option::Option<u64>,
+    /// True from a restore until the backup has the claim.
+    #[prost(bool, tag = "3")]
+    pub takes_over: bool,
+    /// True for a restore that is only tried. Its node knows no other node.
+    #[prost(bool, tag = "4")]
+    pub is_trial: bool,
 }
 /// A snapshot of a group, and the log after it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3165,6 +3197,9 @@ pub struct BackupChain {
     /// For the first chain after a restore: the time up to which that restore was whole.
     #[prost(int64, optional, tag = "8")]
     pub restored_until_ms: ::core::option::Option<i64>,
+    /// True if another writer has made the chains before. Their indexes then say nothing about this group's erasures.
+    #[prost(bool, tag = "9")]
+    pub is_new_writer: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupEntries {

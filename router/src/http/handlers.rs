@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bailiwick_core::policy::EventPlacement;
+use bailiwick_proto::address::split_edge_url;
 use bailiwick_proto::routes::{HttpInput, Operation};
 use bailiwick_proto::{v1, validate};
 use http::header::LOCATION;
@@ -34,7 +35,11 @@ impl RouterState {
                 self.stream_export(admitted, request.downcast()?).await
             }
             Operation::ExportUser => self.stream_user_export(admitted, request.downcast()?).await,
-            Operation::Erase => build_erasure_response(&self.erase(admitted).await?),
+            Operation::Erase => {
+                let edge = self.config.own_edge_url.clone().or_else(|| self.find_own_edge());
+                let (_, prefix) = split_edge_url(edge.as_deref().unwrap_or_default());
+                build_erasure_response(&self.erase(admitted).await?, prefix)
+            }
             _ => match self.answer_request(admitted, request).await {
                 Ok(answer) => to_json_response(&*answer),
                 Err(failure) => Err(HttpFailure::from_coded(failure, operation)),
@@ -69,10 +74,11 @@ fn build_events_response(answer: &v1::RecordEventsResponse) -> HttpResult {
 }
 
 /// Answers 202, since the erasure continues in the background, and names the path of its progress.
-fn build_erasure_response(receipt: &v1::ErasureReceipt) -> HttpResult {
+/// `prefix` is the path of a proxy.
+fn build_erasure_response(receipt: &v1::ErasureReceipt, prefix: &str) -> HttpResult {
     let mut response = to_json_response(receipt)?;
     *response.status_mut() = StatusCode::ACCEPTED;
-    if let Ok(place) = HeaderValue::from_str(&format!("/v1/erasures/{}", receipt.id)) {
+    if let Ok(place) = HeaderValue::from_str(&format!("{prefix}/v1/erasures/{}", receipt.id)) {
         response.headers_mut().insert(LOCATION, place);
     }
     Ok(response)

@@ -51,7 +51,7 @@ fn every_error_is_told_at_once() {
         .replace("vlop", "huge")
         .replace("https://paris", "paris")
         .replace("127.0.0.1:7001", "localhost")
-        .replace("https://eu.example", "https://eu.example/path")
+        .replace("https://eu.example", "https://eu.example/a/../path")
         .replace(
             "concurrency_max = 10",
             "concurrency_max = 0\nbody_timeout_ms = 0\nconnections_per_peer_max = 0",

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::grpc::status_to_failure;
-use bailiwick_proto::edge::EdgeReport;
+use bailiwick_proto::edge::{EdgeReport, ListEdgesCall};
 use bailiwick_proto::v1;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -162,8 +162,15 @@ impl RouterState {
     }
 }
 
-async fn fetch_report(node: Arc<UpstreamNode>) -> Option<(NodeId, NodeReport)> {
-    let report = match timeout(CALL_TIMEOUT, node.client.list_edges(CALL_TIMEOUT)).await {
+async fn fetch_report(
+    state: &RouterState,
+    node: Arc<UpstreamNode>,
+) -> Option<(NodeId, NodeReport)> {
+    let mut call = ListEdgesCall::default();
+    if *node.domain() == state.local_domain {
+        call.warnings.clone_from(&state.certificate_problems.read());
+    }
+    let report = match timeout(CALL_TIMEOUT, node.client.list_edges(&call, CALL_TIMEOUT)).await {
         Ok(Ok(report)) => Some(report),
         Ok(Err(status)) if status.code() == Code::Unimplemented => None,
         _ => {
@@ -187,7 +194,7 @@ pub(crate) async fn follow_edges(state: Arc<RouterState>) {
                 reports.retain(|_, last| last.arrived_at.elapsed() < REPORT_LIFETIME);
                 let view = state.cluster_view.current();
                 let nodes = view.nodes.iter().filter(|node| node.health.is_up());
-                calls.extend(nodes.cloned().map(fetch_report));
+                calls.extend(nodes.cloned().map(|node| fetch_report(&state, node)));
             }
             Some(answer) = calls.next() => {
                 let Some((node, new)) = answer else { continue };

@@ -95,8 +95,12 @@ impl NodeClient {
     }
 
     /// Fetches the public addresses, and shows the node that this router lives.
-    pub(crate) async fn list_edges(&self, timeout: Duration) -> Result<edge::EdgeReport, Status> {
-        let request = Request::new(vec![Bytes::new()]);
+    pub(crate) async fn list_edges(
+        &self,
+        call: &edge::ListEdgesCall,
+        timeout: Duration,
+    ) -> Result<edge::EdgeReport, Status> {
+        let request = Request::new(vec![call.encode_to_vec().into()]);
         let answer = self.send("/bailiwick.edge.v1.Routers/ListEdges", request, timeout).await?;
         edge::EdgeReport::decode(answer.into_inner())
             .map_err(|error| Status::internal(error.to_string()))

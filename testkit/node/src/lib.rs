@@ -196,6 +196,7 @@ impl ClusterFiles {
             seeds,
             users_groups: 1,
             edge_url: None,
+            local_edge_url: None,
             tokens: self.tokens.clone(),
             anonymous_service: self.service,
             play_weighting: Default::default(),

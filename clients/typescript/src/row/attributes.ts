@@ -8,9 +8,9 @@ const LIMIT_DEFAULT = 12;
 const INCLUDE_DEFAULT = ["image", "link", "price", "url"];
 const TOKEN_TIMEOUT_MS = 5000;
 
-/** The router that served the script. A module has no `currentScript`, and needs the attribute `edge`. */
+/** The router that served the script, with a proxy's path. A module has no `currentScript`, and needs the attribute `edge`. */
 const scriptSource = (globalThis.document?.currentScript as HTMLScriptElement | null)?.src;
-const defaultEdge = scriptSource && new URL(scriptSource).origin;
+const defaultEdge = scriptSource && new URL("..", scriptSource).href;
 
 /** Rows with the same settings share a client, and so a token, a batch of events and the user's choices. */
 const clients = new Map<string, Bailiwick>();

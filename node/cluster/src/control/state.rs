@@ -143,9 +143,16 @@ pub struct ControlState {
     view: RwLock<Arc<ControlView>>,
     /// Held while the next view is made, so that readers need not wait.
     change_turn: Mutex<()>,
+    /// The node of a tried restore. The view hides all others, so that it never calls the real cluster.
+    only_node: Option<NodeId>,
 }
 
 impl ControlState {
+    /// Creates an empty state. With `only_node`, its views know no other node.
+    pub fn new(only_node: Option<NodeId>) -> Self {
+        Self { only_node, ..Self::default() }
+    }
+
     /// Returns the current view.
     pub fn view(&self) -> Arc<ControlView> {
         self.view.read().clone()
@@ -155,6 +162,9 @@ impl ControlState {
         let _turn = self.change_turn.lock();
         let mut next = ControlView::clone(&self.view());
         change(&mut next);
+        if let Some(only_node) = &self.only_node {
+            next.nodes.retain(|node, _| node == only_node);
+        }
         *self.view.write() = Arc::new(next);
     }
 
