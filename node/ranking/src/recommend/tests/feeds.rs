@@ -102,16 +102,20 @@ fn a_skipped_or_blocked_film_is_no_seed() {
 
 #[test]
 fn of_films_that_fit_alike_the_one_that_people_finish_leads() {
-    for (finished, left) in [(52, 56), (56, 52)] {
+    for (finished, left) in [("f52", "f56"), ("f56", "f52")] {
         let mut viewer = film_viewer();
         viewer.popular.clear();
         viewer.play("f59", 1.0);
-        let count =
-            |item, share| PopularItem { item, users: 30, weight: 1.0, played_share: Some(share) };
-        let popular = PopularList::new(vec![count(finished, 0.9), count(left, 0.2)]);
-        let ids = (0..60).map(|number| format!("f{number}").parse().unwrap());
+        let ids = (50..60).map(|number| format!("f{number}").parse().unwrap());
+        let numbering = ItemNumbering::new(ids.collect());
+        let counts = numbering.item_ids().iter().zip(0..).map(|(id, item)| {
+            let share =
+                [(finished, 0.9), (left, 0.2)].into_iter().find(|(own, _)| *own == id.as_str());
+            PopularItem { item, users: 30, weight: 1.0, played_share: share.map(|(_, it)| it) }
+        });
+        let popular = PopularList::new(counts.collect());
         viewer.replica.catalog.serve_lists(Arc::new(ServedLists {
-            numbering: Arc::new(ItemNumbering::new(ids.collect())),
+            numbering: Arc::new(numbering),
             lists: DomainLists {
                 popular,
                 floor: SupportFloor { item_min: 1000, pair_min: 1000 },
@@ -120,10 +124,7 @@ fn of_films_that_fit_alike_the_one_that_people_finish_leads() {
             ..ServedLists::default()
         }));
         let list = viewer.ask(json!({"limit": 5}));
-        assert!(
-            list[0] == format!("f{finished}") && !list.contains(&format!("f{left}")),
-            "{list:?}"
-        );
+        assert!(list[0] == finished && list.iter().all(|id| id != left), "{list:?}");
     }
 }
 
