@@ -138,7 +138,10 @@ impl KnownUser {
             }
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
-            UserClaim::Guest(guest) => merged.take_later_choice(guest),
+            UserClaim::Guest(guest) => {
+                merged.take_later_choice(guest);
+                merged.answer_open_consent(guest);
+            }
             UserClaim::OtherHome(other) => {
                 merged.take_later_choice(other);
                 merged.take_forgetting(other);
@@ -238,6 +241,17 @@ impl KnownUser {
         let stated_at = |user: &Self| user.facts.as_ref().map(|facts| facts.stated_at);
         if stated_at(other) > stated_at(self) {
             self.take_child_age(other);
+        }
+    }
+
+    /// An erasure can date an open question, and an import's refusal has no time. The refusal still answers it.
+    fn answer_open_consent(&mut self, guest: &Self) {
+        let is_open = self.choices.consent == Consent::None && !self.has_left();
+        let is_undated =
+            guest.choices.answered_at.consent <= guest.erased_at.unwrap_or(BEFORE_ANY_CHOICE);
+        if is_open && is_undated && guest.choices.consent.meaning() == AnswerMeaning::Refuses {
+            self.choices.consent = guest.choices.consent;
+            self.choices.asked_at = self.choices.asked_at.max(BEFORE_ANY_CHOICE);
         }
     }
 
@@ -643,5 +657,20 @@ mod tests {
         assert_eq!(left.judge(Datum::from_request(None)).choices.toggle, Toggle::Off);
         assert!(choose(&left, "withdrawn", 6).is_gone());
         assert!(!choose(&left, "granted", 6).is_gone());
+    }
+
+    #[test]
+    fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
+        let erased = KnownUser { erased_at: Some(UnixMillis(50)), ..KnownUser::default() };
+        let renamed = KnownUser::default().merge(UserClaim::FormerId(&erased)).unwrap();
+        let facts = state_age("18+", 0);
+        let former = erased.merge(UserClaim::Import(&facts, Consent::Withdrawn)).unwrap();
+        let merged = renamed.merge(UserClaim::Guest(&former)).unwrap();
+        assert_eq!(merged.choices.consent, Consent::Withdrawn);
+        let permitted = choose(&merged, "granted", 60).merge(UserClaim::Guest(&former)).unwrap();
+        assert_eq!(permitted.choices.consent, Consent::Granted);
+        let in_app = choose(&erased, "refused", 55);
+        let taken_back = choose(&renamed, "none", 60).merge(UserClaim::Guest(&in_app)).unwrap();
+        assert_eq!(taken_back.choices.consent, Consent::None);
     }
 }
