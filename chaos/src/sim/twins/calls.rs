@@ -82,8 +82,9 @@ impl TwinWorld {
             let line =
                 format!("{}@{} {body}: {} {text}", route.name(), caller.edge, status.as_u16());
             self.cluster.trace.add_line(line);
-            // Lost packets can make a status or an erasure's report miss a far node.
+            // Lost packets can make a status, a search or an erasure's report miss a far node.
             let has_missed = route == Route::ClusterStatus && text.contains("it does not answer")
+                || route == Route::FindUser && text.contains(r#""unreachable":[""#)
                 || text.contains(r#""pending":"that domain answers""#);
             let is_late = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
             if self.is_cut || !(is_late || has_missed) {

@@ -6,7 +6,7 @@ use bailiwick_proto::routes::Operation as Route;
 use serde_json::Value;
 
 use super::catalog::COMMON_ITEM;
-use super::exceptions::{EXCEPTIONS, LEASE_WARNING, RUN_ID_FIELD, STAFF_FIELDS};
+use super::exceptions::{EXCEPTIONS, LEASE_WARNING, RUN_ID_FIELD, STAFF_FIELDS, WAITING_TIME};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
@@ -104,6 +104,7 @@ fn blank_exceptions(source: &str, value: &Value) -> Value {
                 )
             })
             .collect::<Value>(),
+        Value::String(text) if let Some((start, _)) = text.split_once(WAITING_TIME) => start.into(),
         Value::Array(values) => {
             let mut values: Vec<_> = values.iter().map(|it| blank_exceptions(source, it)).collect();
             values.retain(|it| !it.as_str().is_some_and(|text| text.contains(LEASE_WARNING)));

@@ -55,6 +55,9 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     },
 ];
 
+/// The words before a time in a warning. The worlds' clocks differ, so the rest of the text is not compared.
+pub(super) const WAITING_TIME: &str = "the oldest has waited";
+
 /// The random id of a training run. The object that holds it has the same name, and must be equal otherwise.
 pub(super) const RUN_ID_FIELD: &str = "run";
 

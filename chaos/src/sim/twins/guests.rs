@@ -97,7 +97,8 @@ impl SecretPerson {
             Fate::InAccount if self.model.is_renamed && visit.is_late => Fate::Somewhere,
             fate => fate,
         };
-        let record = SouvenirRecord { fate, kind: visit.taken.kind, event_count: number + 1 };
+        let record =
+            SouvenirRecord { fate, kind: visit.taken.kind, event_count: number + 1, age_days: 0 };
         self.model.souvenirs.insert(souvenir, record);
         // Only an order is the same under another id.
         if visit.taken.kind == "purchase" && !visit.is_abroad && waiting.is_none() {

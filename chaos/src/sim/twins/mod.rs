@@ -141,7 +141,8 @@ async fn play_steps(
             }
             TwinStep::LoseLink => observers.find_link(world).await?,
             TwinStep::Cut => {
-                world.cut_domains();
+                let previous = number.checked_sub(1).and_then(|at| script.steps.get(at));
+                world.cut_domains(matches!(previous, Some(TwinStep::Restart(_)))).await;
                 continue;
             }
             TwinStep::Heal => world.heal_links().await?,
@@ -152,7 +153,12 @@ async fn play_steps(
                     person.model.has_narrow_pack = true;
                 }
             }
-            TwinStep::PassDays(days) => world.pass_days(*days).await?,
+            TwinStep::PassDays(days) => {
+                world.pass_days(*days).await?;
+                if let Some(person) = &mut person {
+                    person.model.pass_days(*days);
+                }
+            }
         }
         world.wait_for_lists().await;
         if let Some(person) = &mut person {

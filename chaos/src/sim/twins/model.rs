@@ -1,5 +1,6 @@
 //! The model of a person: the choices and souvenirs that the exports must have, and those that they must lack.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::policy::AgeBand;
@@ -19,6 +20,8 @@ pub const NOTHING_IS_LOST: &str = "nothing else is lost";
 /// An erasure reaches every id and domain.
 pub const ENDS_UNAIDED: &str = "an erasure ends without help";
 
+/// The days for which both packs keep events.
+const EVENTS_DAYS: u32 = 180;
 const REFUSING_VALUES: [&str; 4] = ["refused", "withdrawn", "off", "no"];
 const PERMITTING_VALUES: [&str; 3] = ["granted", "on", "yes"];
 
@@ -31,7 +34,7 @@ pub(super) enum SouvenirFate {
     InAccount,
     /// A guest, a slice, a former home or the account has it.
     Somewhere,
-    /// A reset has taken it from the account.
+    /// A reset or its expiry has taken it from the account.
     Forgotten,
     /// An undo has. It names the item, so it reaches no new home to which the history may not go.
     Undone,
@@ -44,6 +47,7 @@ pub(super) struct SouvenirRecord {
     pub(super) kind: &'static str,
     /// The number of events that the person has sent about it.
     pub(super) event_count: usize,
+    pub(super) age_days: u32,
 }
 
 /// The exports of one moment.
@@ -119,6 +123,20 @@ impl PersonModel {
     pub(super) fn change_fates(&mut self, change: impl Fn(SouvenirFate) -> SouvenirFate) {
         for souvenir in self.souvenirs.values_mut().filter(|it| it.fate != SouvenirFate::Erased) {
             souvenir.fate = change(souvenir.fate);
+        }
+    }
+
+    /// An impression enters no profile, so it ends with its event.
+    pub(super) fn pass_days(&mut self, days: u32) {
+        for souvenir in self.souvenirs.values_mut().filter(|it| it.kind == "impression") {
+            souvenir.age_days += days;
+            if matches!(souvenir.fate, SouvenirFate::InAccount | SouvenirFate::Somewhere) {
+                match souvenir.age_days.cmp(&EVENTS_DAYS) {
+                    Ordering::Less => {}
+                    Ordering::Equal => souvenir.fate = SouvenirFate::Optional,
+                    Ordering::Greater => souvenir.fate = SouvenirFate::Forgotten,
+                }
+            }
         }
     }
 

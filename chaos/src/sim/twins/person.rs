@@ -265,7 +265,7 @@ impl SecretPerson {
         if fate != Fate::Optional && self.model.has_refused(taken.kind) {
             world.record_violation(LAST_CHOICE_HOLDS, "an event is linked after a refusal");
         }
-        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: 1 };
+        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: 1, age_days: 0 };
         self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
     }
 

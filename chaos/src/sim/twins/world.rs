@@ -43,6 +43,8 @@ const ALONE_DELAY: Duration = Duration::from_secs(22);
 const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
 /// After this time a closed domain has no member in a shared group.
 const HANDOVER_DELAY: Duration = Duration::from_secs(30);
+/// After this time each node has renewed its leases.
+const RENEWAL_DELAY: Duration = Duration::from_secs(15);
 const OUTBOX_ROUNDS: usize = 3;
 const LINK_LOOKS_MAX: usize = 150;
 const LINK_PAUSE: Duration = Duration::from_millis(100);
@@ -119,7 +121,11 @@ impl TwinWorld {
         let content = Content::Machine(MachineChange { change: Some(Change::Close(true)) });
         let statements = vec![signer.sign_statement(content, self.now()).encode_to_vec()];
         let order = CloseOrder { domain: home.domain.to_owned(), statements };
-        self.give_order(self.find_leader(home)?, Action::CloseDomain(order)).await?;
+        let leader = self.find_leader(home)?;
+        // A far leader may confirm too late. The operator then repeats the command.
+        if self.give_order(leader, Action::CloseDomain(order.clone())).await.is_err() {
+            self.give_order(leader, Action::CloseDomain(order)).await?;
+        }
         sleep(HANDOVER_DELAY).await;
         let closed: Vec<_> =
             self.cluster.nodes_in(home.domain).map(|it| it.name().clone()).collect();
@@ -199,7 +205,12 @@ impl TwinWorld {
         }
     }
 
-    pub(super) fn cut_domains(&mut self) {
+    /// Lost packets must not decide which rows the cut holds up, or when a lease ends that a restart has left unrenewed.
+    pub(super) async fn cut_domains(&mut self, follows_restart: bool) {
+        if follows_restart {
+            sleep(RENEWAL_DELAY).await;
+        }
+        self.empty_outboxes().await;
         cut_off_domain(&self.cluster.links, &self.cluster.list_processes(), GERMANY.domain);
         self.is_cut = true;
     }
