@@ -43,6 +43,8 @@ enum CliCommand {
     Status(cluster::StatusArgs),
     /// Create, list and revoke the server keys of backends.
     Key(cluster::KeyArgs),
+    /// Invite the people who write and approve the law.
+    Staff(cluster::StaffArgs),
     /// Make, list and verify the backup of a domain.
     Backup(cluster::BackupArgs),
     /// Fill an empty node from its domain's backup.
@@ -73,7 +75,7 @@ enum CliCommand {
     Bench(Box<bench::BenchCommand>),
     /// Train a model in each circle of domains that may learn together, and serve it there.
     Learn(Box<learn::LearnArgs>),
-    /// Train on a public data set, and measure how good and how fair the slates are.
+    /// Measure how good the lists are, on your shop's orders or on a public data set.
     Eval(eval::EvalArgs),
 }
 
@@ -100,6 +102,7 @@ pub fn main() -> ExitCode {
         CliCommand::Join(args) => block_on(args.run()),
         CliCommand::Serve(args) => block_on(args.run()),
         CliCommand::Console(args) => block_on(console::print_link(args)),
+        CliCommand::Staff(args) => block_on(args.run()),
         CliCommand::Doctor(args) => block_on(args.run()),
         CliCommand::Config(args) => result_to_exit_code(args.run()),
         CliCommand::Dev(args) => block_on(dev::run(*args, import::import_upload)),

@@ -57,6 +57,9 @@ pub struct Language {
     translation: Option<&'static LanguageFile>,
 }
 
+/// A row for each country, and a column for each language.
+const COUNTRIES: &str = include_str!("../countries.tsv");
+
 impl Language {
     /// The language of readers whose own has no file.
     pub const ENGLISH: Self = Self { translation: None };
@@ -79,7 +82,9 @@ impl Language {
         let mut best_quality = 0.0;
         for range in accept_language.unwrap_or_default().split(',') {
             let (name, parameter) = range.split_once(';').unwrap_or((range, "q=1"));
-            let quality = parameter.trim().strip_prefix("q=").and_then(|it| it.parse::<f64>().ok());
+            let weight =
+                parameter.trim().strip_prefix(['q', 'Q']).and_then(|it| it.strip_prefix('='));
+            let quality = weight.and_then(|it| it.parse::<f64>().ok());
             if let Some(language) = Self::from_tag(name)
                 && let Some(quality) = quality.filter(|quality| *quality > best_quality)
             {
@@ -105,6 +110,13 @@ impl Language {
         self.text_file().direction
     }
 
+    /// Returns the name of a country by its code, such as `AT`, or of `EU`.
+    pub fn name_country(self, code: &str) -> Option<&'static str> {
+        let mut rows = COUNTRIES.lines().filter(|line| !line.starts_with('#'));
+        let column = rows.next()?.split('\t').position(|tag| tag == self.tag())?;
+        rows.find(|row| row.split('\t').next() == Some(code))?.split('\t').nth(column)
+    }
+
     /// Returns the built-in text of a key such as `row.ask`.
     pub fn find_text(self, key: &str) -> Option<&'static str> {
         let (section, name) = key.split_once('.')?;
@@ -114,6 +126,13 @@ impl Language {
     /// Lists the texts that a video or social service has in place of a shop's, by the keys that they replace.
     pub fn list_feed_texts(self) -> impl Iterator<Item = (&'static String, &'static String)> {
         self.load_sections().get("feed").into_iter().flatten()
+    }
+
+    /// Lists the texts that name a shop where the usual ones say "the operator", by the keys that they replace.
+    pub fn list_named_texts(self, shop: &str) -> Vec<(String, String)> {
+        let named = self.load_sections().get("named").filter(|_| !shop.is_empty());
+        let named = named.into_iter().flatten();
+        named.map(|(key, text)| (key.clone(), text.replace("{shop}", shop))).collect()
     }
 
     pub(crate) fn find_in_section(self, section: &str, name: &str) -> Option<&'static str> {

@@ -81,6 +81,7 @@ fn a_reader_gets_the_named_language_then_the_browsers_then_english() {
         (Some("DE_at"), Some("fr"), "de"),
         (Some("zh-Hans-CN"), None, "zh"),
         (Some("sv"), Some("sv, en;q=0.5, ja; q=0.8"), "ja"),
+        (None, Some("fr;q=0.2, de;Q=0.9"), "de"),
         (Some("<b>"), Some("pt-BR,es"), "pt"),
         (Some(""), Some("de;q=0, *"), "en"),
         (None, Some(";,de;q=NaN,fr;q=,,é"), "en"),
@@ -88,6 +89,12 @@ fn a_reader_gets_the_named_language_then_the_browsers_then_english() {
     ] {
         assert_eq!(Language::from_preferences(tag, header).tag(), expected, "{tag:?} {header:?}");
     }
+}
+
+#[test]
+fn every_language_names_the_countries() {
+    assert!(Language::list_all().all(|language| language.name_country("ZW").is_some()));
+    assert_eq!(Language::from_tag("es").unwrap().name_country("DE"), Some("Alemania"));
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub enum LedgerRefusal {
     #[error("domain {0} is closed")]
     Closed(DomainId),
     #[error(
-        "domain {0} has no policy key yet; put the first ones into pki/trust/owners.toml, and run `bailiwick cluster trust`"
+        "domain {0} has no policy key yet; its operator invites the first people with `bailiwick staff invite`, or puts their keys into pki/trust/owners.toml"
     )]
     NoStaff(DomainId),
     #[error("domain {0} has policy keys, so files change nothing; use `bailiwick policy draft`")]

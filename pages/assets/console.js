@@ -6,7 +6,7 @@ import { ProductsPage } from "./products.js";
 import { startServerKeys } from "./server-keys.js";
 import { startShopForm } from "./shop-form.js";
 import { startRegulator } from "./regulator.js";
-import { forgetKey, openKey, signForm } from "./signing.js";
+import { forgetKey, hasKey, INVITED, openKey, signForm } from "./signing.js";
 import { startUploads } from "./upload.js";
 
 const TYPING_PAUSE_MS = 250;
@@ -52,7 +52,8 @@ function createLoader(target, selector = "body") {
 }
 
 function explainObstacle({ role, only, except }, grant) {
-  if (!grant) return "This browser can't sign yet. Give its key, from the page Keys, to a colleague who adds keys.";
+  if (!grant) return "This browser can't sign yet. Ask your operator for an invitation, or give its key, from the page Keys, to a colleague who adds keys.";
+  if (grant.isWaiting) return session.keys.length ? "Your key waits for a colleague with the role “keys”." : "Your key counts once all invited people have joined.";
   if (grant.revoked) return "The key of this browser was revoked.";
   if (role && !grant.roles?.includes(role)) return `Your key lacks the role “${role}”.`;
   if (only && only !== grant.person) return `This step is for ${only}.`;
@@ -90,17 +91,30 @@ function showOwnKey(key, grant) {
   find("#own-key").textContent = key.publicKey;
   find("#key-advice").textContent = explainObstacle({}, grant) || `It signs as ${grant.person}, with this key:`;
   find("#renew-key").hidden = !grant?.revoked;
-  find("#renew-key").onclick = () => forgetKey(session.account).then(() => location.reload(), showNotice);
+  find("#renew-key").onclick = () => forgetKey(key.name).then(() => location.reload(), showNotice);
+}
+
+function findGrant({ publicKey }) {
+  const waiting = session.waitingKeys.map((grant) => ({ ...grant, isWaiting: true }));
+  return [...session.keys, ...waiting].find((grant) => grant.key === publicKey);
+}
+
+/** Returns the key of this login. Unless that is valid, the key of an invitation comes first. */
+async function chooseKey() {
+  const own = { name: session.account, ...(await openKey(session.account)) };
+  const grant = findGrant(own);
+  if ((grant && !grant.revoked) || !(await hasKey(INVITED))) return own;
+  return { name: INVITED, ...(await openKey(INVITED)) };
 }
 
 async function startSigning() {
-  const key = await openKey(session.account).catch((cause) => {
+  const key = await chooseKey().catch((cause) => {
     throw new Error("This browser can't keep an Ed25519 key. Use a current one, and allow site data.", { cause });
   });
-  let grant = session.keys.find((known) => known.key === key.publicKey);
+  let grant = findGrant(key);
   if (!grant && session.isDev) grant = JSON.parse(await callRouter("/console/dev/keys", key.publicKey));
   for (const form of document.querySelectorAll("[data-sign]")) connectForm(form, key, grant);
-  find("#signer").textContent = grant && !grant.revoked ? `Signs as ${grant.person}` : "Can't sign yet";
+  find("#signer").textContent = !explainObstacle({}, grant) ? `Signs as ${grant.person}` : "Can't sign yet";
   if (!find("#own-key")) return;
   showOwnKey(key, grant);
   if (await navigator.storage.persisted()) return;
@@ -145,7 +159,7 @@ function startRuleForm(form, source) {
     source.value = source.value.trimEnd() + rule;
     source.dispatchEvent(new Event("input"));
     form.reset();
-    find("#sentence").replaceChildren("The rule is in the draft. Sign the draft below.");
+    find("#sentence").replaceChildren("The rule is in the draft. Add another one, or sign the draft.");
   });
   readBack();
 }

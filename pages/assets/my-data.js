@@ -78,6 +78,23 @@ function describeReason({ reason, reason_item }) {
   return title || !text.includes("{title}") ? fillIn(text, { title }) : (texts[`unnamed.${reason}`] ?? texts["reason.your_history"]);
 }
 
+/** Suggests the categories of the items on this page. */
+function offerInterests(chosen, isRefusalsOnly) {
+  const form = find("#add-interest");
+  const known = new Set([...items.values()].flatMap((item) => item?.category ?? []));
+  find("#known-categories").replaceChildren(...[...known].sort().map((name) => new Option(name)));
+  form.hidden = Boolean(isRefusalsOnly);
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    act(async () => {
+      const categories = [...new Set([...chosen.categories, form.category.value.trim()])];
+      await call("PUT", "/v1/me/interests", { ...chosen, categories });
+      form.reset();
+      return texts["row.saved"];
+    });
+  };
+}
+
 function showLikes(data, liked, deeds) {
   const counts = new Map();
   for (const name of liked.flatMap(({ item }) => items.get(item)?.category ?? [])) counts.set(name, (counts.get(name) ?? 0) + 1);
@@ -99,6 +116,7 @@ function showLikes(data, liked, deeds) {
   const ofGuests = new Set(data.guests.flatMap(({ interests }) => Object.keys(chosen).flatMap((field) => interests[field].filter((name) => !chosen[field].includes(name)))));
   rows.push(...[...ofGuests].map((name) => buildRow(name, formatText("guest_interest"))));
   fill("#likes", rows, formatText("no_likes"));
+  offerInterests(chosen, data.consent.refusals_only);
 }
 
 function showImpressions(data, impressions) {
@@ -156,9 +174,9 @@ function showChoices({ consent: { consent, sensitive, toggle, purposes, refusals
       ? buildRow(formatText("is_off"), "", offerPermission(formatText("switch_on"), texts["row.personalize"], choose({ toggle: "on" })))
       : buildRow(formatText("is_on"), "", buildButton(formatText("switch_off"), texts["row.personalize"], choose({ toggle: "off" }))),
     ...PURPOSES.filter(hasSwitch).map(buildPurposeRow),
-    ...blocked.slice(0, LISTED_MAX).map((item) =>
-      buildRow(titleOf(item), formatText("hidden"), buildButton(formatText("show_again"), titleOf(item), () => send([{ item, kind: "unblock" }], texts["row.saved"])))),
   ]);
+  fill("#blocked", blocked.slice(0, LISTED_MAX).map((item) =>
+    buildRow(titleOf(item), formatText("hidden"), buildButton(formatText("show_again"), titleOf(item), () => send([{ item, kind: "unblock" }], texts["row.saved"])))));
 }
 
 async function showPlace({ found, consent, visitor_slices, guests }) {
@@ -174,14 +192,24 @@ async function showPlace({ found, consent, visitor_slices, guests }) {
   find("#where").textContent = found ? [home, ...devices, ...abroad].join(" ") : nothing;
 }
 
+/** Keeps the first entry of each name. */
+function dropRepeats(entries, nameEntry) {
+  const first = new Map();
+  for (const entry of entries) {
+    const name = nameEntry(entry);
+    if (!first.has(name)) first.set(name, entry);
+  }
+  return [...first.values()];
+}
+
 async function load() {
   const data = await call("GET", "/v1/me/export");
   const profile = [data, ...data.guests].flatMap((part) => part.profile).sort((one, other) => new Date(other.at ?? 0) - new Date(one.at ?? 0));
   const disliked = new Set(profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
-  const isFirst = ({ item }, at, all) => all.findIndex((other) => other.item === item) === at;
-  const allLiked = profile.filter((entry) => DEEDS.includes(entry.kind) && !isSkip(entry) && !disliked.has(entry.item)).filter(isFirst);
+  const allLiked = dropRepeats(profile.filter((entry) => DEEDS.includes(entry.kind) && !isSkip(entry) && !disliked.has(entry.item)), ({ item }) => item);
   const events = [data, ...data.guests].flatMap((part) => part.events);
-  const allShown = events.filter(({ kind }) => kind === "impression").sort((one, other) => new Date(other.at) - new Date(one.at));
+  const showings = events.filter(({ kind }) => kind === "impression").sort((one, other) => new Date(other.at) - new Date(one.at));
+  const allShown = dropRepeats(showings, ({ item, reason, reason_item }) => JSON.stringify([item, reason, reason_item]));
   const [liked, impressions] = [allLiked, allShown].map((all) => all.slice(0, LISTED_MAX));
   const seeds = impressions.flatMap(({ reason_item }) => reason_item ?? []);
   const named = new Set([...[...liked, ...impressions].map(({ item }) => item), ...seeds, ...data.blocked.slice(0, LISTED_MAX)]);
@@ -193,7 +221,7 @@ async function load() {
   showChoices(data);
   countRest("#likes", allLiked.length);
   countRest("#shown", allShown.length);
-  countRest("#choices", data.blocked.length);
+  countRest("#blocked", data.blocked.length);
   fill("#complaints", [data, ...data.guests].flatMap((part) => part.complaints).map(({ text, answer, due_at }) => buildRow(text, answer ? formatText("answer", { answer }) : formatText("answer_due", { day: formatDay(due_at) }))));
   const claims = Uint8Array.from(atob(sessionStorage.getItem("token").split(".")[1].replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
   const { sub, child } = JSON.parse(new TextDecoder().decode(claims));

@@ -43,9 +43,13 @@ function showSnippet({ name, kind }, item = "PRODUCT-ID", sample = {}) {
     tag.setAttribute("item", item);
     notes.push(`On other product pages, put their id or SKU in place of ${item}.`);
   }
-  if (/^[A-Z]{3}$/.test(sample.currency)) tag.setAttribute("currency", sample.currency);
-  else if (sample.price !== undefined) notes.push('For a currency sign, add an attribute such as currency="EUR".');
-  if (!sample.link && !sample.url) notes.push('Products without a link need a pattern such as link="/products/{item}".');
+  const options = find("#snippet-options");
+  const currency = options.currency.value.toUpperCase() || sample.currency;
+  if (/^[A-Z]{3}$/.test(currency)) tag.setAttribute("currency", currency);
+  else if (sample.price !== undefined) notes.push("For a currency sign, enter its code above.");
+  if (options.link.value.includes("{item}")) tag.setAttribute("link", options.link.value.trim());
+  else if (!sample.link && !sample.url) notes.push("These products have no link. Enter a pattern with {item} above.");
+  options.oninput = () => showSnippet({ name, kind }, item, sample);
   find("#snippet").value = `<script src="${script}" defer></script>\n${tag.outerHTML}`;
   find("#snippet-note").textContent = notes.join(" ");
 }

@@ -2,6 +2,13 @@
 
 import { saveFile } from "./download.js";
 
+function summarizeChecks({ checks, guarantees = [] }) {
+  const run = checks.filter(({ result }) => result !== "empty");
+  if (run.some(({ result }) => result !== "passed") || guarantees.some(({ holds }) => !holds)) return "Signed, but not all checks have passed.";
+  if (run.length === checks.length) return "Signed. All checks have passed.";
+  return run.length ? "Signed. Some checks had nothing to check, and the others have passed." : "Signed. There was nothing to check.";
+}
+
 export function startRegulator(button, { callRouter, parsePage }) {
   const { form } = button;
   const output = form.querySelector("output");
@@ -17,8 +24,7 @@ export function startRegulator(button, { callRouter, parsePage }) {
       const parts = parsePage(file.slice(file.indexOf("<body"))).querySelectorAll("#report > *");
       while (form.nextSibling) form.nextSibling.remove();
       form.after(...parts);
-      const isProven = report.checks.every(({ result }) => result === "passed") && (report.guarantees ?? []).every(({ holds }) => holds);
-      output.value = isProven ? "Signed. All checks have passed." : "Signed, but not all checks have passed.";
+      output.value = summarizeChecks(report);
     } catch (error) {
       output.value = error.message;
     }

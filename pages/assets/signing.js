@@ -1,6 +1,8 @@
 // The person's key, and the statements that it signs. The private half can't be exported, not even by this script.
 
 const STATEMENT_PREFIX = "bailiwick-statement-1\n";
+/** The name of the key that came by an invitation. A browser has one, so that it can't join as two people. */
+export const INVITED = "invited";
 const encodeText = (text) => new TextEncoder().encode(text);
 const toBase64 = (buffer) => btoa(String.fromCharCode(...new Uint8Array(buffer)));
 
@@ -38,6 +40,7 @@ export function openKey(account) {
   });
 }
 
+export const hasKey = (account) => useKeyStore((store) => store.count(account)).then(Boolean);
 export const forgetKey = (account) => useKeyStore((store) => store.delete(account));
 
 const beginDraft = (change, { reason, citation }) => ({

@@ -27,6 +27,7 @@ pub(crate) const SHOP_SCRIPT: Asset = embed!("shop.js", "text/javascript");
 pub(crate) const REFERENCE_SCRIPT: Asset = embed!("reference.js", "text/javascript");
 pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript");
 pub(crate) const MY_DATA_SCRIPT: Asset = embed!("my-data.js", "text/javascript");
+pub(crate) const JOIN_SCRIPT: Asset = embed!("join.js", "text/javascript");
 const DESK_SCRIPT: Asset = embed!("desk.js", "text/javascript");
 const UPLOAD_SCRIPT: Asset = embed!("upload.js", "text/javascript");
 const TRANSFER_SCRIPT: Asset = embed!("file-transfer.js", "text/javascript");
@@ -43,13 +44,14 @@ const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 18] = [
+pub const ASSETS: [Asset; 19] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
     REFERENCE_SCRIPT,
     CONSOLE_SCRIPT,
     SIGNING_SCRIPT,
+    JOIN_SCRIPT,
     REGULATOR_SCRIPT,
     SERVER_KEYS_SCRIPT,
     MY_DATA_SCRIPT,

@@ -13,10 +13,31 @@ use crate::shop_identity::{load_texts, render_brand, render_contact};
 
 fn render_sections(texts: &TextCatalog) -> Markup {
     let text = |name: &str| texts.find_in_section("data", name).unwrap_or_default();
-    html! { .columns {
+    // A phone shows the first column first, so its screen begins with withdrawing and deleting.
+    html! { .columns.mirrored {
         div {
-            section.panel { h2 { (text("likes")) } p #categories {} ul.rows #likes {} }
-            section.panel { h2 { (text("shown")) } ul.rows #shown {} }
+            section.panel { h2 { (text("choices")) } ul.rows #choices {} }
+            section.panel {
+                h2 { (text("rights")) }
+                ul.rows {
+                    li { (text("erase_note")) button.button #erase { (text("erase")) } }
+                    li { (text("reset_note")) button.button #reset { (text("reset")) } }
+                    li { (text("download_note")) button.button #download { (text("download")) } }
+                }
+            }
+            section.panel { h2 { (text("where")) } p #where {} }
+        }
+        div {
+            section.panel {
+                h2 { (text("likes")) } p #categories {} ul.rows #likes {} ul.rows #blocked {}
+                form #add-interest {
+                    label { (text("add_interest"))
+                        input name="category" list="known-categories" autocomplete="off" required; }
+                    datalist #known-categories {}
+                    button.button { (text("add")) }
+                }
+            }
+            section.panel { details { summary { h2 { (text("shown")) } } ul.rows #shown {} } }
             section.panel {
                 h2 { (text("contest_heading")) }
                 form #contest {
@@ -26,18 +47,6 @@ fn render_sections(texts: &TextCatalog) -> Markup {
                     button.button { (text("send")) }
                 }
                 ul.rows #complaints {}
-            }
-        }
-        div {
-            section.panel { h2 { (text("where")) } p #where {} }
-            section.panel { h2 { (text("choices")) } ul.rows #choices {} }
-            section.panel {
-                h2 { (text("rights")) }
-                ul.rows {
-                    li { (text("download_note")) button.button #download { (text("download")) } }
-                    li { (text("reset_note")) button.button #reset { (text("reset")) } }
-                    li { (text("erase_note")) button.button #erase { (text("erase")) } }
-                }
             }
         }
     } }
@@ -90,7 +99,7 @@ mod tests {
             let page = render_my_data(language, &v1::Shop::default());
             let shown = page.split('<').filter_map(|part| Some(part.split_once('>')?.1));
             let shown: Vec<&str> = shown.filter(|text| !text.is_empty()).collect();
-            assert_eq!(shown.len(), 18, "{language:?}");
+            assert_eq!(shown.len(), 20, "{language:?}");
             for text in shown {
                 assert!(texts.values().any(|own| own == text), "{language:?}: {text}");
             }

@@ -1,14 +1,19 @@
 //! The metrics of the router. Labels name operations, error kinds and domains. They never name a user, an item or an
 //! address.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::metrics::register_build;
+use bailiwick_pages::console::{LIST_TIME_BOUNDS_MS, ListTraffic};
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
+use tokio::time::Instant;
 
 /// The labels of a finished request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -56,7 +61,38 @@ pub(crate) enum CallOutcome {
     Lost,
 }
 
+/// The times of the lists since the start, for the console. The library's histogram can only be printed.
+pub(crate) struct ListTimes {
+    began: Instant,
+    /// The answered lists by [`LIST_TIME_BOUNDS_MS`]. The last count has the slower ones.
+    answered: [AtomicU64; LIST_TIME_BOUNDS_MS.len() + 1],
+    failed: AtomicU64,
+}
+
+impl ListTimes {
+    pub(crate) fn record_answer(&self, took: Duration) {
+        let bucket =
+            LIST_TIME_BOUNDS_MS.partition_point(|bound| Duration::from_millis(*bound) < took);
+        if let Some(count) = self.answered.get(bucket) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn record_failure(&self) {
+        self.failed.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn summarize(&self) -> ListTraffic {
+        ListTraffic {
+            uptime: self.began.elapsed(),
+            answered: self.answered.iter().map(|count| count.load(Ordering::Relaxed)).collect(),
+            failed: self.failed.load(Ordering::Relaxed),
+        }
+    }
+}
+
 pub(crate) struct RouterMetrics {
+    pub(crate) list_times: ListTimes,
     pub(crate) requests: Family<RequestLabels, Counter>,
     pub(crate) request_seconds: Family<OperationLabels, Histogram>,
     pub(crate) shed: Counter,
@@ -82,6 +118,11 @@ fn build_latency_histogram() -> Histogram {
 impl RouterMetrics {
     pub(crate) fn new(domain: &DomainId) -> Self {
         let mut metrics = Self {
+            list_times: ListTimes {
+                began: Instant::now(),
+                answered: Default::default(),
+                failed: AtomicU64::default(),
+            },
             requests: Family::default(),
             request_seconds: Family::new_with_constructor(build_latency_histogram),
             shed: Counter::default(),

@@ -58,6 +58,13 @@ impl Drop for RequestGuard {
         let took = self.began.elapsed();
         let seconds = metrics.request_seconds.get_or_create(&OperationLabels { operation });
         seconds.observe(took.as_secs_f64());
+        if operation == Operation::Recommend.name() {
+            match outcome {
+                "ok" => metrics.list_times.record_answer(took),
+                "redirect" => {}
+                _ => metrics.list_times.record_failure(),
+            }
+        }
         tracing::debug!(operation, outcome, took_us = took.as_micros(), "request");
     }
 }

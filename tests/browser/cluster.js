@@ -19,7 +19,7 @@ export function runDev(cwd, ...flags) {
 }
 
 /** Starts the program, and waits until `isReady` accepts its output. `stop` returns all that it printed. */
-async function startProgram(words, options, isReady) {
+export async function startProgram(words, options, isReady) {
   // A busy machine can stall for longer than the second of a request.
   const env = {
     ...process.env,
@@ -42,7 +42,7 @@ async function startProgram(words, options, isReady) {
     await closed;
     return output;
   };
-  return { output, pid: child.pid, stop };
+  return { output, pid: child.pid, stop, ended: closed.then(([code]) => ({ code, output })) };
 }
 
 export async function startCluster(cwd, ...flags) {

@@ -79,6 +79,10 @@ async function passLoosening(summary, button) {
 
 test("a pack is checked while typing, and drafted", async () => {
   await assertVariant("profile_std");
+  await ada.reload();
+  await see(ada, "#overview", /\danswered/);
+  await audit(ada, "overview");
+  await follow(ada, "Places");
   await audit(ada, "places");
   await press(ada, "Adult who consents");
   await follow(ada, "Germany: Profile");
@@ -236,6 +240,7 @@ test("a person sees their data, corrects them and contests a list, and an office
   const page = await openPage(t, browser, data_page);
   page.on("dialog", (dialog) => dialog.accept());
   await see(page, "#where", "Place: European Union");
+  await page.getByText("What you were shown").click();
   await see(page, "#shown", "You consented to the use of your profile");
   assert.equal(page.url(), `${cluster.edge}/me`);
   await press(page, "Wrong: <i>emma");
@@ -254,6 +259,15 @@ test("a person sees their data, corrects them and contests a list, and an office
   await see(ada, "#cases", "No complaint waits");
   await page.reload();
   await see(page, "#complaints", "Answer: It is popular.");
+  await page.getByLabel("A category that interests you").fill("Poetry");
+  await press(page, "Add");
+  await see(page, "#likes", "Poetry");
+  await page.setViewportSize({ width: 390, height: 664 });
+  await page.evaluate(() => scrollTo(0, 0));
+  for (const name of ["Withdraw: consent", "Delete"]) {
+    const { y, height } = await page.getByRole("button", { name, exact: true }).boundingBox();
+    assert.ok(y + height <= 664, `${name} is on a phone's first screen: ${y}`);
+  }
   await auditPage(page, "my-data", true);
   assert.equal(JSON.parse(await download(page, "Download")).complaints[0].item, "odd");
   await press(page, "Start afresh");
@@ -318,7 +332,8 @@ test("a request by mail stays open until the officer finds the person, erases, a
   await see(ada, "#cases", "Open: 0");
   await ada.getByLabel("Language of the letter").selectOption("en");
   const certificate = await download(ada, "Download the certificate");
-  assert.match(certificate, new RegExp(`Interim certificate of erasure.*gone by .${due}.*lena.*T-17.*ada`, "s"));
+  const day = new Date(due).toLocaleDateString("en-GB", { dateStyle: "long", timeZone: "UTC" });
+  assert.match(certificate, new RegExp(`Interim certificate of erasure.*gone by .${day}.*lena.*T-17`, "s"));
   assert.equal(await auditFile(certificate, "certificate"), 1, "it prints on one page");
 });
 
@@ -333,7 +348,7 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await follow(ada, "France");
   await see(ada, ".panel", "Events are kept at most");
   await follow(ada, "New version");
-  await ada.getByLabel("For people below").fill("16");
+  await ada.getByLabel("For people below").selectOption("16");
   await ada.getByLabel("The law behind it").fill('Order "16"');
   await see(ada, "#sentence", "For people below 16: a list may use the context only.");
   await press(ada, "Add the rule");
@@ -360,7 +375,7 @@ test("the same in Austria, which has no pack, takes one approver and twelve clic
     () => place.focus(),
     () => place.selectOption({ label: "Austria (EU-AT)" }),
     () => Promise.all([ada.waitForEvent("load"), press(ada, "Open the editor")]),
-    () => ada.getByLabel("For people below").fill("16"),
+    () => ada.getByLabel("For people below").pressSequentially("16"),
     () => ada.getByLabel("The law behind it").fill('Order "16"'),
     () => press(ada, "Add the rule").then(() => see(ada, "#check", "one approver")),
     () => sign(ada, "Sign the draft", "draft"),
@@ -427,6 +442,9 @@ test("an officer signs a report with all checks, and a regulator verifies it", a
   assert.throws(() => verifyReport(report, "us"), /no node that a given root/);
   await follow(ada, "Last month");
   await see(ada, "#report", "No list can be shown for this period");
+  assert.match(report, /France[^<]* got version 3.*For people below 16/s);
+  assert.doesNotMatch(report, /policies_dir|RU version/);
+  assert.match(verifyReport(report.replaceAll("\n", "\r\n"), "eu"), /eu: unchanged since/);
 });
 
 test("the shop leads to the console, people switch and leave, and a link works once", async () => {

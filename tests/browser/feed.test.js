@@ -8,6 +8,8 @@ import { createServer, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 
+import { request as browserRequest } from "playwright-core";
+
 import { auditPage, launchBrowser, openPage } from "./browser.js";
 import { createFolder, startServe } from "./cluster.js";
 
@@ -90,7 +92,9 @@ test("the console counts a feed's plays, and keeps a column as an attribute", { 
     await callAs(`viewer-${number}`, "PUT", "/v1/me/consent", { consent: "granted" });
     await playFirstFilm(`viewer-${number}`, number % 4 ? 1 : 0.5);
   }
-  const page = await openPage(t, browser, run("console"));
+  const login = await browserRequest.newContext();
+  const url = (await login.get(run("console"))).url();
+  const page = await openPage(t, browser, url, { storageState: await login.storageState() });
   // The node adds up its counts in the background.
   do await page.goto(new URL("/console/report", page.url()).href);
   while (!/finished/i.test(await page.locator("main").innerText()));

@@ -122,8 +122,8 @@ test("a product page leads to the cart, and a price range holds on every page", 
   assert.ok(!(await readTitles(page)).includes(title));
   await auditPage(page, "cart");
   await press(page, `Remove ${title}`);
-  await assertText(page, ".cart", /It is empty/);
   await assertText(page, "#notice", /has left your cart\.$/);
+  await assertText(page, ".cart", /It is empty/);
 });
 
 test("on a phone, the first screen of each page shows its products", async (t) => {

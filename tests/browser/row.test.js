@@ -550,16 +550,18 @@ test("a row whose texts don't load shows its cards, and asks nothing in another 
   assert.equal(await page.locator("[part=question]").count(), 0);
 });
 
-test("My data counts 100,000 impressions, and says what is missing of an item or a reason", async (t) => {
+test("My data counts 100,000 impressions without their repeats, and says what is missing of an item or a reason", async (t) => {
   const texts = readTexts("pl");
   const impression = { kind: "impression", item: "gone", at: "2026-01-01T12:00:00Z" };
-  const events = Array(100_000).fill(impression);
+  const events = Array.from({ length: 100_000 }, (_, number) => ({ ...impression, item: `gone-${number}` }));
+  events.push(...events.slice(0, 500));
   events.unshift(...["sea-3", "gone"].map((reason_item) => ({ ...impression, reason: "you_liked", reason_item })));
   const json = { ...(await exportAnna()), events };
   const { title } = await call("GET", "/v1/items/sea-3");
   const page = await createPage(t, { locale: "pl-PL" });
   await page.route("**/v1/me/export", (route) => route.fulfill({ json }));
   await page.goto((await call("POST", "/v1/tokens", {}, ANNA)).data_page);
+  await page.getByText(texts["data.shown"]).click();
   await page.getByText(texts["data.more_few"].replace("{count}", "99 982")).waitFor();
   const reasons = [texts["reason.you_liked"].replace("{title}", title), texts["reason.your_history"], texts["data.no_reason"]];
   assert.deepEqual((await page.locator("#shown p").allTextContents()).slice(0, 3), reasons);

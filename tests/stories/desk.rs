@@ -278,7 +278,10 @@ async fn a_complaint_gets_one_answer_and_its_words_go_with_the_person() {
     expect(&officer, &route, json!({"answer": "You viewed b."})).await;
     expect_refusal(&officer, &route, json!({"answer": "Or not."}), 409, "already").await;
     assert_eq!(carl.export().await.unwrap().complaints[0].answer(), "You viewed b.");
+    let unanswered = expect(&client, "POST /v1/me/complaints", json!({"text": "And this?"})).await;
     erase(&carl).await;
+    let open = expect(&officer, "GET /v1/requests", Value::Null).await["open"].to_string();
+    assert!(!open.contains(unanswered["id"].as_str().unwrap()), "nobody could read an answer");
     let case = find_case("answered").await;
     assert_eq!([&case["by"], &case["place"]], ["olga", "EU-AT"]);
     assert_eq!(case["complaint"], Value::Null);

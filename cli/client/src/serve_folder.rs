@@ -137,7 +137,10 @@ impl ServeFolder {
     }
 
     /// Creates a client of the admin port. It names the console's public host, as a proxy would.
-    pub(crate) fn connect_console(&self) -> Result<ApiClient, ClientError> {
+    ///
+    /// # Errors
+    /// [`ClientError`] if the router's settings can't be read.
+    pub fn connect_console(&self) -> Result<ApiClient, ClientError> {
         let ports = self.read_ports()?;
         let client = ApiClient::new(&format!("http://{}", listen_to_dial(&ports.admin_listen)))?;
         let url = ports.console.and_then(|console| reqwest::Url::parse(&console.url).ok());

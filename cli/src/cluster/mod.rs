@@ -19,6 +19,7 @@ mod revoke;
 mod roster;
 mod server_keys;
 mod session;
+mod staff;
 mod status;
 mod survey;
 
@@ -31,6 +32,7 @@ pub(crate) use self::invite::split_router_line;
 pub(crate) use self::local_operator::{LocalInvitee, LocalOperator};
 pub(crate) use self::server_keys::KeyArgs;
 use self::session::OperatorSession;
+pub(crate) use self::staff::StaffArgs;
 use crate::setup::{OperationError, print_line};
 
 impl ClusterArgs {

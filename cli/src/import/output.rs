@@ -249,7 +249,7 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
             };
 
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{conflicts}{undone}{why}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before or repeated in the file, {left_out} left out.{conflicts}{undone}{why}"
             )
         }
     }

@@ -76,8 +76,12 @@ pub(super) async fn fetch_signed_file(
         answer => answer?,
     };
     let report = signed.report.unwrap_or_default();
-    for check in report.checks.iter().filter(|check| check.result != "passed") {
-        eprintln!("warning: {domain} has not passed the check `{}`. {}", check.name, check.detail);
+    for v1::ReportCheck { name, result, detail, .. } in &report.checks {
+        match result.as_str() {
+            "passed" => {}
+            "empty" => eprintln!("note: {domain} has nothing to check for `{name}`. {detail}"),
+            _ => eprintln!("warning: {domain} has not passed the check `{name}`. {detail}"),
+        }
     }
     for guarantee in report.guarantees.iter().filter(|guarantee| !guarantee.holds) {
         eprintln!("warning: this guarantee does not hold: {}", guarantee.claim);

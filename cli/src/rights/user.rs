@@ -5,7 +5,9 @@ use std::io::Write;
 use bailiwick_cli_client::{ApiClient, ClientError, RawResponse, parse_response};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_pages::console::describe_user;
-use bailiwick_pages::letters::{AccessLetter, LetterHead, choose_language, render_certificate};
+use bailiwick_pages::letters::{
+    AccessLetter, LetterHead, find_stored_home, parse_language, render_certificate,
+};
 use bailiwick_proto::v1;
 use http::Method;
 use serde::de::IgnoredAny;
@@ -107,10 +109,9 @@ impl UserCommand {
             reference: args.reference.clone(),
             ..Default::default()
         };
-        let language = choose_language(args.language.as_deref().unwrap_or_default(), &args.home)
+        let language = parse_language(args.language.as_deref().unwrap_or_default())
             .map_err(|failure| RightsError::Failed(failure.message))?;
         let today = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date();
-        let build_head = |shop| LetterHead::new(shop, request.clone(), language, today);
         let clients = args.staff.connect()?;
         let (client, mut raw) = ask_desk(&clients, action, &request).await?;
         if let Self::Export { letter: true, .. } = self {
@@ -118,7 +119,8 @@ impl UserCommand {
                 .map_err(|_| RightsError::Failed("the export can't be read".into()))?;
             let facts: v1::LetterFacts =
                 client.post("/v1/requests/facts", &letter.build_facts_request(&args.home)).await?;
-            let head = build_head(fetch_shop(client).await?);
+            let shop = fetch_shop(client).await?;
+            let head = LetterHead::new(shop, request, language, letter.stored_home(), today);
             return Ok(writeln!(out, "{}", letter.render_file(&head, &facts))?);
         }
         if args.staff.json || action == "export" {
@@ -133,7 +135,8 @@ impl UserCommand {
         }
         let summary: v1::UserSummary = parse_response(&raw)?;
         if let Self::Certificate(_) = self {
-            let head = build_head(fetch_shop(client).await?);
+            let shop = fetch_shop(client).await?;
+            let head = LetterHead::new(shop, request, language, find_stored_home(&summary), today);
             let certificate = render_certificate(&head, &summary)
                 .ok_or_else(|| RightsError::Failed("no data of this person were erased".into()))?;
             return Ok(writeln!(out, "{certificate}")?);

@@ -65,7 +65,11 @@ pub(crate) fn write_hosted_packs(
     }
     let mut owners = read_owners(trust_dir)?;
     owners.domains.entry(domain.clone()).or_default().hosts = packs.iter().cloned().collect();
-    let text = toml::to_string(&owners).map_err(OperationError::refused)?;
+    write_owners(trust_dir, &owners)
+}
+
+pub(crate) fn write_owners(trust_dir: &Path, owners: &OwnersFile) -> Result<(), OperationError> {
+    let text = toml::to_string(owners).map_err(OperationError::refused)?;
     Ok(secret::replace_public_file(&trust_dir.join(OWNERS_FILE), text.as_bytes())?)
 }
 

@@ -268,6 +268,11 @@ pub fn name_country(code: &str) -> Option<String> {
     Some(capitalize_name(name))
 }
 
+/// Returns the codes of all countries, in ISO 3166-1 alpha-2.
+pub fn list_countries() -> std::collections::BTreeSet<&'static str> {
+    COUNTRY_CODES.iter().map(|(_, code)| *code).collect()
+}
+
 pub(super) fn capitalize_name(name: &str) -> String {
     let capitalize = |word: &str| match (word, word.split_at_checked(1)) {
         ("and" | "of", _) | (_, None) => word.to_owned(),

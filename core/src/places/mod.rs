@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::ids::{IdError, Jurisdiction};
 
-pub use country_names::{find_country_code, name_country, name_domain};
+pub use country_names::{find_country_code, list_countries, name_country, name_domain};
 pub use written_place::place_to_code;
 
 /// The members of the European Union, ISO 3166-1.

@@ -13,7 +13,7 @@ use crate::Ledger;
 use crate::ledger::open_statement;
 
 /// A new domain states its files one by one while its first node starts. Those within this time count as one change.
-const FOUNDING_MS: i64 = 60_000;
+pub(super) const FOUNDING_MS: i64 = 60_000;
 
 /// The packs that held for some time, and the days which that time touches.
 struct LawPeriod {

@@ -47,7 +47,7 @@ impl Ledger {
         let domains = self.domains().keys().filter_map(|domain| match self.staff.get(domain) {
             None => Some(format!(
                 "domain {domain} has no policy key, so any file in policies_dir changes its law; \
-                 put the first keys into pki/trust/owners.toml, and run `bailiwick cluster trust`"
+                 invite three people with `bailiwick staff invite`, or put their keys into pki/trust/owners.toml and run `bailiwick cluster trust`"
             )),
             Some(staff) if staff.wait_seconds < LOOSENING_WAIT_SECONDS => Some(format!(
                 "domain {domain} is on trial: a loosening waits {} s instead of 24 hours",

@@ -43,3 +43,18 @@ fn a_domain_owes_its_guarantees_once_it_has_its_first_files() {
         [true; 5]
     );
 }
+
+#[test]
+fn a_domain_reports_its_own_changes_as_sentences() {
+    let mut cluster = TestCluster::new();
+    assert!(cluster.ledger.find_founding(&eu()).is_some_and(|at| at <= cluster.now));
+    cluster.now.0 += HOUR_MS;
+    cluster.tighten(&germany(3, "following"));
+    let mut changes = cluster.ledger.report_changes(&eu());
+    assert!(changes.iter().all(|change| change.pack.starts_with("EU")), "{changes:?}");
+    changes.retain(|change| !change.is_initial);
+    let [change] = &changes[..] else { panic!("{changes:?}") };
+    assert_eq!((change.pack.as_str(), change.version), ("EU-DE", 3));
+    assert!(change.added.iter().any(|it| it.starts_with("For everybody: ")), "{change:?}");
+    assert!(!change.added.iter().any(|it| it.contains("consents alone")), "{change:?}");
+}

@@ -69,6 +69,8 @@ impl TlsCredentials {
         let signer = pair.key.choose_scheme(&schemes);
         let signer = signer.ok_or_else(|| rustls::Error::General("unknown kind of key".into()))?;
         let chain = pair.cert.iter().map(|der| BASE64.encode(der)).collect::<Vec<_>>().join("\n");
+        // A mail program may change every line end, so the text has only one kind.
+        let html = html.replace("\r\n", "\n").replace('\r', "\n");
         let covered = format!("{html}{COMMENT_START}{}\n{chain}", now.0);
         let signature = signer.sign([MESSAGE_PREFIX, &covered].concat().as_bytes())?;
         Ok(format!("{covered}\n{}{COMMENT_END}", BASE64.encode(signature)))
@@ -136,8 +138,13 @@ pub fn verify_documents(
     roots: &[PathBuf],
 ) -> Result<Vec<DocumentSigner>, DocumentError> {
     let text = str::from_utf8(file).ok().filter(|text| !text.is_empty());
+    let mut text = text.ok_or(DocumentError::Unsigned)?.to_owned();
+    // Mail sends text with CRLF. A file that has not been through mail stays, since earlier releases signed CR too.
+    if !text.ends_with(COMMENT_END) {
+        text = text.replace("\r\n", "\n");
+    }
     let mut signers = Vec::new();
-    for part in text.ok_or(DocumentError::Unsigned)?.split_inclusive(COMMENT_END) {
+    for part in text.split_inclusive(COMMENT_END) {
         let document = SignedDocument::from_text(part).ok_or(DocumentError::Unsigned)?;
         signers.push(document.verify_origin(roots)?);
     }

@@ -227,6 +227,16 @@ fn each_byte_of_a_signed_document_counts() {
 }
 
 #[test]
+fn a_signed_document_verifies_with_the_line_ends_of_mail() {
+    let domain = Domain::new();
+    let roots = [domain.path("eu/ca.pem")];
+    let file = String::from_utf8(sign_page(&domain, "node/one", system_clock())).unwrap();
+    let mailed = file.replace('\n', "\r\n");
+    verify_documents(mailed.as_bytes(), &roots).unwrap();
+    verify_documents(format!("\r\n{mailed}").as_bytes(), &roots).unwrap_err();
+}
+
+#[test]
 fn only_a_node_under_the_readers_root_signs_a_document() {
     let domain = Domain::new();
     let namesake = Domain::new();

@@ -213,6 +213,7 @@ impl OperatorService {
                 .cloned()
                 .collect(),
             server_keys: view.ledger.list_server_keys(domain).cloned().collect(),
+            has_staff: view.ledger.has_staff(domain),
             receipt_key_number: view.ledger.key_number(domain),
             newest_log_version: LogVersion::NEWEST.number(),
             is_ready: self.cluster.unready_reasons().is_empty(),

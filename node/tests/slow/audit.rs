@@ -129,15 +129,13 @@ async fn a_replay_finds_a_sealed_decision_that_the_law_did_not_allow() {
     let world = start_shop().await;
     let audit = &world.services(NODE).audit;
     let all = || as_auditor(&world, v1::LogAuditRequest::default());
+    assert_eq!(run_checks(&world, None).await, ["empty"; 3], "no decision, and no other domain");
     world.recommend("ann", AT_HOME).await;
     let right = audit.replay(all()).await.unwrap().into_inner();
     assert!(right.ok && right.replayed == 1 && right.unsealed_bytes == 0, "{right:?}");
-    assert_eq!(run_checks(&world, None).await, ["passed"; 3]);
+    assert_eq!(run_checks(&world, None).await, ["passed", "passed", "empty"]);
     for unlogged in ["2001-01-01", "2099-01-01"] {
-        assert_eq!(
-            run_checks(&world, Some(unlogged)).await,
-            ["incomplete", "incomplete", "passed"]
-        );
+        assert_eq!(run_checks(&world, Some(unlogged)).await, ["empty"; 3]);
     }
 
     let file = right.heads[0].file.split_once('/').unwrap().1;
@@ -156,6 +154,6 @@ async fn a_replay_finds_a_sealed_decision_that_the_law_did_not_allow() {
         findings.len() == 1 && findings[0].problem.contains("the log has profile_full"),
         "{findings:?}"
     );
-    assert_eq!(run_checks(&world, None).await, ["passed", "failed", "passed"]);
+    assert_eq!(run_checks(&world, None).await, ["passed", "failed", "empty"]);
     world.stop().await;
 }

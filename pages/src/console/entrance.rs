@@ -4,6 +4,7 @@ use maud::html;
 
 use super::parts::{render_intro, render_panel};
 use super::text::capitalize;
+use crate::assets::JOIN_SCRIPT;
 use crate::layout::{PageFrame, SiteKind};
 
 /// Renders the ways to log in, each as an address and a label.
@@ -16,6 +17,23 @@ pub fn render_login(message: &str, ways: &[(String, &str)]) -> String {
     };
     PageFrame { site: SiteKind::Entrance, title: "Log in", script: None, footnotes: &[] }
         .render_around(&content)
+}
+
+/// Renders the page behind the link of an invitation.
+pub fn render_invitation(person: &str, domain: &str) -> String {
+    let lead = "This browser makes your key, and no server gets it. With it you sign drafts and approvals. \
+        So join on your own computer, and not in a private window.";
+    let content = html! { .console.entrance {
+        (render_intro(html! { "Join domain " (domain) " " em { "as " (person) "." } }, lead))
+        form #join { button.button.primary disabled { "Make my key and join" } output {} }
+    } };
+    PageFrame {
+        site: SiteKind::Entrance,
+        title: "Invitation",
+        script: Some(JOIN_SCRIPT),
+        footnotes: &[],
+    }
+    .render_around(&content)
 }
 
 /// Renders the made-up staff of `bailiwick dev`, each as a domain and a handle.

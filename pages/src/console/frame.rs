@@ -14,6 +14,7 @@ impl StaffView {
         let session = json!({
             "audience": status.audience,
             "keys": status.keys,
+            "waitingKeys": self.waiting_keys,
             "account": login.account,
             "csrfToken": login.csrf_token,
             "isDev": login.dev_site.is_some(),

@@ -9,6 +9,7 @@ mod desk;
 mod entrance;
 mod frame;
 mod law;
+mod overview;
 mod parts;
 mod products;
 mod regions;
@@ -33,11 +34,14 @@ pub use change::rule_form::render_new_rule;
 pub use change::suspensions::render_suspensions;
 pub use cluster::render_cluster;
 pub use desk::{describe_user, render_desk, render_user};
-pub use entrance::{render_login, render_staff_choice};
+pub use entrance::{render_invitation, render_login, render_staff_choice};
 pub use law::pack::render_pack;
 pub use law::places::render_places;
 pub use law::public::{render_public_draft, render_public_law, render_public_pack};
 pub use law::trial::render_trial;
+pub use overview::{
+    LIST_TIME_BOUNDS_MS, ListTraffic, OverviewPart, OverviewParts, render_overview,
+};
 pub use products::render_products;
 pub use regions::{LayoutReview, RegionSummary, review_layout};
 pub use report::quality::render_quality;

@@ -95,6 +95,10 @@ fn render_snippet(edge_url: Option<&str>, own_url: &str) -> Markup {
             "This address is for a trial on the router's own computer. For your visitors, put its public address there. "
             code { "bailiwick serve --edge URL" } " sets it."
         } }
+        form #snippet-options {
+            label { "Currency" input name="currency" maxlength="3" autocomplete="off" placeholder="EUR"; }
+            label { "Link to a product" input name="link" autocomplete="off" placeholder="/products/{item}"; }
+        }
         textarea #snippet readonly rows="3" aria-label="HTML of this row" data-script={ (edge) (ROW_SCRIPT.path) } {}
         small #snippet-note {}
         .buttons { button.button.primary #copy-snippet { "Copy the HTML" } }

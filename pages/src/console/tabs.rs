@@ -12,6 +12,10 @@ struct TabGroup {
 
 const GROUPS: [TabGroup; 4] = [
     TabGroup {
+        job: "System",
+        tabs: &[("", "Overview"), ("/cluster", "Cluster"), ("/server-keys", "Server keys")],
+    },
+    TabGroup {
         job: "Selling",
         tabs: &[
             ("/upload", "Upload"),
@@ -24,7 +28,7 @@ const GROUPS: [TabGroup; 4] = [
     TabGroup {
         job: "Law",
         tabs: &[
-            ("", "Places"),
+            ("/places", "Places"),
             ("/drafts", "Drafts"),
             ("/try", "Try it"),
             ("/suspensions", "Suspensions"),
@@ -32,7 +36,6 @@ const GROUPS: [TabGroup; 4] = [
             ("/log", "Log"),
         ],
     },
-    TabGroup { job: "System", tabs: &[("/cluster", "Cluster"), ("/server-keys", "Server keys")] },
 ];
 
 /// Renders the tabs. The script adds the number of open requests, so that no page waits for the users groups.

@@ -34,7 +34,13 @@ fn build_view() -> StaffView {
         today: jiff::civil::date(2027, 1, 1),
         location: "MX".parse().unwrap(),
     };
-    StaffView { law, status, login: StaffLogin::default(), is_feed: false }
+    StaffView {
+        law,
+        status,
+        waiting_keys: Vec::new(),
+        login: StaffLogin::default(),
+        is_feed: false,
+    }
 }
 
 #[test]
@@ -108,7 +114,10 @@ fn ids_and_complaints_stay_text_on_the_desk() {
         serde_json::from_value(json!({"open": [case, asked], "answered": [case, asked]})).unwrap();
     let summary = serde_json::from_value(json!({"erasure": {}, "cases": [case]})).unwrap();
     let request = v1::DeskRequest { user: MARKUP.into(), ..Default::default() };
-    let report = json!({"law": [{"summary": MARKUP}], "counterfactuals": [{"value": MARKUP}]});
+    let report = json!({
+        "law": [{"person": "ada", "summary": MARKUP}], "counterfactuals": [{"value": MARKUP}],
+        "changes": [{"title": MARKUP, "added": [MARKUP]}],
+    });
     for page in [
         render_desk(&build_view(), &cases, None),
         render_user(&request, &summary),
@@ -128,7 +137,8 @@ fn the_form_reads_its_rule_back_and_a_citation_adds_no_key() {
     let cite = "Act \"7\"\\";
     let part = read_back(&[
         ("below", "16"),
-        ("purpose", "feed"),
+        ("purpose.feed", "on"),
+        ("status", "firm"),
         ("at_most", "contextual"),
         ("cite", cite),
     ]);
@@ -138,4 +148,40 @@ fn the_form_reads_its_rule_back_and_a_citation_adds_no_key() {
     );
     assert!(part.contains("<cite>Act &quot;7&quot;\\</cite>"), "{part}");
     assert!(read_back(&[("below", "16")]).contains("no rule yet"));
+}
+
+fn build_overview(report: OverviewPart<v1::Report>, answered: Vec<u64>) -> OverviewParts {
+    OverviewParts {
+        cluster: OverviewPart::Shown(v1::ClusterStatus::default()),
+        report,
+        cases: OverviewPart::Barred,
+        traffic: ListTraffic { answered, ..ListTraffic::default() },
+    }
+}
+
+#[test]
+fn the_overview_compares_two_whole_weeks_and_tells_the_latency() {
+    let days = [("01", 7), ("02", 40), ("09", 20), ("15", 30), ("16", 900)]
+        .map(|(day, clicks)| json!({"day": format!("2027-01-{day}"), "clicks": clicks}));
+    let report = serde_json::from_value(json!({"until": "2027-01-16", "days": days})).unwrap();
+    let page = render_overview(
+        &build_view(),
+        &build_overview(OverviewPart::Shown(report), vec![10, 80, 8, 2]),
+    );
+    for part in ["50 <small>+25 % on 40 in", "≤ 2 ms</strong>half", "≤ 10 ms</strong>99", "Submit "]
+    {
+        assert!(page.contains(part), "{part}: {page}");
+    }
+    assert!(page.contains("<small>40</small><small>20</small><small>0</small>"), "the scale");
+}
+
+#[test]
+fn the_overview_of_a_cluster_without_traffic_says_so_and_hides_what_is_barred() {
+    let mut parts = build_overview(OverviewPart::Shown(v1::Report::default()), vec![0; 12]);
+    let page = render_overview(&build_view(), &parts);
+    assert!(page.contains("No app has asked") && page.contains("no results yet"), "{page}");
+    parts.cluster = OverviewPart::Barred;
+    parts.report = OverviewPart::Barred;
+    let page = render_overview(&build_view(), &parts);
+    assert!(!page.contains("this router") && !page.contains("whole days"), "{page}");
 }

@@ -39,6 +39,8 @@ pub struct StaffView {
     pub law: LawView,
     /// The ledger's report.
     pub status: v1::LawStatus,
+    /// The keys that have come by an invitation, and that the ledger lacks.
+    pub waiting_keys: Vec<v1::PolicyKey>,
     /// The reader.
     pub login: StaffLogin,
     /// Whether the installation serves videos or posts, so that pages speak of plays.

@@ -7,7 +7,8 @@ use bailiwick_proto::validate::LETTER_ITEMS_MAX;
 use data_encoding::BASE64;
 use maud::{Markup, PreEscaped, html};
 
-use super::{LetterHead, format_day};
+use super::LetterHead;
+use super::locale::name_home;
 use crate::console::reveal_controls;
 
 /// The lines of each of the three lists: events, profile and blocks. The attachment has the rest.
@@ -91,11 +92,16 @@ impl AccessLetter {
         ]
     }
 
+    /// Returns the home that the person's app has stated.
+    pub fn stored_home(&self) -> Option<&str> {
+        self.export.facts.as_ref().map(|facts| facts.home.as_str())
+    }
+
     /// Returns the request for the facts of this letter. The stored home comes before the one that staff have typed.
     pub fn build_facts_request(&self, typed_home: &str) -> v1::LetterFactsRequest {
         let lines = self.build_lists().into_iter().flat_map(|list| list.lines);
         v1::LetterFactsRequest {
-            home: self.export.facts.as_ref().map_or(typed_home, |facts| &facts.home).to_owned(),
+            home: self.stored_home().unwrap_or(typed_home).to_owned(),
             items: lines.map(|line| line.item.to_owned()).collect(),
         }
     }
@@ -182,7 +188,7 @@ impl AccessLetter {
             dl {
                 dt { (texts.find_text("letter.consent")) } dd { (texts.find_text(self.find_consent_key())) }
                 @if let Some(facts) = &self.export.facts {
-                    (head.render_field("letter.home", &facts.home))
+                    (head.render_field("letter.home", &name_home(&facts.home, texts.language())))
                     @if facts.age_band != "unknown" { (head.render_field("letter.age", &facts.age_band)) }
                 }
                 (head.render_field("letter.interests", &interests.join(texts.find_text("letter.comma"))))
@@ -255,7 +261,7 @@ fn render_items(head: &LetterHead, facts: &v1::LetterFacts, list: &ItemList<'_>)
                 None => { (texts.find_text("data.deleted_item")) " (" bdi { (reveal_controls(line.item)) } ")" }
             } }
             td { (texts.find_in_section("letter", &format!("kind_{}", line.kind)).unwrap_or(line.kind)) }
-            td.day { (format_day(line.at)) }
+            td.day { (head.format_day(line.at)) }
         } } } }
         @if rest > 0 { p { (texts.format_text("letter.more", &[("number", &rest.to_string())])) } }
     } }

@@ -4,7 +4,7 @@ use bailiwick_proto::erasure_store::ErasureStore;
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
-use super::{LetterHead, format_day};
+use super::LetterHead;
 
 /// Returns the line of the table that has a store. A store of a later release counts among the copies.
 fn store_to_key(store: &str) -> &'static str {
@@ -35,12 +35,17 @@ fn render_line(head: &LetterHead, erasure: &v1::Erasure, key: &str) -> Markup {
     let texts = &head.texts;
     let stores = erasure.members.iter().flat_map(|member| &member.stores);
     let open = stores.filter(|store| store_to_key(&store.store) == key && !store.done);
+    let last = open.max_by_key(|store| store.until());
+    // A domain without a backup reports that store as done, so only a backup that still has data is named.
+    if key == "certificate.backups" && last.is_none() {
+        return html! {};
+    }
     html! { tr {
         th scope="row" { (texts.find_text(key)) }
-        td { @match open.max_by_key(|store| store.until()) {
+        td { @match last {
             None => { b { (texts.find_text("certificate.erased")) } }
             Some(store) if store.kept.is_some() => {
-                (texts.format_text("certificate.kept", &[("date", &format_day(store.until()))]))
+                (texts.format_text("certificate.kept", &[("date", &head.format_day(store.until()))]))
             }
             Some(_) => { (texts.find_text("certificate.pending")) }
         } }
@@ -56,6 +61,13 @@ fn list_uncovered_domains(summary: &v1::UserSummary) -> Vec<String> {
     domains
 }
 
+/// Returns the home that is stored about a person. After an erasure, only the desk's cases have one.
+pub fn find_stored_home(summary: &v1::UserSummary) -> Option<&str> {
+    let of_app = summary.facts.as_ref().map(|facts| facts.home.as_str());
+    let of_cases = summary.cases.iter().filter_map(|case| case.home.as_deref());
+    of_app.or_else(|| of_cases.max_by_key(|home| home.len()))
+}
+
 /// Renders the certificate as one HTML file. Returns `None` if no data of the user were erased.
 pub fn render_certificate(head: &LetterHead, summary: &v1::UserSummary) -> Option<String> {
     let texts = &head.texts;
@@ -64,19 +76,19 @@ pub fn render_certificate(head: &LetterHead, summary: &v1::UserSummary) -> Optio
         let is_same_day = case.answered_at().get(..10) == erasure.erased_at.get(..10);
         case.kind == "erasure" && case.found && (case.due_at == erasure.due_at() || is_same_day)
     });
-    let requested = case.map_or(&erasure.asked_at, |case| &case.received_at);
+    // A person who erased their data themselves has no case.
+    let own_request = v1::DeskCase { received_at: erasure.asked_at.clone(), ..Default::default() };
     let progress = if erasure.done { "certificate.complete" } else { "certificate.deadline" };
     let content = html! {
         p.lead {
-            (texts.format_text("certificate.done", &[("date", &format_day(&erasure.erased_at))])) " "
-            (texts.format_text(progress, &[("date", &format_day(erasure.due_at()))])) " "
+            (texts.format_text("certificate.done", &[("date", &head.format_day(&erasure.erased_at))])) " "
+            (texts.format_text(progress, &[("date", &head.format_day(erasure.due_at()))])) " "
             (texts.find_text("certificate.proof"))
         }
         @if summary.consent.is_some() { p { b { (texts.find_text("certificate.new_data")) } } }
         dl {
-            (head.render_request_fields(case))
-            (head.render_field("certificate.requested", &format!("{requested:.10}")))
-            (head.render_field("certificate.by", case.map_or("", |case| case.by())))
+            (head.render_request_fields(Some(case.unwrap_or(&own_request))))
+            (head.render_field("certificate.by", &head.shop.name))
             (head.render_field("certificate.receipt", &erasure.id))
         }
         h2 { (texts.find_text("certificate.state_title")) }

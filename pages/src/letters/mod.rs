@@ -2,7 +2,7 @@
 
 mod access;
 mod certificate;
-mod home_language;
+mod locale;
 #[cfg(test)]
 mod tests;
 
@@ -14,8 +14,9 @@ use bailiwick_proto::validate::trim_pasted_text;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 pub use self::access::AccessLetter;
-pub use self::certificate::render_certificate;
-pub use self::home_language::choose_language;
+pub use self::certificate::{find_stored_home, render_certificate};
+pub use self::locale::parse_language;
+use self::locale::{format_date, home_to_language};
 use crate::console::reveal_controls;
 use crate::shop_identity::{load_texts, render_brand, render_contact};
 
@@ -31,20 +32,25 @@ pub struct LetterHead {
     today: jiff::civil::Date,
 }
 
-/// Returns the day of an RFC 3339 time. Its marks keep an Arabic sentence from reversing the parts.
-fn format_day(time: &str) -> String {
-    format!("\u{2066}{time:.10}\u{2069}")
-}
-
 impl LetterHead {
-    /// Returns the head of a shop's letter to the user of a request.
+    /// Returns the head of a shop's letter to the user of a request. Without a `language`, it has that of the stored home,
+    /// or else of the one that staff have typed.
     pub fn new(
         shop: v1::Shop,
         request: v1::DeskRequest,
-        language: Language,
+        language: Option<Language>,
+        stored_home: Option<&str>,
         today: jiff::civil::Date,
     ) -> Self {
+        let home = stored_home.unwrap_or(&request.home);
+        let language = language.unwrap_or_else(|| home_to_language(home));
         Self { texts: load_texts(language, &shop), shop, request, today }
+    }
+
+    /// Returns the day of an RFC 3339 time. Its marks keep an Arabic sentence from reversing the parts.
+    fn format_day(&self, time: &str) -> String {
+        let Ok(day) = format!("{time:.10}").parse() else { return String::new() };
+        format!("\u{2066}{}\u{2069}", format_date(day, self.texts.language()))
     }
 
     /// Returns a text whose `{places}` are these domains, or nothing without a domain.
@@ -52,6 +58,7 @@ impl LetterHead {
         let mut names = BTreeSet::new();
         for domain in domains {
             let name = self.texts.find_in_section("place", domain);
+            let name = name.or_else(|| self.texts.language().name_country(&domain.to_uppercase()));
             names.insert(name.map_or_else(|| domain.to_uppercase(), str::to_owned));
         }
         let places =
@@ -68,9 +75,13 @@ impl LetterHead {
     fn render_request_fields(&self, case: Option<&v1::DeskCase>) -> Markup {
         let reference =
             case.and_then(|case| case.reference.as_deref()).unwrap_or(self.request.reference());
+        let received = case.map_or(self.request.received(), |case| &case.received_at);
         html! {
             (self.render_field("letter.user", trim_pasted_text(&self.request.user)))
             (self.render_field("letter.reference", trim_pasted_text(reference)))
+            @if !received.is_empty() {
+                dt { (self.texts.find_text("certificate.requested")) } dd { (self.format_day(received)) }
+            }
         }
     }
 
@@ -88,8 +99,8 @@ impl LetterHead {
                     style { (PreEscaped(STYLE)) }
                 }
                 body {
-                    header { (render_brand(&self.shop)) time dir="ltr" { (self.today) } }
-                    main { h1 { (title) } (content) }
+                    header { (render_brand(&self.shop)) time dir="ltr" { (format_date(self.today, language)) } }
+                    main { h1 { (title) } p { (self.texts.find_text("letter.greeting")) } (content) }
                     footer { (render_contact(&self.shop, &self.texts)) }
                 }
             }

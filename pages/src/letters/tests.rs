@@ -5,14 +5,21 @@ use bailiwick_proto::v1;
 use data_encoding::BASE64;
 use serde_json::{Value, from_value, json};
 
-use super::{AccessLetter, LetterHead, choose_language, render_certificate};
+use super::locale::{home_to_language, name_home};
+use super::{AccessLetter, LetterHead, parse_language, render_certificate};
 
 /// Builds a head whose free texts are all `text`.
 fn build_head(language: Language, text: &str) -> LetterHead {
     let shop = json!({"name": text, "contact": text, "authority": text, "logo": "javascript:1", "link": "javascript:1"});
     let request = json!({"user": text, "reference": text});
     let today = jiff::civil::date(2027, 1, 1);
-    LetterHead::new(from_value(shop).unwrap(), from_value(request).unwrap(), language, today)
+    LetterHead::new(
+        from_value(shop).unwrap(),
+        from_value(request).unwrap(),
+        Some(language),
+        None,
+        today,
+    )
 }
 
 fn render_letter(head: &LetterHead, export: &Value, title: &str) -> String {
@@ -108,18 +115,45 @@ fn an_unknown_id_gets_a_letter_that_says_so_and_no_certificate() {
 
 #[test]
 fn the_certificate_has_the_deadline_and_waits_for_the_last_member() {
-    let head = build_head(Language::ENGLISH, "7");
-    let text = extract_text(&render_certificate(&head, &build_summary("ada")).unwrap());
-    for part in ["Interim", "2027-01-21", "ada", "BackupsBeing erased", "United States"] {
+    let head = build_head(Language::ENGLISH, "Bikes");
+    let mut summary = build_summary("key operator");
+    let text = extract_text(&render_certificate(&head, &summary).unwrap());
+    for part in
+        ["Interim", "21 January 2027", "out byBikes", "BackupsBeing erased", "United States"]
+    {
         assert!(text.contains(part), "{part}");
     }
+    assert!(!text.contains("key operator"));
+
+    let erasure = summary.erasure.as_mut().unwrap();
+    erasure.members.truncate(1);
+    erasure.done = true;
+    let text = extract_text(&render_certificate(&head, &summary).unwrap());
+    assert!(!text.to_lowercase().contains("backup"), "there may never have been one: {text}");
+}
+
+#[test]
+fn a_letter_has_the_language_the_dates_and_the_country_of_the_stored_home() {
+    let typed = v1::DeskRequest {
+        home: "EU".into(),
+        received: Some("2026-12-24".into()),
+        ..Default::default()
+    };
+    let today = jiff::civil::date(2027, 1, 2);
+    let head = LetterHead::new(v1::Shop::default(), typed, None, Some("AT"), today);
+    let text = extract_text(&render_letter(&head, &json!({"facts": {"home": "AT"}}), ""));
+    for part in ["Auskunft", "Guten Tag", "02.01.2027", "24.12.2026", "Österreich"] {
+        assert!(text.contains(part), "{part}");
+    }
+    assert_eq!(name_home("US-CA", Language::ENGLISH), "United States (CA)");
+    assert_eq!(name_home("GB", Language::from_tag("ja").unwrap()), "イギリス");
 }
 
 #[test]
 fn the_home_suggests_a_language_and_an_unknown_one_is_refused() {
     for (home, tag) in [("Austria", "de"), ("de-by", "de"), ("CA-QC", "fr"), ("US-DE", "en")] {
-        assert_eq!(choose_language("", home).unwrap().tag(), tag, "{home}");
+        assert_eq!(home_to_language(home).tag(), tag, "{home}");
     }
-    assert_eq!(choose_language("tr-TR", "DE").unwrap().tag(), "tr");
-    assert!(choose_language("<b>", "DE").unwrap_err().message.contains("en, de"));
+    assert_eq!(parse_language("tr-TR").unwrap().unwrap().tag(), "tr");
+    assert!(parse_language("<b>").unwrap_err().message.contains("en, de"));
 }

@@ -963,6 +963,9 @@ pub struct ClusterReport {
         ::prost::alloc::string::String,
         ::prost::alloc::vec::Vec<u8>,
     >,
+    /// True once the domain has policy keys.
+    #[prost(bool, tag = "15")]
+    pub has_staff: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownNode {

@@ -1038,7 +1038,8 @@ pub struct Lift {
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Notice {
-    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute, not_a_number, too_few_users or no_pairs.
+    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute, not_a_number, too_few_users, no_pairs or
+    /// home_unreachable.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub key: ::prost::alloc::string::String,
@@ -11526,6 +11527,46 @@ pub struct AuditReport {
     #[prost(message, repeated, tag = "26")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub guarantees: ::prost::alloc::vec::Vec<GuaranteeCheck>,
+    /// The day on which the domain began to work. Absent if that was before release 0.2.
+    #[prost(string, optional, tag = "27")]
+    pub first_day: ::core::option::Option<::prost::alloc::string::String>,
+    /// The versions of the domain's own packs that came in the period.
+    #[prost(message, repeated, tag = "28")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub changes: ::prost::alloc::vec::Vec<PackChange>,
+}
+/// A new version of a pack, in sentences.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackChange {
+    /// RFC 3339.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub at: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub pack: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub title: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub version: u32,
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub effective_from: ::prost::alloc::string::String,
+    /// True for a file with which the domain began. It has no sentences.
+    #[prost(bool, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_initial: bool,
+    /// The entries that the version before lacked, and those that only it had. Each ends with its citation.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub added: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// One check behind the report's first page. It has no number of people or decisions.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -11536,7 +11577,7 @@ pub struct ReportCheck {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub name: ::prost::alloc::string::String,
-    /// passed, failed, or incomplete if the check could not cover its whole claim.
+    /// passed, failed, incomplete if the check could not cover its whole claim, or empty if it had nothing to check.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub result: ::prost::alloc::string::String,

@@ -108,11 +108,18 @@ impl StaffCaller {
     }
 
     pub(super) async fn fetch_view(&self) -> Result<StaffView, ConsoleError> {
-        let status = self.fetch("status").await?;
+        let status: v1::LawStatus = self.fetch("status").await?;
+        let waiting_keys = self.console.invitations.list_waiting(&status.keys);
         // The router's law can be a second old. A person must see the change that the status calls active.
         crate::upstream::lease::renew_lease(&self.console.router).await;
         let is_feed = self.console.router.tokens.service().is_feed();
-        Ok(StaffView { law: self.console.read_law()?, status, login: self.login.clone(), is_feed })
+        Ok(StaffView {
+            law: self.console.read_law()?,
+            status,
+            waiting_keys,
+            login: self.login.clone(),
+            is_feed,
+        })
     }
 
     pub(super) async fn fetch_draft(&self, id: &str) -> Result<v1::PolicyDraft, ConsoleError> {

@@ -22,6 +22,20 @@ pub(super) enum ConsoleError {
     Login(#[from] LoginError),
     #[error("`bailiwick dev` did not add this browser's key. Reload the page.")]
     Enrolment,
+    #[error(
+        "This invitation does not work here. A link works once, for 24 hours, and only at the console of its domain. Ask your operator for a new one."
+    )]
+    EndedInvitation,
+    #[error(
+        "This is the console of another domain, or the key is not one of `bailiwick staff invite`."
+    )]
+    ForeignInvitation,
+    #[error(
+        "This browser already has the key of {0}, and one key can't stand for two people. Open the link in your own browser."
+    )]
+    SharedBrowser(String),
+    #[error("The key of this browser was revoked.")]
+    RevokedKey,
     #[error("The cluster says: {1}.")]
     Api(StatusCode, String),
     #[error(
@@ -52,10 +66,13 @@ impl From<Failure> for ConsoleError {
 impl IntoResponse for ConsoleError {
     fn into_response(self) -> Response {
         let status = match self {
-            Self::ForeignSite(_) | Self::StalePage => StatusCode::FORBIDDEN,
-            Self::NotFound(_) => StatusCode::NOT_FOUND,
+            Self::ForeignSite(_) | Self::StalePage | Self::ForeignInvitation => {
+                StatusCode::FORBIDDEN
+            }
+            Self::NotFound(_) | Self::EndedInvitation => StatusCode::NOT_FOUND,
+            Self::RevokedKey => StatusCode::GONE,
             Self::LargeUpload(_) | Self::ForeignUpload(_) => StatusCode::BAD_REQUEST,
-            Self::OtherUpload | Self::EndedUpload => StatusCode::CONFLICT,
+            Self::OtherUpload | Self::EndedUpload | Self::SharedBrowser(_) => StatusCode::CONFLICT,
             Self::NoLease => StatusCode::SERVICE_UNAVAILABLE,
             Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
             Self::Login(_) | Self::Enrolment | Self::IncompleteExport => StatusCode::BAD_GATEWAY,

@@ -122,7 +122,7 @@ impl Console {
     }
 
     /// Checks a token or a server key as the API does. Only a person who may read the law gets a session.
-    async fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
+    pub(super) async fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
         let header = format!("Bearer {token}").parse().ok().map(|value| (AUTHORIZATION, value));
         self.router.tokens.fetch_missing_key(&HeaderMap::from_iter(header)).await;
         let tokens = &self.router.tokens;

@@ -7,8 +7,10 @@ mod api;
 mod dev;
 mod error;
 mod guard;
+pub(crate) mod invitations;
 mod links;
 mod login;
+mod overview;
 mod product_pages;
 mod public_pages;
 mod rights_pages;
@@ -48,6 +50,7 @@ struct Console {
     sessions: SessionStore,
     /// The sessions that wait behind a one-time link.
     links: SessionStore,
+    invitations: invitations::InvitationStore,
     staff_renderer: PageRenderer,
     /// The public has its own, so that it can't keep staff waiting.
     public_renderer: PageRenderer,
@@ -82,6 +85,7 @@ pub(crate) fn build_routes(
         api: crate::http::api::build_routes(router),
         sessions: SessionStore::new(sessions::SESSION_LIFETIME),
         links: SessionStore::new(links::LINK_LIFETIME),
+        invitations: invitations::InvitationStore::default(),
         staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
         public_renderer: PageRenderer(Arc::new(Semaphore::new(1))),
         upload: upload::UploadSlot::new(importer),
@@ -102,7 +106,12 @@ pub(crate) fn build_routes(
     if console.config.has_links {
         entrance = entrance
             .route("/console/links", post(links::create_link))
-            .route("/console/links/{code}", get(links::follow_link));
+            .route("/console/links/{code}", get(links::follow_link))
+            .route("/console/invitations", post(invitations::offer_invitation))
+            .route(
+                "/console/invitations/{code}",
+                get(invitations::show_invitation).post(invitations::accept_invitation),
+            );
     }
     let mut routes = private
         .route_layer(from_fn_with_state(Arc::clone(&console), guard::require_login))

@@ -7,8 +7,11 @@ use axum::extract::{Path, Query};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use bailiwick_languages::Language;
 use bailiwick_pages::console::{self as pages, PageQuery};
-use bailiwick_pages::letters::{AccessLetter, LetterHead, choose_language, render_certificate};
+use bailiwick_pages::letters::{
+    AccessLetter, LetterHead, find_stored_home, parse_language, render_certificate,
+};
 use bailiwick_proto::{v1, validate};
 use http::Request;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
@@ -64,21 +67,26 @@ async fn answer_case(
 
 async fn fetch_letter_head(
     caller: &LoggedIn,
-    query: &PageQuery,
     request: &v1::DeskRequest,
+    language: Option<Language>,
+    stored_home: Option<&str>,
 ) -> Result<LetterHead, ConsoleError> {
-    let language =
-        choose_language(query.get("language").map_or("", String::as_str), &request.home)?;
     let today = caller.console.read_law()?.today;
-    Ok(LetterHead::new(caller.fetch_shop().await?, request.clone(), language, today))
+    Ok(LetterHead::new(caller.fetch_shop().await?, request.clone(), language, stored_home, today))
 }
 
-async fn write_letter(caller: &LoggedIn, head: LetterHead, home: &str, export: Body) -> PageResult {
+async fn write_letter(
+    caller: &LoggedIn,
+    request: &v1::DeskRequest,
+    language: Option<Language>,
+    export: Body,
+) -> PageResult {
     let json =
         to_bytes(export, EXPORT_BYTES_MAX).await.map_err(|_| ConsoleError::IncompleteExport)?;
     let parsed = tokio::task::spawn_blocking(move || AccessLetter::from_json(&json)).await;
     let Ok(Ok(letter)) = parsed else { return Err(ConsoleError::Broken) };
-    let body = json!(letter.build_facts_request(home)).to_string();
+    let head = fetch_letter_head(caller, request, language, letter.stored_home()).await?;
+    let body = json!(letter.build_facts_request(&request.home)).to_string();
     let facts: v1::LetterFacts =
         caller.call(Request::post("/v1/requests/facts"), body.into()).await?;
     caller.render(move || letter.render_file(&head, &facts)).await
@@ -92,19 +100,20 @@ async fn act_on_user(
 ) -> Result<Response, ConsoleError> {
     let builder = |name| Request::post(format!("/v1/users/{name}"));
     let body = || json!(request).to_string().into();
+    let language = parse_language(query.get("language").map_or("", String::as_str))?;
     let page = match action.as_str() {
         "export" => {
             let export = caller.open_call(builder("export"), body()).await?;
             return Ok(([(CONTENT_TYPE, "application/json")], export).into_response());
         }
         "letter" => {
-            let head = fetch_letter_head(&caller, &query, &request).await?;
             let export = caller.open_call(builder("export"), body()).await?;
-            write_letter(&caller, head, &request.home, export).await?
+            write_letter(&caller, &request, language, export).await?
         }
         "certificate" => {
-            let head = fetch_letter_head(&caller, &query, &request).await?;
             let summary: v1::UserSummary = caller.call(builder("find"), body()).await?;
+            let head =
+                fetch_letter_head(&caller, &request, language, find_stored_home(&summary)).await?;
             Html(render_certificate(&head, &summary).ok_or(ConsoleError::NotFound("erasure"))?)
         }
         "erase" | "find" => {

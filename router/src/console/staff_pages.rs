@@ -22,7 +22,8 @@ pub(super) type LoggedIn = Extension<StaffCaller>;
 
 pub(super) fn build_routes() -> Router<Arc<Console>> {
     Router::new()
-        .route("/console", route_view(pages::render_places))
+        .route("/console", get(super::overview::show_overview))
+        .route("/console/places", route_view(pages::render_places))
         .route("/console/try", route_view(pages::render_trial))
         .route("/console/suspensions", route_view(pages::render_suspensions))
         .route("/console/keys", route_view(|view, _| pages::render_keys(view)))

@@ -64,8 +64,9 @@ async fn serve_my_data(api: Router, request: Request) -> Response {
 fn choose_language(parts: &Parts) -> Language {
     let mut query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let named = query.find(|(name, _)| name == "lang").map(|(_, tag)| tag);
-    let accepted = parts.headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
-    Language::from_preferences(named.as_deref(), accepted)
+    let lines = parts.headers.get_all(ACCEPT_LANGUAGE).iter();
+    let accepted: Vec<_> = lines.filter_map(|value| value.to_str().ok()).collect();
+    Language::from_preferences(named.as_deref(), Some(&accepted.join(",")))
 }
 
 /// Calls `GET /v1/shop` from the reader's address, so that the call counts against the reader's limits.

@@ -39,8 +39,7 @@ export function createExplanation(client: Bailiwick, list: List, texts: RowTexts
       {},
       src && createPart("img", "logo", { alt: "", loading: "lazy", src }),
       name && createPart("bdi", "name", {}, name),
-      // The isolates keep a phone number in order on an Arabic page.
-      contact && createPart("span", "contact", {}, texts.get("shop.contact", { contact: `\u2068${contact}\u2069` })),
+      contact && createPart("span", "contact", {}, texts.get("shop.contact", { contact })),
       createPrivacyLink(texts),
       dataLink,
     ),

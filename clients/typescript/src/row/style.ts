@@ -10,7 +10,6 @@ export function loadStyle(): CSSStyleSheet {
 const STYLE = `
 :host {
   display: block;
-  position: relative;
   isolation: isolate;
   min-width: 0;
   --line: color-mix(in srgb, currentColor 22%, transparent);
@@ -32,18 +31,18 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
 [part=header] { justify-content: space-between; margin-bottom: 0.5em }
 [part=heading], ::slotted([slot=heading]) { margin: 0 }
 [part=heading] { font-size: 1.25em }
-[part=controls], [part=note], [part~=reason], [part~=less], [part~=undo], [part=hidden] { font-size: 0.875em }
+[part=controls], [part=note], [part~=reason], [part~=less], [part~=undo], [part=hidden], [part=why] { font-size: 0.875em }
 [part=note], [part~=shared] { margin: 0 0 0.5em }
 [part=status] { position: absolute; width: 1px; height: 1px; margin: 0; overflow: hidden; clip-path: inset(50%) }
 [aria-busy] button { cursor: progress }
 
 [part~=button] { min-height: 2em; padding: 0.25em 0.9em; border: 1px solid var(--line); border-radius: 1em }
 [part~=button]:hover { background: var(--tint) }
-[part=switch] { display: flex; align-items: center; gap: 0.5em; min-height: 2em; position: relative }
+[part=switch] { display: flex; align-items: center; gap: 0.5em; min-height: 2em }
 [part=switch]::before, [part=switch]::after { content: ""; box-sizing: border-box; border-radius: 1em }
 [part=switch]::before { flex: none; width: 2.5em; height: 1.5em; border: 2px solid }
 [part=switch]::after { position: absolute; inset-inline-start: 0.375em; border: 0.375em solid }
-[aria-checked=true]::before { color: var(--accent); background: color-mix(in srgb, currentColor 22%, transparent) }
+[aria-checked=true]::before { color: var(--accent); background: var(--line) }
 [part=switch][aria-checked=true]::after { color: var(--accent); inset-inline-start: 1.25em; border-width: 0.5em }
 
 [part=list] {
@@ -59,14 +58,12 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
   scrollbar-width: thin;
 }
 [part~=card] {
-  position: relative;
   display: flex;
   flex-direction: column;
   gap: 0.25em;
   padding: 0.75em;
   border: 1px solid var(--line);
   border-radius: var(--radius);
-  overflow-wrap: anywhere;
   scroll-snap-align: start;
 }
 [part~=blocked] { align-items: center; justify-content: center; gap: 0.75em; border-style: dashed; text-align: center }
@@ -83,24 +80,22 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
 [part=title] {
   justify-self: start;
   font-size: clamp(0.7em, (var(--card-width) - 1.7em) / var(--letters) / 0.64, 1em);
-  font-weight: 600;
   line-height: 1.3;
   hyphens: auto;
 }
 [part~=reason] { margin-bottom: 0.5em; line-height: 1.35; opacity: 0.85 }
 [part~=reason]::first-letter { text-transform: uppercase }
-[part~=less] { position: relative; z-index: 2; align-self: start; margin-top: auto }
+[part~=less] { z-index: 2; align-self: start; margin-top: auto }
 [part=price] { margin-bottom: 0.25em }
 
-[part=why] { font-size: 0.875em }
 [part=why] > :not(summary) { margin: 0.5em 0 }
 summary { width: fit-content; padding: 0.4em 0; cursor: pointer }
 a { color: inherit }
-[part=name] { font-weight: 600 }
+[part=name], [part=title] { font-weight: 600 }
 [part=logo] { max-width: 8em; height: 2em; object-fit: contain }
-[part=shop], [part=question] { overflow-wrap: anywhere }
+[part~=card], [part=shop], [part=question] { overflow-wrap: anywhere }
 
-[part=track] { position: relative }
+:host, [part=switch], [part~=card], [part~=less], [part=track] { position: relative }
 [part~=arrow] {
   position: absolute;
   top: calc(var(--card-width) / 2 - 1em);

@@ -48,7 +48,9 @@ export class RowTexts {
   /** A page may leave out `row.` and `reason.` in its keys. */
   find(key: string, values: Texts = {}): string | undefined {
     const text = this.#ofPage[key] ?? this.#ofPage[key.replace(/^(row|reason)\./, "")] ?? this.#texts[key];
-    return text?.replace(/\{(\w+)\}/g, (gap, name: string) => values[name] ?? gap);
+    // The isolates keep "12 Pencils" or a phone number in order in an Arabic sentence.
+    const isolated = this.language === "ar" ? text?.replace(/\{\w+\}/g, "\u2068$&\u2069") : text;
+    return isolated?.replace(/\{(\w+)\}/g, (gap, name: string) => values[name] ?? gap);
   }
 
   chooseHeading(list: List | undefined): string {

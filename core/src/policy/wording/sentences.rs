@@ -1,5 +1,7 @@
 //! Each entry of a pack as a sentence.
 
+use std::collections::BTreeSet;
+
 use super::variants::describe_variant;
 use crate::places::{name_country, name_domain};
 use crate::policy::{
@@ -61,6 +63,19 @@ impl PackFile {
             .iter()
             .map(|entry| self.make_sentence(describe_transfer(entry), &entry.source))
             .collect()
+    }
+
+    /// Describes the rules, limits and transfers that `other` lacks.
+    pub fn describe_entries_beyond(&self, other: Option<&Self>) -> Vec<LawSentence> {
+        let shared = other.map(Self::describe_entries).unwrap_or_default();
+        let shared: BTreeSet<_> = shared.iter().map(|one| (&one.text, &one.cite)).collect();
+        let mut own = self.describe_entries();
+        own.retain(|one| !shared.contains(&(&one.text, &one.cite)));
+        own
+    }
+
+    fn describe_entries(&self) -> Vec<LawSentence> {
+        [self.describe_rules(), self.describe_limits(), self.describe_transfers()].concat()
     }
 
     pub(super) fn describe_consent_age(&self) -> Option<LawSentence> {

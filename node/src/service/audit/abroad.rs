@@ -91,6 +91,7 @@ impl AuditService {
         report: &v1::AuditReport,
         deadline: Instant,
     ) -> CheckResult {
+        self.require_operation(report)?;
         if report.holdings.iter().any(|it| it.is_personal && it.domain != report.domain) {
             return Err(CheckError::Failed("A node abroad holds a replica of users' data.".into()));
         }
@@ -99,7 +100,7 @@ impl AuditService {
         let mut nodes: Vec<_> = domains.iter().flat_map(|it| remote.domain_nodes(it)).collect();
         nodes.sort();
         if nodes.is_empty() {
-            return Ok("The cluster has no node outside this domain, so none was searched.".into());
+            return Err(CheckError::Empty("The cluster has no node outside this domain."));
         }
         auditor.require_scope(TokenScope::ClusterAdmin)?;
         let probe = self.make_up_person(auditor.home())?;

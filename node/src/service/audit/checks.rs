@@ -19,6 +19,8 @@ pub(super) enum CheckError {
     Failed(String),
     /// The check could not cover its whole claim.
     Incomplete(String),
+    /// There was nothing to check.
+    Empty(&'static str),
 }
 
 /// The evidence for a claim, in words.
@@ -63,6 +65,7 @@ impl AuditService {
             Ok(evidence) => ("passed", evidence),
             Err(CheckError::Failed(fault)) => ("failed", fault),
             Err(CheckError::Incomplete(obstacle)) => ("incomplete", obstacle),
+            Err(CheckError::Empty(reason)) => ("empty", reason.to_owned()),
         };
         let checked_at = time_to_rfc3339(self.context.now()).unwrap_or_default();
         v1::ReportCheck { name: name.to_owned(), result: result.to_owned(), detail, checked_at }
@@ -94,7 +97,9 @@ impl AuditService {
         is_replay: bool,
         deadline: Instant,
     ) -> Result<(), CheckError> {
+        self.require_operation(report)?;
         let from = Some(report.from.clone());
+        let mut has_records = false;
         let mut request =
             v1::LogAuditRequest { from, to: Some(report.to.clone()), after_file: None };
         loop {
@@ -105,20 +110,32 @@ impl AuditService {
             };
             let page = page?;
             judge_page(&page, if is_replay { "replay" } else { "verify" })?;
+            has_records |= page.records > 0;
             request.after_file = page.next;
             if request.after_file.is_none() {
-                return self.require_logged_period(report);
+                break;
             }
         }
+        self.require_logged_period(report)?;
+        if has_records { Ok(()) } else { Err(CheckError::Empty("The period has no decision.")) }
+    }
+
+    /// Refuses a period in which the domain did not work.
+    pub(super) fn require_operation(&self, report: &v1::AuditReport) -> Result<(), CheckError> {
+        if report.first_day.as_ref().is_some_and(|first_day| report.to < *first_day) {
+            return Err(CheckError::Empty("The period ends before the first day of operation."));
+        }
+        if *validate::parse_period(&report.from, &report.to)?.start() > self.count_days(0) {
+            return Err(CheckError::Empty("The period has not begun."));
+        }
+        Ok(())
     }
 
     /// Refuses a period for which an empty log proves nothing.
     fn require_logged_period(&self, report: &v1::AuditReport) -> Result<(), CheckError> {
-        let first = *validate::parse_period(&report.from, &report.to)?.start();
+        let from = report.from.as_str().max(report.first_day());
+        let first = *validate::parse_period(from, &report.to)?.start();
         let today = self.count_days(0);
-        if first > today {
-            return Err(CheckError::Incomplete("The period has not begun.".into()));
-        }
         let log_days = self.list_residents().iter().map(|place| place.log_days).min();
         let oldest = today.saturating_sub(log_days.unwrap_or_default());
         if first < oldest {

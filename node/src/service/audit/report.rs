@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::report::{CensusCell, CensusPeriod, day_to_month, release_cells};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::{RowReader, read_census};
@@ -122,6 +122,7 @@ impl AuditService {
         });
         self.add_law(&scope, &mut report);
         report.suspensions.retain(|it| it.place.as_deref().is_none_or(touches));
+        report.changes.retain(|it| touches(&it.pack));
         Ok(report)
     }
 
@@ -143,7 +144,7 @@ impl AuditService {
         law.is_some_and(|law| law.packs.first().is_some_and(|pack| pack.pack.to_string() == code))
     }
 
-    /// Adds the domain's statements and suspensions of the period, and earlier suspensions that held in it.
+    /// Adds the domain's statements, changes and suspensions of the period, and earlier suspensions that held in it.
     fn add_law(&self, scope: &ReportScope, report: &mut v1::AuditReport) {
         let ledger = self.context.policy.read_ledger();
         let domain = self.context.domain().as_str();
@@ -152,6 +153,10 @@ impl AuditService {
             std::iter::successors(first_page, |page| Some(ledger.report_log(page.next?.into())));
         report.law = pages.flat_map(|page| page.entries).collect();
         report.law.retain(|entry| entry.domain == domain && scope.has_written_time(&entry.at));
+        let founded = ledger.find_founding(self.context.domain());
+        report.first_day = founded.and_then(UnixMillis::utc_date).map(|day| day.to_string());
+        report.changes = ledger.report_changes(self.context.domain());
+        report.changes.retain(|change| scope.has_written_time(&change.at));
         report.suspensions = ledger.report_suspensions();
         report.suspensions.retain(|it| {
             let at = it.by.as_ref().map_or("", |step| &step.at);

@@ -27,12 +27,14 @@ use bailiwick_node_cluster::replication::IncarnationStore;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
-use bailiwick_node_users::read::RowReader;
+use bailiwick_node_users::read::{RowReader, StoredCase, read_cases};
 use bailiwick_node_users::schema::ORDER_HASH_DAYS_MIN;
 use bailiwick_node_users::training::may_train_on;
 use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, UserReadError};
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
+use bailiwick_proto::store::CaseChange;
+use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 use data_encoding::HEXLOWER;
@@ -40,6 +42,7 @@ use futures::FutureExt as _;
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
+use super::desk::CaseKind;
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
@@ -207,7 +210,29 @@ impl ErasureService {
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
             .await
             .map_err(Failure::from)?;
+        if let Err(failure) = self.close_complaints(user, asked).await {
+            tracing::debug!(%failure, "an erased user's complaint stays open, until staff close it");
+        }
         Ok(committed.log_index)
+    }
+
+    /// Closes the complaints whose text an erasure has taken. Nobody could read their answers.
+    async fn close_complaints(&self, user: &LocalUser, erased: UnixMillis) -> Result<(), Failure> {
+        for StoredCase { id, mut row, .. } in
+            read_cases(user.shard.group.reader(), Some(&user.key))?
+        {
+            let is_open = row.kind == CaseKind::Complaint.as_str() && row.answered_ms.is_none();
+            if is_open && row.received_ms <= erased.0 {
+                row.answered_ms = Some(self.context.now().0);
+                let change = CaseChange {
+                    row_key: user.key.as_bytes().into(),
+                    id: id.into(),
+                    row: Some(row),
+                };
+                self.users.commit_plain(&user.shard, Change::DeskCase(change)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns true if the sums of a training run may contain the user's data. The next model must then not lack this

@@ -37,7 +37,7 @@ fn render_check(report: &AuditReport, wording: &CheckWording) -> Markup {
     let result = check.map_or("not run", |check| &check.result);
     html! { li {
         b { @if result == "passed" { (wording.claim) } @else { (wording.question) } }
-        (render_state(result))
+        (render_state(if result == "empty" { "nothing to check" } else { result }))
         @if let Some(check) = check { small { (format_time(&check.checked_at)) ". " (check.detail) } }
     } }
 }
@@ -58,6 +58,7 @@ fn render_subject(report: &AuditReport) -> Markup {
         dt { "Company" } dd { b { bdi { (report.company.as_deref().unwrap_or("Not stated")) } } }
         @if let Some(contact) = &report.contact { dt { "Contact" } dd { bdi { (contact) } } }
         dt { "Period" } dd { (report.from) " to " (report.to) ", in UTC" }
+        @if let Some(day) = &report.first_day { dt { "In operation" } dd { "since " (day) } }
         dt { "Covers" } dd {
             (capitalize(&name_domain(&report.domain)))
             @if let Some(place) = &report.place { ", residents of " (name_code(place)) }
@@ -124,7 +125,7 @@ mod tests {
 
     #[test]
     fn only_a_passed_check_makes_its_claim_and_text_stays_text() {
-        for result in ["passed", "failed", "incomplete", ""] {
+        for result in ["passed", "failed", "incomplete", "empty", ""] {
             let check =
                 ReportCheck { name: "log".into(), result: result.into(), ..Default::default() };
             let hostile = Some("<script>\n-->\n".to_owned());

@@ -1,7 +1,7 @@
 //! The report's exact parts: the staff's work, where which data are, and the history of the law.
 
 use bailiwick_core::places::name_domain;
-use bailiwick_proto::v1::AuditReport;
+use bailiwick_proto::v1::{AuditReport, PackChange};
 use maud::{Markup, html};
 
 use crate::console::parts::{render_panel, render_state, render_step, render_table};
@@ -44,6 +44,35 @@ fn render_holdings(report: &AuditReport) -> Markup {
     )
 }
 
+fn render_change(change: &PackChange) -> Markup {
+    html! { li {
+        b { (reveal_controls(&change.title)) " got version " (change.version) ", in force from " (change.effective_from) "." }
+        span.muted { (format_time(&change.at)) }
+        @for (label, sentences) in [("Added", &change.added), ("Removed", &change.removed)] {
+            @for sentence in sentences { p { span.label { (label) } " " (reveal_controls(sentence)) } }
+        }
+    } }
+}
+
+/// Renders the changes, and the steps of the staff. The nodes' own statements stand only in the JSON.
+fn render_law(report: &AuditReport) -> Markup {
+    let (initial, later): (Vec<_>, Vec<_>) = report.changes.iter().partition(|it| it.is_initial);
+    let initial: Vec<_> =
+        initial.iter().map(|it| format!("{} version {}", it.pack, it.version)).collect();
+    let steps: Vec<_> = report.law.iter().filter(|entry| entry.person.is_some()).collect();
+    let content = html! {
+        @if !initial.is_empty() { p { "The domain began with these packs: " (initial.join(", ")) "." } }
+        @if later.is_empty() { p.muted { "No pack got a new version in this period." } }
+        ul.rows { @for change in later { (render_change(change)) } }
+        @if !steps.is_empty() { h3.label { "What the staff signed" } }
+        ul.rows { @for entry in steps { li {
+            span { (entry.person()) " " (reveal_controls(&entry.summary)) }
+            span.muted { (format_time(&entry.at)) }
+        } } }
+    };
+    render_panel("The history of the law", content)
+}
+
 pub(super) fn render_records(report: &AuditReport) -> Markup {
     html! {
         (render_requests(report))
@@ -53,12 +82,6 @@ pub(super) fn render_records(report: &AuditReport) -> Markup {
                 span { (name_suspension(it)) ": " (reveal_controls(&it.reason)) } (render_state(&it.state)) (render_step(it.by.as_ref()))
             } } }
         }))
-        (render_panel("The history of the law", html! {
-            p.muted { "Statements in this period: " (report.law.len()) }
-            ul.rows { @for entry in &report.law { li {
-                span { (entry.person.as_deref().unwrap_or("The nodes")) " " (reveal_controls(&entry.summary)) }
-                span.muted { (format_time(&entry.at)) }
-            } } }
-        }))
+        (render_law(report))
     }
 }

@@ -1,5 +1,9 @@
 //! The list of drafts, and the ways to begin one.
 
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::places::{list_countries, resolve_jurisdiction};
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
@@ -8,7 +12,16 @@ use crate::console::parts::{
     SigningForm, render_grounds, render_home_options, render_intro, render_panel, render_state,
     render_step,
 };
-use crate::console::text::{capitalize, format_time, format_wait, shorten_id};
+use crate::console::text::{capitalize, format_time, format_wait, name_code, shorten_id};
+
+/// Returns the countries that are not among the domain's own places, by name.
+fn list_other_countries(view: &StaffView) -> BTreeMap<String, Jurisdiction> {
+    let own = view.list_own_places();
+    let places =
+        list_countries().into_iter().filter_map(|code| resolve_jurisdiction(code, "").ok());
+    let others = places.filter(|place| !own.iter().any(|file| place.is_within(file.pack())));
+    others.map(|place| (name_code(place.as_str()), place)).collect()
+}
 
 /// Renders the drafts of the reader's domain.
 pub fn render_drafts(view: &StaffView) -> String {
@@ -40,6 +53,9 @@ pub fn render_drafts(view: &StaffView) -> String {
                 form action="/console/drafts/new" {
                     label { "Place" select name="pack" {
                         (render_home_options(&view.law, &view.list_own_places(), view.law.location.as_str()))
+                        optgroup label="Other countries" {
+                            @for (name, code) in list_other_countries(view) { option value=(code) { (name) " (" (code) ")" } }
+                        }
                         option value="" { "Another place" }
                     } }
                     button.button.primary { "Open the editor" }

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{FieldChange, PACK_FIELDS, PackFile, StrictnessChange};
-use maud::html;
+use maud::{Markup, html};
 
 use super::rule_form::render_rule_form;
 use crate::console::law::diff::{
@@ -14,39 +14,84 @@ use crate::console::text::{name_code, name_place};
 use crate::console::{LawView, StaffView};
 
 const PROBLEMS_SHOWN_MAX: usize = 20;
+/// A pack without a parent needs a rule for everybody.
+const FIRST_RULE: &str = r#"
+[[rules]]
+basis = "opt_in"
+without = "contextual"
+at_most = "profile_std"
+cite = "Our own precaution: no profile without consent"
+status = "firm"
+"#;
 
 /// Renders the editor, with the next version of `base` or with the outline of a new pack.
 pub fn render_editor(view: &StaffView, base: Option<&PackFile>) -> String {
     match base {
         Some(file) => {
             let subject = format!("the next pack of {}.", name_place(file));
-            render_source_form(view, &subject, &write_next_version(view, file))
+            render_source_form(view, &subject, Some(file.pack()), &write_next_version(view, file))
         }
-        None => render_source_form(view, "a new pack.", &outline_pack(&view.law)),
+        None => render_source_form(view, "a new pack.", None, &outline_pack(&view.law)),
     }
 }
 
-/// Renders the editor for a place that has lived under the pack of a larger one.
+/// Renders the editor for a place without a pack of its own.
 pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
     let law = &view.law;
     let name = name_code(place.as_str());
     let larger = place.prefixes().filter(|code| law.find_current(code).is_some());
-    let parent = larger.max_by_key(|code| code.len()).unwrap_or_default();
+    let (lineage, rules) = match larger.max_by_key(|code| code.len()) {
+        Some(parent) => (format!("inherits = \"{parent}\""), ""),
+        None => (format!("domain = \"{}\"", view.status.domain), FIRST_RULE),
+    };
     // A part with a pack of its own keeps its codes.
     let mut codes = place.list_other_codes();
     for file in law.list_places().into_iter().filter(|file| !place.is_within(file.pack())) {
         codes.retain(|code| code != file.pack() && !file.codes().contains(code));
     }
     let source = format!(
-        "schema = 2\npack = \"{place}\"\nversion = 1\ntitle = \"{name}\"\ninherits = \"{parent}\"\n\
-         codes = {}\neffective_from = {}\n",
+        "schema = 2\npack = \"{place}\"\nversion = 1\ntitle = \"{name}\"\n{lineage}\n\
+         codes = {}\neffective_from = {}\n{rules}",
         serde_json::json!(codes.iter().map(Jurisdiction::as_str).collect::<Vec<_>>()),
         law.today
     );
-    render_source_form(view, &format!("the first pack of {name}."), &source)
+    render_source_form(view, &format!("the first pack of {name}."), Some(place), &source)
 }
 
-fn render_source_form(view: &StaffView, subject: &str, source: &str) -> String {
+/// Says what must happen before the domain can change the law of a place.
+fn render_ownership(view: &StaffView, place: &Jurisdiction) -> Markup {
+    let name = name_code(place.as_str());
+    let wholes = place.prefixes().filter_map(|code| code.parse().ok());
+    let owner = wholes.filter_map(|whole| view.find_owner(&whole)).next();
+    let is_claimed = view.status.drafts.iter().any(|draft| {
+        let covers = draft.pack().parse().is_ok_and(|claimed| place.is_within(&claimed));
+        draft.kind == "claim" && draft.state == "active" && covers
+    });
+    let claim = SigningForm {
+        action: "claim",
+        button: "Draft the claim",
+        hidden_fields: &[("place", place.as_str())],
+        role: Some("author"),
+        ..SigningForm::default()
+    };
+    html! { @match owner {
+        Some(owner) if owner != view.status.domain => {
+            p.alert { "Only the staff of domain " (owner) " can change the law of " (name) "." }
+        }
+        None if !is_claimed => { (render_panel(&format!("Claim {name} first"), html! {
+            p.muted { "No domain owns it, unless your operator has claimed it in owners.toml. A claim needs two approvers." }
+            (claim.render_around(render_grounds(true)))
+        })) }
+        _ => {}
+    } }
+}
+
+fn render_source_form(
+    view: &StaffView,
+    subject: &str,
+    place: Option<&Jurisdiction>,
+    source: &str,
+) -> String {
     let form = SigningForm {
         action: "pack",
         button: "Sign the draft",
@@ -59,13 +104,17 @@ fn render_source_form(view: &StaffView, subject: &str, source: &str) -> String {
             "A draft changes nothing yet. You see its effect before you submit it.",
         ))
         .columns.editor {
-            div { (render_panel("Add a rule", render_rule_form())) .panel { (form.render_around(html! {
-                label for="source" { "The pack file" }
-                textarea #source name="source" rows="14" spellcheck="false" autocapitalize="off" required { (source) }
-                (render_grounds(false))
-            })) } }
             div {
+                @if let Some(place) = place { (render_ownership(view, place)) }
+                (render_panel("Add a rule", render_rule_form()))
                 (render_panel("Checks", html! { #check aria-live="polite" {} }))
+            }
+            div {
+                .panel { (form.render_around(html! {
+                    label for="source" { "The pack file, which the form writes" }
+                    textarea #source name="source" rows="16" spellcheck="false" autocapitalize="off" required { (source) }
+                    (render_grounds(false))
+                })) }
                 .panel { details {
                     summary { "The keys of a pack" }
                     dl.fields { @for (key, meaning) in PACK_FIELDS { dt { code { (key) } } dd { (meaning) } } }

@@ -24,7 +24,7 @@ pub fn render_keys(view: &StaffView) -> String {
         .columns {
             (render_panel("The keys of your domain", html! {
                 @if keys.is_empty() {
-                    p.muted { "There is none yet. Your operator puts the first keys into owners.toml." }
+                    p.muted { "There is none yet. Your operator invites the first three people with " code { "bailiwick staff invite" } "." }
                 }
                 @else {
                     (render_table("Keys", &["Person and key", "Roles", "Added by", "Action"], html! {
@@ -33,6 +33,9 @@ pub fn render_keys(view: &StaffView) -> String {
                 }
             }))
             div {
+                @if !view.waiting_keys.is_empty() { (render_panel("Invited", html! {
+                    ul.rows { @for key in &view.waiting_keys { (render_waiting_key(key, !view.status.keys.is_empty())) } }
+                })) }
                 (render_panel("This browser", html! {
                     p #key-advice {}
                     pre #own-key {}
@@ -51,6 +54,24 @@ pub fn render_keys(view: &StaffView) -> String {
             }
         }
     })
+}
+
+fn render_waiting_key(key: &v1::PolicyKey, has_staff: bool) -> Markup {
+    let mut hidden_fields = vec![("person", key.person.as_str()), ("key", key.key.as_str())];
+    hidden_fields.extend(key.roles.iter().map(|role| ("roles", role.as_str())));
+    let form = SigningForm {
+        action: "addKey",
+        button: &format!("Sign the key of {}", key.person),
+        hidden_fields: &hidden_fields,
+        role: Some("keys"),
+        ..SigningForm::default()
+    };
+    html! { li {
+        b { (key.person) } (key.roles.join(", ")) small { code { (key.key) } }
+        @if has_staff {
+            small { "Ask your colleague whether their page Keys shows this key." } (form.render_around(""))
+        }
+    } }
 }
 
 fn render_key(key: &v1::PolicyKey) -> Markup {

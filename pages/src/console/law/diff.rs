@@ -1,11 +1,10 @@
 //! The differences between two versions: in sentences, in lines, and in strictness.
 
-use std::collections::HashSet;
 use std::time::Duration;
 
 use bailiwick_core::policy::{
-    FieldChange, LawSentence, PackFile, PackSet, PackSetError, PackSource, PlaceChange,
-    StrictnessChange, describe_gaps, diff_sets, list_ended_guarantees,
+    FieldChange, PackFile, PackSet, PackSetError, PackSource, PlaceChange, StrictnessChange,
+    describe_gaps, diff_sets, list_ended_guarantees,
 };
 use jiff::civil::Date;
 use maud::{Markup, html};
@@ -47,15 +46,9 @@ pub(in crate::console) fn render_changed_sentences(
     old: Option<&PackFile>,
     new: Option<&PackFile>,
 ) -> Markup {
-    let describe = |file: &PackFile| {
-        [file.describe_rules(), file.describe_limits(), file.describe_transfers()].concat()
-    };
-    let [was, is]: [Vec<LawSentence>; 2] =
-        [old, new].map(|file| file.map(describe).unwrap_or_default());
-    html! { ul.sentences { @for (label, own, other) in [("Removed", &was, &is), ("Added", &is, &was)] {
-        @let kept = other.iter().map(|one| (&one.text, &one.cite)).collect::<HashSet<_>>();
-        @for sentence in own.iter().filter(|one| !kept.contains(&(&one.text, &one.cite))) {
-            li data-change=(label) { span.label { (label) } (render_sentence(sentence)) }
+    html! { ul.sentences { @for (label, own, other) in [("Removed", old, new), ("Added", new, old)] {
+        @for sentence in own.iter().flat_map(|own| own.describe_entries_beyond(other)) {
+            li data-change=(label) { span.label { (label) } (render_sentence(&sentence)) }
         }
     } } }
 }

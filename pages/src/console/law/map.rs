@@ -12,8 +12,10 @@ use crate::console::parts::NO_LEGAL_ADVICE;
 use crate::console::text::{name_place, variant_to_shade};
 use crate::console::{LawView, PageQuery};
 
-/// The grid: `.` is sea, `+` is land, any other word is a pack. Packs without a cell get rows below it.
+/// The grid: `.` is sea, `+` is land, any other word is a pack.
 const WORLD: &str = include_str!("world.txt");
+/// Each line has a column, a row, and the other places that lie there.
+const HOMES: &str = include_str!("homes.txt");
 const COLUMNS: usize = 24;
 /// The map has three strips. A phone shows that of the router's place first, and the others smaller.
 const STRIP_COLUMNS: usize = 8;
@@ -68,6 +70,49 @@ impl MapLens {
     }
 }
 
+/// Returns the index of the cell in which a place lies, or else the larger place around it.
+fn find_home_cell(mut code: &str) -> Option<usize> {
+    loop {
+        if let Some(index) = WORLD.split_whitespace().position(|cell| cell == code) {
+            return Some(index);
+        }
+        for line in HOMES.lines() {
+            let mut words = line.split(' ');
+            let column: usize = words.next()?.parse().ok()?;
+            let row: usize = words.next()?.parse().ok()?;
+            if words.any(|word| word == code.trim_start_matches("EU-")) {
+                return Some(row * COLUMNS + column);
+            }
+        }
+        code = code.rsplit_once('-')?.0;
+    }
+}
+
+/// Returns the grid, with each further pack in the free cell that is nearest to its place. An unknown place goes below.
+fn place_tiles<'a>(codes: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut cells: Vec<_> = WORLD.split_whitespace().collect();
+    for code in codes {
+        if cells.contains(&code) {
+            continue;
+        }
+        let nearest = find_home_cell(code).and_then(|home| {
+            let free = cells.iter_mut().enumerate().filter(|(_, cell)| matches!(**cell, "." | "+"));
+            free.min_by_key(|(index, cell)| (measure_distance(*index, home), **cell == "."))
+        });
+        match nearest {
+            Some((_, cell)) => *cell = code,
+            None => cells.push(code),
+        }
+    }
+    cells
+}
+
+/// Returns the square of the distance between two cells.
+fn measure_distance(one: usize, other: usize) -> usize {
+    (one % COLUMNS).abs_diff(other % COLUMNS).pow(2)
+        + (one / COLUMNS).abs_diff(other / COLUMNS).pow(2)
+}
+
 /// Renders the map. A tile links to its pack below `pack_path`.
 pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> Markup {
     let lens = LENSES
@@ -75,12 +120,7 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
         .find(|lens| query.get("for").is_some_and(|id| id == lens.id))
         .unwrap_or(&LENSES[0]);
     let places = law.list_places();
-    let world = WORLD.split_whitespace();
-    let further = places
-        .iter()
-        .map(|file| file.pack().as_str())
-        .filter(|code| world.clone().all(|cell| cell != *code));
-    let cells: Vec<_> = world.clone().chain(further).collect();
+    let cells = place_tiles(places.iter().map(|file| file.pack().as_str()));
     let find_strip = |index: usize| index % COLUMNS / STRIP_COLUMNS;
     let here = law.packs.resolve_law(&law.location, &law.location, law.today);
     let own_pack = here.location.resolution.as_pack().map(|file| file.pack().as_str());
@@ -135,10 +175,27 @@ fn render_tile(file: &PackFile, variant: AlgorithmVariant, pack_path: &str) -> M
 
 #[cfg(test)]
 mod tests {
+    use bailiwick_core::places::{list_countries, resolve_jurisdiction};
+
     use super::*;
 
     #[test]
     fn the_world_is_a_rectangle() {
         assert!(WORLD.lines().all(|row| row.split_whitespace().count() == COLUMNS));
+    }
+
+    #[test]
+    fn every_country_has_a_place_and_austria_lies_beside_germany() {
+        let mut homeless = list_countries();
+        homeless.retain(|code| {
+            find_home_cell(resolve_jurisdiction(code, "").unwrap().as_str()).is_none()
+        });
+        assert!(homeless.is_empty(), "{homeless:?}");
+        let cells = place_tiles(["EU-AT", "EU-DE-BY", "EU-SI"].into_iter());
+        assert_eq!(cells.len(), WORLD.split_whitespace().count());
+        for code in ["EU-AT", "EU-DE-BY", "EU-SI"] {
+            let index = cells.iter().position(|cell| *cell == code).unwrap();
+            assert!(measure_distance(index, find_home_cell("EU-DE").unwrap()) < 9, "{code}");
+        }
     }
 }

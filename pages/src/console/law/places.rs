@@ -1,4 +1,4 @@
-//! The console's first page: the places, the nodes, and what starts soon.
+//! The law in force: the places, the nodes, and what starts soon.
 
 use bailiwick_core::policy::PackFile;
 use bailiwick_proto::v1;
@@ -53,7 +53,7 @@ pub fn render_places(view: &StaffView, query: &PageQuery) -> String {
 }
 
 /// Renders the suspensions that hold, without their people and reasons.
-pub(super) fn render_alerts(law: &LawView) -> Markup {
+pub(in crate::console) fn render_alerts(law: &LawView) -> Markup {
     html! { @for suspension in law.suspensions.iter().filter(|suspension| suspension.state != "lifted") {
         p.alert { b { "Suspended. " } (name_suspension(suspension)) "." }
     } }

@@ -1,9 +1,10 @@
 //! The report: what users saw, opened and bought, and the experiments.
 
 mod experiments;
-mod numbers;
+pub(super) mod numbers;
 pub(super) mod plots;
 pub(super) mod quality;
+pub(super) mod weeks;
 
 use bailiwick_proto::v1::{Report, ReportLine};
 use maud::{Markup, html};

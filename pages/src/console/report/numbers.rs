@@ -4,7 +4,7 @@ use bailiwick_proto::v1::ReportLine;
 use maud::{Markup, html};
 
 /// Writes 27047 as `27,047`.
-pub(super) fn format_count(count: u64) -> String {
+pub(in crate::console) fn format_count(count: u64) -> String {
     match count / 1000 {
         0 => count.to_string(),
         thousands => format!("{},{:03}", format_count(thousands), count % 1000),

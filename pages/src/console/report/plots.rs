@@ -44,24 +44,56 @@ pub(in crate::console) fn render_columns(
 
 fn render_plot(title: &str, total: &str, [from, until]: [&str; 2], days: &[(&str, u64)]) -> Markup {
     let first = from.parse::<Date>().unwrap_or_default();
-    let counts = days.iter().map(|(_, count)| *count);
     let number = |day: &str| day.parse().map_or(0, |day: Date| (day - first).get_days());
-    let peak = counts.max().unwrap_or_default();
-    render_panel(
-        title,
-        html! {
-            p.total { (total) " " small { "at most " (format_count(peak)) " a day" } }
-            svg.days viewBox={ "0 0 " (number(until) + 1) " 100" } preserveAspectRatio="none" aria-hidden="true" {
-                @for (day, count) in days {
-                    @let height = 100.0 * *count as f64 / peak.max(1) as f64;
-                    rect x=(number(day)) y=(100.0 - height) width="0.8" height=(height) {
-                        title { (day) ": " (count) }
-                    }
+    let mut columns = Vec::new();
+    for &(day, count) in days {
+        columns.push(PlotColumn {
+            at: number(day),
+            name: day.to_owned(),
+            count,
+            is_earlier: false,
+        });
+    }
+    let plot = render_scaled_columns(&columns, number(until) + 1, &[from.into(), until.into()]);
+    render_panel(title, html! { p.total { (total) } (plot) })
+}
+
+/// One column of a plot.
+pub(in crate::console) struct PlotColumn {
+    /// The position from the left, from 0.
+    pub(in crate::console) at: i32,
+    pub(in crate::console) name: String,
+    pub(in crate::console) count: u64,
+    /// True for a column of the period that is compared with.
+    pub(in crate::console) is_earlier: bool,
+}
+
+/// Returns the least of 2, 4, 6, 8, 10, 20, 40, … that a count does not exceed. Its half is a whole number.
+fn round_up_scale(peak: u64) -> u64 {
+    let unit = 2 * 10_u64.pow(peak.max(1).ilog10());
+    peak.max(1).next_multiple_of(unit)
+}
+
+/// Renders columns in `width` positions, with a scale at the left and `ticks` below.
+pub(in crate::console) fn render_scaled_columns(
+    columns: &[PlotColumn],
+    width: i32,
+    ticks: &[String],
+) -> Markup {
+    let top = round_up_scale(columns.iter().map(|column| column.count).max().unwrap_or(0));
+    html! { .plot {
+        p.scale aria-hidden="true" { @for mark in [top, top / 2, 0] { small { (format_count(mark)) } } }
+        svg.days viewBox={ "0 0 " (width) " 100" } preserveAspectRatio="none" aria-hidden="true" {
+            path d={ "M0 0h" (width) "M0 50h" (width) } {}
+            @for column in columns {
+                @let height = 100.0 * column.count as f64 / top as f64;
+                rect.earlier[column.is_earlier] x=(column.at) y=(100.0 - height) width="0.8" height=(height) {
+                    title { (column.name) ": " (column.count) }
                 }
             }
-            p.axis { small { (from) } small { (until) } }
-        },
-    )
+        }
+        p.axis { @for tick in ticks { small { (tick) } } }
+    } }
 }
 
 pub(in crate::console) fn render_bar(value: f64, value_max: f64) -> Markup {
