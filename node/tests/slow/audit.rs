@@ -55,8 +55,9 @@ async fn serve_group(world: &TestCluster, age: AgeBand, creator: &[&str]) {
 }
 
 /// Returns the results of a signed report's checks: the log, the replay and residency.
-async fn run_checks(world: &TestCluster, from: Option<&str>) -> Vec<String> {
-    let period = v1::AuditReportRequest { from: from.map(Into::into), ..Default::default() };
+async fn run_checks(world: &TestCluster, day: Option<&str>) -> Vec<String> {
+    let day = day.map(str::to_owned);
+    let period = v1::AuditReportRequest { from: day.clone(), to: day, place: None };
     let signed = world.services(NODE).audit.sign_report(as_auditor(world, period)).await.unwrap();
     signed.into_inner().report.unwrap().checks.into_iter().map(|check| check.result).collect()
 }

@@ -45,6 +45,7 @@ const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
 const HANDOVER_DELAY: Duration = Duration::from_secs(30);
 /// After this time each node has renewed its leases.
 const RENEWAL_DELAY: Duration = Duration::from_secs(15);
+const CLOSING_ATTEMPTS_MAX: usize = 5;
 const OUTBOX_ROUNDS: usize = 3;
 const LINK_LOOKS_MAX: usize = 150;
 const LINK_PAUSE: Duration = Duration::from_millis(100);
@@ -123,8 +124,13 @@ impl TwinWorld {
         let order = CloseOrder { domain: home.domain.to_owned(), statements };
         let leader = self.find_leader(home)?;
         // A far leader may confirm too late. The operator then repeats the command.
-        if self.give_order(leader, Action::CloseDomain(order.clone())).await.is_err() {
-            self.give_order(leader, Action::CloseDomain(order)).await?;
+        let mut attempts = 1;
+        while let Err(error) = self.give_order(leader, Action::CloseDomain(order.clone())).await {
+            if attempts == CLOSING_ATTEMPTS_MAX {
+                return Err(error);
+            }
+            attempts += 1;
+            sleep(DEAD_LINK_DELAY).await;
         }
         sleep(HANDOVER_DELAY).await;
         let closed: Vec<_> =
