@@ -141,6 +141,14 @@ impl BackupWriter {
         write_local(self.data_dir(), LocalClaim { takes_over: false, ..own })
     }
 
+    /// Asserts the claim of a restore before the first round. A node that joins meanwhile would adopt the former claim.
+    pub(super) async fn claim_after_restore(&self) {
+        if matches!(read_local(self.data_dir()), Ok(Some(LocalClaim { takes_over: true, .. }))) {
+            // The first round tries again, and reports a failure.
+            let _ = self.require_claim(BackupRound::Timed).await;
+        }
+    }
+
     /// Returns the id of the claim under which this node may write.
     ///
     /// # Errors

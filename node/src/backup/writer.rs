@@ -117,6 +117,7 @@ impl BackupWriter {
 
     /// Copies the files, round after round. Runs until it is cancelled.
     pub(crate) async fn maintain_files(self: Arc<Self>) {
+        self.claim_after_restore().await;
         let mut ticks = steady_ticks(self.settings.interval);
         loop {
             ticks.tick().await;
