@@ -128,13 +128,6 @@ impl Language {
         self.load_sections().get("feed").into_iter().flatten()
     }
 
-    /// Lists the texts that name a shop where the usual ones say "the operator", by the keys that they replace.
-    pub fn list_named_texts(self, shop: &str) -> Vec<(String, String)> {
-        let named = self.load_sections().get("named").filter(|_| !shop.is_empty());
-        let named = named.into_iter().flatten();
-        named.map(|(key, text)| (key.clone(), text.replace("{shop}", shop))).collect()
-    }
-
     pub(crate) fn find_in_section(self, section: &str, name: &str) -> Option<&'static str> {
         self.load_sections().get(section)?.get(name).map(String::as_str)
     }

@@ -50,12 +50,8 @@ async fn only_its_own_domain_changes_a_shop() {
         if found["name"] == shop["name"] { Ok(found) } else { Err(found.to_string()) }
     };
     let (dutch, _) = eventually("the shop arrives", Duration::from_secs(60), read_dutch).await;
-    let mut expected = texts["nl"].clone();
-    expected["reason.pinned"] = "hier geplaatst door <b>Chai & Co".into();
-    expected["reason.boosted"] = "uitgelicht door <b>Chai & Co".into();
-    assert_eq!(dutch["texts"], json!({"nl": expected}));
-    let english = json!({"reason.pinned": "placed here by <b>Chai & Co", "reason.boosted": "promoted by <b>Chai & Co"});
-    assert_eq!(read_shop("in", "?language=%3C-").await["texts"], json!({"en": english}));
+    assert_eq!(dutch["texts"], json!({"nl": texts["nl"]}));
+    assert_eq!(read_shop("in", "?language=%3C-").await["texts"], json!({}));
     assert_ne!(read_shop("us", "").await["name"], shop["name"]);
     check_feed(&seller, &foreigner).await;
     check_private_attributes(&seller, shop).await;

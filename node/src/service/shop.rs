@@ -95,14 +95,12 @@ impl UserService {
         let shop = shards.refresh_shop(&shards.first()).await?;
         let wanted = Language::from_tag(language).unwrap_or_default();
         let mut shop = shop.select_languages(&|tag| tag == wanted.tag());
-        // So the tag of any release names the shop, and asks a viewer about plays.
-        let mut adapted = wanted.list_named_texts(&shop.name);
+        // So the tag of any release asks a viewer about plays.
         if self.context.anonymous_service.is_feed() {
-            adapted.extend(wanted.list_feed_texts().map(|(key, text)| (key.clone(), text.clone())));
-        }
-        for (key, text) in adapted {
             let texts = &mut shop.texts.entry(wanted.tag().to_owned()).or_default().texts;
-            texts.entry(key).or_insert(text);
+            for (key, text) in wanted.list_feed_texts() {
+                texts.entry(key.clone()).or_insert_with(|| text.clone());
+            }
         }
         Ok(shop)
     }
