@@ -48,6 +48,7 @@ class Token:
     token: str = field(repr=False)
     expires_at: str
     home_edge: str | None
+    data_page: str | None = field(default=None, repr=False)
 
 
 class User:
@@ -127,7 +128,8 @@ class User:
         """Mints a token for this user's browser. It needs the key."""
         body = CreateTokenRequest(scope=scope, life_s=life_s, guest=self._is_guest or UNSET)
         answer = unwrap(create_token.sync(client=self.api, body=body))
-        return Token(answer.token, answer.expires_at, answer.home_edge or None)
+        data_page = answer.data_page or None
+        return Token(answer.token, answer.expires_at, answer.home_edge or None, data_page)
 
     def merge_guest(self, guest: "User | str") -> MergeResponse:
         """Joins a guest's history to this user's. `guest` is from `for_user`, or is a token."""
