@@ -133,6 +133,10 @@ impl TwinWorld {
             sleep(DEAD_LINK_DELAY).await;
         }
         sleep(HANDOVER_DELAY).await;
+        let context = &self.find_core(home)?.components().context;
+        if !context.policy.is_closed(context.domain()) {
+            return Err(SimError::from_error("the domain does not know that it has closed"));
+        }
         let closed: Vec<_> =
             self.cluster.nodes_in(home.domain).map(|it| it.name().clone()).collect();
         for name in closed {

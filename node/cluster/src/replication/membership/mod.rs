@@ -35,6 +35,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest lag behind the leader's log, in entries, at which a learner may become a voter.
 const CATCH_UP_ENTRIES_MAX: u64 = 256;
+/// The longest time for which a removed node stays a member only to learn of its removal.
+const NOTICE_MS_MAX: i64 = 30_000;
 
 /// One step towards the wanted membership.
 #[derive(Debug, Clone, PartialEq)]
@@ -169,7 +171,8 @@ impl MembershipKeeper {
             is_retired && (is_registered || !is_planted(Mutant::KeepRemoved))
                 || is_registered && plan.is_some()
         });
-        let leaving = leaving.map(|(id, _)| *id).collect();
+        let leaving = leaving.map(|(id, _)| *id);
+        let leaving = leaving.filter(|id| !self.is_unaware_of_removal(group, view, *id)).collect();
         let mut wanted = TargetMembership { voters, nodes: nodes.collect(), may_leave: leaving };
         let domestic = view
             .nodes
@@ -179,6 +182,21 @@ impl MembershipKeeper {
             wanted.wait_for_upgrade(&self.describe_node(node, node.raft_id));
         }
         wanted
+    }
+
+    /// Returns whether a running member of `control` may still lack the statement that removes it. Outside the group it
+    /// would never get it, and a domain would not know that it has closed.
+    fn is_unaware_of_removal(&self, group: &RaftGroup, view: &ControlView, id: RaftId) -> bool {
+        let (GroupId::Control, Ok(now)) = (group.id(), self.clock.now()) else { return false };
+        let lacks_statements = |hello: &Hello, _| {
+            let position = hello.ledger.as_ref().map(|head| head.position);
+            hello.raft_id == id && position < Some(view.shared_ledger.position())
+        };
+        view.ledger.list_retired_since(now.plus_ms(-NOTICE_MS_MAX)).any(|(retired, node)| {
+            retired == id
+                && group.mesh.last_heard(node).is_some_and(|at| at.elapsed() < HEALTHY_AGE_MAX)
+                && self.statuses.read_hello(node, lacks_statements) == Some(true)
+        })
     }
 
     /// Returns the Raft id of a node's latest incarnation. `None` until the node is ready to receive the group.
