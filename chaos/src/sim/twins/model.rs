@@ -34,7 +34,9 @@ pub(super) enum SouvenirFate {
     InAccount,
     /// A guest, a slice, a former home or the account has it.
     Somewhere,
-    /// A reset or its expiry has taken it from the account.
+    /// Its event has expired. Nothing remembers its id then, so a repetition may link it.
+    Expired,
+    /// A reset has taken it from the account.
     Forgotten,
     /// An undo has. It names the item, so it reaches no new home to which the history may not go.
     Undone,
@@ -134,7 +136,7 @@ impl PersonModel {
                 match souvenir.age_days.cmp(&EVENTS_DAYS) {
                     Ordering::Less => {}
                     Ordering::Equal => souvenir.fate = SouvenirFate::Optional,
-                    Ordering::Greater => souvenir.fate = SouvenirFate::Forgotten,
+                    Ordering::Greater => souvenir.fate = SouvenirFate::Expired,
                 }
             }
         }
@@ -233,6 +235,7 @@ impl SouvenirRecord {
             {
                 Some((STAYS_FORGOTTEN, "is back in the account"))
             }
+            SouvenirFate::Expired if is_in_account => Some((STAYS_FORGOTTEN, "has not expired")),
             SouvenirFate::Erased if is_anywhere && !is_cut => {
                 Some((ENDS_UNAIDED, "is still with a guest or the other domain"))
             }

@@ -421,6 +421,7 @@ impl SecretPerson {
         erase_rest: bool,
     ) -> Result<(), SimError> {
         self.send_events(world, channel, &self.sent_events.clone(), None).await?;
+        self.model.change_fates(|fate| if fate == Fate::Expired { Fate::Optional } else { fate });
         for name in &self.guests {
             let guest = self.open_guest(world, name, self.model.home).await?;
             world
