@@ -36,7 +36,7 @@ pub(super) async fn store_private_attributes(
 pub(super) fn list_attribute_requests() -> [Value; 3] {
     [
         json!({"row": ROW_NAME, "include": ["margin", "misspelled"], "limit": 100}),
-        json!({"row": "new", "filter": {"attributes": {"tags": {"any": ["clearance"]}}}}),
+        json!({"row": "new", "fill": true, "filter": {"attributes": {"tags": {"any": ["clearance"]}}}}),
         json!({"context": {"query": "clearance"}, "fill": false, "limit": 100}),
     ]
 }

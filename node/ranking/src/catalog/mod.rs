@@ -26,6 +26,7 @@ pub use index_manifest::check_catalog_proposal;
 pub use item_changes::NO_SUCH_ITEM;
 pub use machine::{CatalogMachine, decode_catalog_command};
 pub use read::read_item;
+pub(crate) use recency::is_of_unknown_age;
 pub use rows::{FORMAT, patch_to_command, record_to_row, row_to_metadata, space_to_row};
 pub use view::{CatalogView, ItemCatalog, ItemIndexError};
 

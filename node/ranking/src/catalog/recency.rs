@@ -22,6 +22,11 @@ fn date_by_upload(item: &ItemMetadata, row: RowId) -> DatedRow {
     (Reverse(item.added.unwrap_or_default()), item.id.stable_hash(), row)
 }
 
+/// Returns whether an item has no date, since it came with the uploads that first filled the catalog.
+pub(crate) fn is_of_unknown_age(item: &ItemMetadata, filled_at: UnixMillis) -> bool {
+    item.published.is_none() && item.added.unwrap_or_default() <= filled_at
+}
+
 /// Returns a key that sorts as [`UploadTimes::merge_with`] does.
 pub(super) fn date_for_recency(
     item: &ItemMetadata,
@@ -30,7 +35,7 @@ pub(super) fn date_for_recency(
 ) -> (bool, DatedRow) {
     match item.published {
         Some(_) => (false, date_row(item, row)),
-        None => (item.added.unwrap_or_default() <= filled_at, date_by_upload(item, row)),
+        None => (is_of_unknown_age(item, filled_at), date_by_upload(item, row)),
     }
 }
 

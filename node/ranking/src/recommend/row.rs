@@ -165,9 +165,11 @@ impl<'a> RequestedRow<'a> {
             && self.can_fill(request)
     }
 
-    /// Returns whether the slate may have items that no data speak for.
+    /// Returns whether the slate may have items that no data speak for. Under the name `new`, they would pass as new.
     pub(super) fn can_fill(&self, request: &RecommendationInput<'_>) -> bool {
-        request.query.fill.or(self.definition.fill).unwrap_or(true)
+        let query = request.query;
+        let by_default = query.row != RowKind::New.as_str() || query.candidates.is_some();
+        query.fill.or(self.definition.fill).unwrap_or(by_default)
     }
 
     /// Returns the pins that hold now. Their places count through all pages.

@@ -34,7 +34,7 @@ use bailiwick_core::ranking::{
 use super::history::InterestProfile;
 use super::popular::PopularRows;
 use super::source_table;
-use crate::catalog::{CatalogView, PassingRows};
+use crate::catalog::{CatalogView, PassingRows, is_of_unknown_age};
 
 /// The number of popular items, and that of newest ones, among which declared interests are looked for.
 const INTEREST_ITEMS_MAX: usize = 10_000;
@@ -290,7 +290,15 @@ impl CandidateSource for LatestSource<'_> {
         let rows = order_passing(self.catalog.latest_rows(), self.passing, |rows| {
             self.catalog.sort_latest_first(rows)
         });
-        Ok(score_by_rank(source_table::LATEST, Some(Signal::Catalog), filter.select(rows), wanted))
+        let mut found =
+            score_by_rank(source_table::LATEST, Some(Signal::Catalog), filter.select(rows), wanted);
+        let filled_at = self.catalog.filled_at();
+        for (row, score) in &mut found {
+            if self.catalog.metadata(*row).is_some_and(|item| is_of_unknown_age(item, filled_at)) {
+                score.source = source_table::CATALOG;
+            }
+        }
+        Ok(found)
     }
 }
 

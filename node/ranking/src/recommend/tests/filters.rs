@@ -91,7 +91,7 @@ impl Wish {
             filter["attributes"]["tags"][self.operator] = json!(self.tags);
         }
         from_json(
-            json!({"row": self.row, "limit": self.limit, "filter": filter, "hide": [], "context": {"item": "0000"}}),
+            json!({"row": self.row, "limit": self.limit, "filter": filter, "hide": [], "fill": true, "context": {"item": "0000"}}),
         )
     }
 

@@ -96,7 +96,9 @@ fn a_named_row_filters_by_a_private_attribute_and_names_it_only_to_staff() {
     let seen = ask_shop(&shop, Public, json!({"row": "deals"}));
     assert_eq!(seen["items"].as_array().unwrap().len(), 1);
     assert!(!seen.to_string().contains("margin"), "{seen}");
-    for mut asked in [json!({"row": "deals"}), json!({"row": "new", "filter": filter})] {
+    for mut asked in
+        [json!({"row": "deals"}), json!({"row": "new", "filter": filter, "fill": true})]
+    {
         asked["include"] = json!(["margin"]);
         let seen = ask_shop(&shop, Full, asked);
         assert_eq!(seen["items"][0]["attributes"], json!({"margin": 5}));

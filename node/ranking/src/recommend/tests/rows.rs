@@ -109,7 +109,7 @@ fn a_built_in_row_has_its_pins_and_filter_until_its_definition_is_deleted() {
         let items = ask(&cafe, &liked(&[]), asked);
         assert!(items.len() == 2 && items[0] == "eggs:pinned", "{items:?}");
     }
-    assert_eq!(ask(&cafe, &liked(&[]), json!({"row": "new", "limit": 5})).len(), 5);
+    assert_eq!(ask(&cafe, &liked(&[]), json!({"row": "new", "limit": 5, "fill": true})).len(), 5);
     assert_eq!(cafe.apply(Change::DeleteNamedRow("for_you".into())).changed, 1);
     assert_eq!(ask(&cafe, &liked(&[]), json!({"limit": 5})).len(), 5);
 }
@@ -129,6 +129,16 @@ fn breakfast_is_boosted_until_eleven() {
 }
 
 #[test]
+fn the_first_upload_is_new_only_by_its_dates() {
+    let cafe = cafe(json!({"kind": "new"}));
+    assert_eq!(ask(&cafe, &liked(&[]), json!({"row": "new"})), ["cake:new", "toast:new"]);
+    for asked in [json!({"row": "new", "fill": true}), json!({"row": "menu"})] {
+        let items = ask(&cafe, &liked(&[]), asked);
+        assert!(items[1] == "toast:new" && items[2].ends_with(":catalog"), "{items:?}");
+    }
+}
+
+#[test]
 fn hide_names_the_events_that_keep_an_item_out() {
     let cafe = plain_cafe();
     for (row, hide, expected) in [
@@ -138,7 +148,8 @@ fn hide_names_the_events_that_keep_an_item_out() {
         ("new", Value::Null, [true, true, false]),
         ("again", Value::Null, [true, true, true]),
     ] {
-        let items = ask(&cafe, &busy_history(), json!({"row": row, "hide": hide, "limit": 50}));
+        let asked = json!({"row": row, "hide": hide, "limit": 50, "fill": true});
+        let items = ask(&cafe, &busy_history(), asked);
         assert_eq!(["toast", "eggs", "soup"].map(|id| has(&items, id)), expected, "{row} {hide}");
         assert!(!has(&items, "cake"), "a block always holds");
     }
