@@ -5,7 +5,7 @@ import { build, transformSync } from "esbuild";
 
 const TARGET = "../../pages/assets/row.js";
 /** Every page of a shop loads the script. */
-const BYTES_MAX = 45_300;
+const BYTES_MAX = 45_750;
 const BANNER = `// Generated from clients/typescript/src/row/script.ts by \`npm run build\`. Do not edit.
 /*! Includes openapi-fetch.\n${readFileSync("node_modules/openapi-fetch/LICENSE", "utf8")}*/`;
 

@@ -32,6 +32,16 @@ impl TextCatalog {
         self
     }
 
+    /// Lets the reasons of pins and boosts name the shop, unless it has its own texts for them.
+    #[must_use]
+    pub fn with_shop_name(mut self, name: &str) -> Self {
+        for reason in ["boosted", "pinned"] {
+            let text = self.format_text(&format!("by_shop.{reason}"), &[("name", name)]);
+            self.replacements.entry(format!("reason.{reason}")).or_insert(text);
+        }
+        self
+    }
+
     /// Returns the language of the texts.
     pub fn language(&self) -> Language {
         self.language

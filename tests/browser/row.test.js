@@ -381,7 +381,7 @@ test("a customer without a token gets a guest's list, and the page hears why", a
 
 test("the page hears once of a guest's dropped purchase", async (t) => {
   const page = await openShop(t, "/");
-  await setRows(page, '<bailiwick-row item="sea-1"></bailiwick-row><bailiwick-row row="new"></bailiwick-row>');
+  await setRows(page, '<bailiwick-row item="sea-1"></bailiwick-row><bailiwick-row row="new" fill="true"></bailiwick-row>');
   await waitForRows(page);
   await page.evaluate(() => document.querySelector("bailiwick-row").client.track({ kind: "purchase", item: "sea-1" }));
   const errors = await page.evaluate(() => window.errors);
@@ -397,6 +397,21 @@ test("a named row has the heading of its kind, and a long word stays whole on a 
   assert.equal(await page.locator("[part=heading]").textContent(), "Similar items");
   const title = page.locator("[part=title]", { hasText: "Gepäck" });
   assert.ok(await title.evaluate((it) => it.offsetHeight < 2 * parseFloat(getComputedStyle(it).fontSize)));
+});
+
+test("a pin names the shop, and similar factors are one", async (t) => {
+  await call("PUT", "/v1/shop", { name: "Velo" });
+  const { revision } = await call("PUT", "/v1/rows/picks", { kind: "for_you", pins: [{ item: "sea-3" }] });
+  const page = await openShop(t, "/");
+  const weights = { profile_orders: 0.4, profile_texts: 0.3, similar_texts: 0.2, rising: 0.06, popular: 0.04 };
+  const main_parameters = Object.entries(weights).map(([key, weight]) => ({ key, name: key, weight }));
+  await changeLists(page, () => ({ main_parameters }));
+  for (const [language, reason] of [["de", /^von Velo hier platziert$/i], ["en", /^placed here by Velo$/i]]) {
+    await setRows(page, `<bailiwick-row lang="${language}" row="picks" request='${JSON.stringify({ revision })}'></bailiwick-row>`);
+    await page.locator("[part=reason]", { hasText: reason }).waitFor();
+  }
+  const shown = await page.locator("[part=parameter]").allTextContents();
+  assert.deepEqual(shown, ["profile_texts · 50%", "profile_orders · 40%", "rising · 10%"]);
 });
 
 test("a row without data hides, or has no heading that it can't keep", async (t) => {

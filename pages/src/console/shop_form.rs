@@ -37,7 +37,7 @@ fn render_private_attributes(shop: &v1::Shop) -> Markup {
 fn name_group(key: &str) -> &'static str {
     match key.split('.').next().unwrap_or_default() {
         "row" => "Row and consent question",
-        "reason" | "unnamed" => "Reasons",
+        "by_shop" | "reason" | "unnamed" => "Reasons",
         "parameter" | "variant" | "code" => "Explanations of a list",
         "data" => "My data",
         "letter" => "Letter",

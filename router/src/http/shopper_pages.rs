@@ -24,7 +24,7 @@ use super::response::HttpFailure;
 /// The policy of the other pages, except that the shop's logo may come from another host.
 const LOGO_POLICY: &str = "default-src 'self'; img-src 'self' https: http:; object-src 'none'; \
     base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
-const ROW_SECTIONS: [&str; 4] = ["parameter", "reason", "row", "shop"];
+const ROW_SECTIONS: [&str; 5] = ["by_shop", "parameter", "reason", "row", "shop"];
 
 /// Builds the routes. `api` has those of the public API.
 pub(super) fn build_routes(api: Router) -> Router {

@@ -8,12 +8,26 @@ export function createPrivacyLink(texts: RowTexts): HTMLElement | undefined {
   return href ? createPart("a", "privacy", { href }, texts.get("shop.privacy_notice")) : undefined;
 }
 
+/** Joins the parameters that a reader can't tell apart. The heaviest one names them. */
+function joinParameters(list: List): List["main_parameters"] {
+  const byTopic: Record<string, List["main_parameters"][number]> = {};
+  for (const parameter of list.main_parameters) {
+    const topic = parameter.key
+      .replace(/rising|sales/, "popular")
+      .replace("adjacent", "next")
+      .replace("similar", "profile")
+      .replace(/_(texts|vectors)/, "");
+    (byTopic[topic] ??= { ...parameter, weight: 0 }).weight += parameter.weight;
+  }
+  return Object.values(byTopic).sort((one, other) => other.weight - one.weight);
+}
+
 /** Creates "Why these?": the list's main parameters, the way to *My data*, and the shop. */
 export function createExplanation(client: Bailiwick, list: List, texts: RowTexts): HTMLElement {
   const { name, logo, contact } = texts.shop ?? {};
   const src = toWebAddress(logo);
   // A weight of 0 is that of a limit. Other weights that would show as 0 % are no main parameters.
-  const parameters = list.main_parameters
+  const parameters = joinParameters(list)
     .filter(({ weight }) => !weight || weight >= 0.005)
     .map(({ key, name, weight }) => {
       const share = weight > 0 && ` · ${weight.toLocaleString(texts.language ?? "en", { style: "percent" })}`;

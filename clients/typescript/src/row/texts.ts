@@ -38,7 +38,13 @@ export class RowTexts {
     this.shop = (await shop) as Schemas["Shop"] | undefined;
     this.isComplete = !!file && !!this.shop;
     if (file && file !== ENGLISH) this.language = this.#wanted;
-    this.#texts = { ...ENGLISH, ...file, ...this.shop?.texts?.[this.#wanted] };
+    const own = this.shop?.texts?.[this.#wanted];
+    this.#texts = { ...ENGLISH, ...file, ...own };
+    const name = this.shop?.name;
+    for (const reason of ["boosted", "pinned"]) {
+      const named = name && this.find(`by_shop.${reason}`, { name });
+      if (named) this.#texts[`reason.${reason}`] = own?.[`reason.${reason}`] ?? named;
+    }
   }
 
   get(key: keyof typeof ENGLISH, values?: Texts): string {

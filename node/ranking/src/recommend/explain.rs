@@ -168,6 +168,12 @@ pub fn main_parameters(ranking: &RankingResult, texts: &TextCatalog) -> Vec<v1::
     weights.map(to_proto).collect()
 }
 
+/// Returns whether a pin or a boost has shaped the slate.
+pub fn has_shop_choice(ranking: &RankingResult) -> bool {
+    let mut parameters = ranking.main_parameters.iter();
+    parameters.any(|it| [PinnedRow::NAME, source_table::BOOST].contains(&it.source))
+}
+
 /// Converts the minimums that a slate could not reach to protobuf.
 pub fn unmet_constraints_to_proto(ranking: &RankingResult) -> Vec<v1::FloorUnmet> {
     let to_proto = |floor: String, wanted: f32, reached: f32| v1::FloorUnmet {

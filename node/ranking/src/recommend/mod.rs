@@ -26,7 +26,7 @@ mod sources;
 
 pub use blend_learning::{BlendLesson, HeldBackOrder, OrderLesson, choose_order_priors};
 pub use explain::{
-    HistoryDisclosure, explored_to_proto, items_to_proto, main_parameters,
+    HistoryDisclosure, explored_to_proto, has_shop_choice, items_to_proto, main_parameters,
     unmet_constraints_to_proto,
 };
 pub use history::{InterestProfile, PastInteraction, UserHistory};

@@ -14,7 +14,7 @@ use bailiwick_core::policy::{
     ApplicableLaw, CountFloors, Decision, HomeStatus, ListPurpose, ProfileRead, Ratio, ReasonCode,
     RequestFacts, Signal, SignalSet, are_events_linked_at_home, decide_with,
 };
-use bailiwick_core::ranking::ItemLookup as _;
+use bailiwick_core::ranking::{ItemLookup as _, RankingResult};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_languages::{Language, TextCatalog};
@@ -22,8 +22,8 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
     HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput, ShownItems,
-    check_against_catalog, explored_to_proto, find_exploration, find_row_kind, items_to_proto,
-    list_notices, main_parameters, recommend_items, unmet_constraints_to_proto,
+    check_against_catalog, explored_to_proto, find_exploration, find_row_kind, has_shop_choice,
+    items_to_proto, list_notices, main_parameters, recommend_items, unmet_constraints_to_proto,
 };
 use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
@@ -333,7 +333,7 @@ impl RecommendService {
         let life_ms =
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
         let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
-        let texts = self.load_list_texts(query);
+        let texts = self.load_list_texts(query, &ranking);
         let explain = || items_to_proto(&ranking, &catalog, &history, disclosure, query, &texts);
         let answer = v1::RecommendResponse {
             expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
@@ -355,13 +355,18 @@ impl RecommendService {
     }
 
     /// Returns the texts of reasons and main parameters, in the language of the request.
-    fn load_list_texts(&self, query: &RecommendQuery) -> TextCatalog {
+    fn load_list_texts(&self, query: &RecommendQuery, ranking: &RankingResult) -> TextCatalog {
         let language = query.language.as_deref().and_then(Language::from_tag).unwrap_or_default();
         let shop = self.users.shards.cached_shop();
         let own = shop.texts.get(language.tag()).into_iter().flat_map(|own| &own.texts);
-        let own =
-            own.filter(|(key, _)| key.starts_with("reason.") || key.starts_with("parameter."));
-        TextCatalog::new(language).with_replacements(own)
+        let sections = ["by_shop.", "parameter.", "reason."];
+        let own = own.filter(|(key, _)| sections.iter().any(|it| key.starts_with(it)));
+        let texts = TextCatalog::new(language).with_replacements(own);
+        // Replacements slow each lookup, so most lists go without.
+        if shop.name.is_empty() || !has_shop_choice(ranking) {
+            return texts;
+        }
+        texts.with_shop_name(&shop.name)
     }
 
     fn find_history(
