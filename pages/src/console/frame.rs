@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::StaffView;
 use super::tabs::render_tabs;
+use super::view::adapt_label;
 use crate::assets::CONSOLE_SCRIPT;
 use crate::layout::{PageFrame, SiteKind};
 
@@ -41,6 +42,7 @@ impl StaffView {
             .console { (content) }
             p #notice role="status" {}
         };
+        let title = adapt_label(title, self.is_feed);
         PageFrame { site: SiteKind::Console, title, script: Some(CONSOLE_SCRIPT), footnotes: &[] }
             .render_with_links(&render_tabs(section, waiting.len(), self.is_feed), &content)
     }

@@ -24,13 +24,13 @@ pub(super) const ROW_KINDS: [(&str, &str); 10] = [
 /// Renders the page. `edge_url` is the public address of the domain's routers, and `own_url` its stand-in.
 pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) -> String {
     let lead =
-        "Find a product, see its rows with their reasons, and change them. A change holds at once.";
+        "Find an item, see its rows with their reasons, and change them. A change holds at once.";
     let content = html! {
-        (render_intro(html! { "Products " em { "and their rows." } }, lead))
+        (render_intro(html! { (adapt_label("Products", view.is_feed)) " " em { "and their rows." } }, lead))
         p.alert #refusal role="alert" hidden {}
-        p.alert.calm #no-products hidden { "There are no products yet. " a href="/console/upload" { "Upload your export" } }
+        p.alert.calm #no-products hidden { (adapt_label("There are no products yet. ", view.is_feed)) a href="/console/upload" { "Upload your export" } }
         #products .columns.mirrored aria-busy="true" {
-            div { (render_panel("Find a product", render_search())) }
+            div { (render_panel(adapt_label("Find a product", view.is_feed), render_search())) }
             div {
                 section.panel #product hidden {}
                 (render_panel("Preview", render_preview(view.is_feed)))

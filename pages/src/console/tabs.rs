@@ -45,7 +45,7 @@ pub(super) fn render_tabs(current: &str, waiting_drafts: usize, is_feed: bool) -
         .tab-group role="group" aria-label=(job) {
             span.label aria-hidden="true" { (job) }
             ul { @for &(path, label) in tabs { li {
-                a href={ "/console" (path) } aria-current=[(label == current).then_some("page")] { (label) }
+                a href={ "/console" (path) } aria-current=[(label == current).then_some("page")] { (adapt_label(label, is_feed)) }
                 @match path {
                     "/drafts" if waiting_drafts > 0 => { span.tab-count { (waiting_drafts) " to approve" } }
                     "/requests" => { span.tab-count #open-requests {} }

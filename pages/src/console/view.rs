@@ -64,8 +64,12 @@ impl LawView {
 }
 
 /// The labels of a shop, each with that of a feed.
-const FEED_LABELS: [(&str, &str); 7] = [
+const FEED_LABELS: [(&str, &str); 11] = [
     ("Selling", "Publishing"),
+    ("Products", "Items"),
+    ("Shop", "Company"),
+    ("Find a product", "Find an item"),
+    ("There are no products yet. ", "There are no items yet. "),
     ("Bought together", "Played together"),
     ("Goes with the cart", "Goes with a playlist"),
     ("1. Upload your products", "1. Upload your catalog"),
@@ -75,7 +79,7 @@ const FEED_LABELS: [(&str, &str); 7] = [
 ];
 
 /// Returns a shop's label in the words of the installation's service.
-pub(super) fn adapt_label(label: &'static str, is_feed: bool) -> &'static str {
+pub(super) fn adapt_label(label: &str, is_feed: bool) -> &str {
     let found = FEED_LABELS.iter().find(|(of_shop, _)| is_feed && *of_shop == label);
     found.map_or(label, |(_, of_feed)| of_feed)
 }

@@ -15,8 +15,8 @@ fn describe_change(latest: u64, earlier: u64) -> String {
     if earlier == 0 {
         return "none in the week before".to_owned();
     }
-    let percent = 100.0 * (latest as f64 / earlier as f64 - 1.0);
-    format!("{percent:+.0} % on {} in the week before", format_count(earlier))
+    let percent = (100.0 * (latest as f64 / earlier as f64 - 1.0)).round() as i64;
+    format!("{percent:+} % on {} in the week before", format_count(earlier))
 }
 
 fn render_result(title: &str, report: &Report, count: impl Fn(&ReportLine) -> u64) -> Markup {
