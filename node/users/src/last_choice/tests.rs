@@ -1,0 +1,138 @@
+//! Tests of the rule by which choices merge.
+
+use bailiwick_core::policy::{PersonalizationToggle as Toggle, Service};
+
+use super::*;
+
+fn choose(known: &KnownUser, consent: &str, at: i64) -> KnownUser {
+    let consent = Some(consent.parse().unwrap());
+    let patch = ConsentPatch { consent, asked_at: UnixMillis(at), ..ConsentPatch::default() };
+    known.merge(UserClaim::App(&patch)).unwrap()
+}
+
+fn state_age(age: &str, at: i64) -> StoredRequestFacts {
+    StoredRequestFacts {
+        home: "EU-DE".parse().unwrap(),
+        location: "EU-DE".parse().unwrap(),
+        service: Service::General,
+        age_band: age.parse().unwrap(),
+        age_assurance: AgeAssurance::Declared,
+        gpc: GlobalPrivacyControl::Absent,
+        stated_at: UnixMillis(at),
+    }
+}
+
+#[test]
+fn only_a_later_answer_of_the_user_replaces_a_refusal() {
+    for (old, asked_ms, new, erased_ms, expected) in [
+        ("refused", 1, "none", None, "refused"),
+        ("withdrawn", 9, "granted", None, "withdrawn"),
+        ("refused", 1, "granted", None, "granted"),
+        ("granted", 9, "refused", None, "refused"),
+        ("none", 9, "refused", None, "refused"),
+        ("none", 9, "granted", None, "none"),
+        ("granted", 9, "none", None, "granted"),
+        ("granted", 1, "none", None, "none"),
+        ("granted", 9, "none", Some(10), "none"),
+        ("granted", 9, "none", Some(8), "granted"),
+        ("refused", 9, "none", Some(10), "refused"),
+    ] {
+        let former = choose(&KnownUser::default(), old, asked_ms);
+        let erased = KnownUser { erased_at: erased_ms.map(UnixMillis), ..Default::default() };
+        // A move first joins all former homes.
+        let former = KnownUser::default().merge(UserClaim::Arrival(&former)).unwrap();
+        let merged = choose(&erased, new, 5).merge(UserClaim::Arrival(&former)).unwrap();
+        assert_eq!(merged.choices.consent.to_string(), expected, "{old} {new} {erased_ms:?}");
+    }
+}
+
+#[test]
+fn a_user_who_returns_brings_a_later_consent_along() {
+    let refused = choose(&KnownUser::default(), "refused", 5);
+    let left = refused.merge(UserClaim::Departure(UnixMillis(6))).unwrap();
+    for (granted_ms, expected) in [(5, Consent::Refused), (9, Consent::Granted)] {
+        let abroad = choose(&KnownUser::default(), "granted", granted_ms);
+        assert_eq!(left.merge(UserClaim::Arrival(&abroad)).unwrap().choices.consent, expected);
+    }
+}
+
+#[test]
+fn an_answer_to_another_question_does_not_renew_a_consent() {
+    let toggle = Some(Toggle::On);
+    let switch = ConsentPatch { toggle, asked_at: UnixMillis(9), ..ConsentPatch::default() };
+    let here = choose(&KnownUser::default(), "granted", 2).merge(UserClaim::App(&switch));
+    let former = choose(&KnownUser::default(), "withdrawn", 5);
+    let merged = here.unwrap().merge(UserClaim::Arrival(&former)).unwrap().choices;
+    assert_eq!((merged.consent, merged.toggle), (Consent::Withdrawn, Toggle::On));
+}
+
+#[test]
+fn only_a_later_token_with_an_age_makes_a_child_an_adult() {
+    let child = KnownUser::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
+    let age_after = |claim| child.merge(claim).unwrap().facts.unwrap().age_band.to_string();
+    let [late, silent, later] = [("18+", 4), ("unknown", 6), ("18+", 6)];
+    let [late, silent, later] = [late, silent, later].map(|(age, at)| state_age(age, at));
+    assert_eq!(age_after(UserClaim::Token(&late)), "13");
+    assert_eq!(age_after(UserClaim::Token(&silent)), "13");
+    assert_eq!(age_after(UserClaim::Import(&later, Consent::Granted)), "13");
+    assert_eq!(age_after(UserClaim::Token(&later)), "18+");
+}
+
+#[test]
+fn a_guest_obeys_its_account_and_an_account_only_the_later_word_of_its_guest() {
+    let nobody = KnownUser::default();
+    let refusing = choose(&nobody, "refused", 5);
+    let granting = choose(&nobody, "granted", 7);
+    let consent_after = |own: &KnownUser, claim| own.merge(claim).unwrap().choices.consent;
+    assert_eq!(consent_after(&granting, UserClaim::Account(&refusing)), Consent::Refused);
+    assert_eq!(consent_after(&granting, UserClaim::Guest(&refusing)), Consent::Granted);
+    let earlier = choose(&nobody, "granted", 3);
+    assert_eq!(consent_after(&earlier, UserClaim::Guest(&refusing)), Consent::Refused);
+    let joining = UserClaim::NewGuest(&refusing, UnixMillis(9));
+    assert_eq!(consent_after(&granting, joining), Consent::Refused);
+    assert_eq!(consent_after(&nobody, UserClaim::Account(&granting)), Consent::None);
+}
+
+#[test]
+fn neither_a_hint_nor_the_token_of_a_guest_raises_an_age() {
+    let child = KnownUser::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
+    let adult = StoredRequestFacts { home: "FR".parse().unwrap(), ..state_age("18+", 6) };
+    assert_eq!(child.merge(UserClaim::Hint(&adult)).unwrap(), child);
+    let guest = KnownUser { role: UserRole::Guest, ..KnownUser::default() };
+    let guest = guest.merge(UserClaim::Account(&child)).unwrap();
+    assert_eq!(guest.merge(UserClaim::Token(&adult)).unwrap().facts, child.facts);
+}
+
+#[test]
+fn the_latest_reset_holds_but_that_of_a_device_wipes_no_account() {
+    let [early, late] =
+        [3, 7].map(|at| KnownUser { forgotten_at: Some(UnixMillis(at)), ..KnownUser::default() });
+    for claim in [UserClaim::Arrival, UserClaim::OtherHome, UserClaim::Account] {
+        assert_eq!(early.merge(claim(&late)).unwrap(), late);
+        assert_eq!(late.merge(claim(&early)).unwrap(), late);
+    }
+    assert_eq!(early.merge(UserClaim::Guest(&late)).unwrap(), early);
+}
+
+#[test]
+fn only_a_permission_ends_a_departure() {
+    let left = KnownUser::default().merge(UserClaim::Departure(UnixMillis(5))).unwrap();
+    assert_eq!(left.judge(Datum::from_request(None)).choices.toggle, Toggle::Off);
+    assert!(choose(&left, "withdrawn", 6).is_gone());
+    assert!(!choose(&left, "granted", 6).is_gone());
+}
+
+#[test]
+fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
+    let erased = KnownUser { erased_at: Some(UnixMillis(50)), ..KnownUser::default() };
+    let renamed = KnownUser::default().merge(UserClaim::FormerId(&erased)).unwrap();
+    let facts = state_age("18+", 0);
+    let former = erased.merge(UserClaim::Import(&facts, Consent::Withdrawn)).unwrap();
+    let merged = renamed.merge(UserClaim::Guest(&former)).unwrap();
+    assert_eq!(merged.choices.consent, Consent::Withdrawn);
+    let permitted = choose(&merged, "granted", 60).merge(UserClaim::Guest(&former)).unwrap();
+    assert_eq!(permitted.choices.consent, Consent::Granted);
+    let in_app = choose(&erased, "refused", 55);
+    let taken_back = choose(&renamed, "none", 60).merge(UserClaim::Guest(&in_app)).unwrap();
+    assert_eq!(taken_back.choices.consent, Consent::None);
+}
