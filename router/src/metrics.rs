@@ -82,7 +82,7 @@ impl ListTimes {
         self.failed.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn summarize(&self) -> ListTraffic {
+    pub(crate) fn summarize_traffic(&self) -> ListTraffic {
         ListTraffic {
             uptime: self.began.elapsed(),
             answered: self.answered.iter().map(|count| count.load(Ordering::Relaxed)).collect(),

@@ -40,7 +40,7 @@ pub struct InvitationRequest {
 pub enum InvitationState {
     /// The router has made this link. It keeps only its hash.
     Created(String),
-    /// Nobody has used the link.
+    /// The link is unused.
     Open,
     /// The person's browser has made this key.
     Accepted(PublicKey),
@@ -66,7 +66,12 @@ impl InvitationStore {
     }
 
     /// Returns the state of the request's invitation. A new one ends the person's earlier one.
-    fn offer(&self, person: &str, request: InvitationRequest, origin: &str) -> InvitationState {
+    fn offer_link(
+        &self,
+        person: &str,
+        request: InvitationRequest,
+        origin: &str,
+    ) -> InvitationState {
         let mut invitations = self.lock_living();
         // The caller has shown a valid key of this name, so the time of the comparison tells it nothing new.
         let is_same =
@@ -96,7 +101,7 @@ impl InvitationStore {
     }
 
     /// Uses up a link, unless the key has come by the link of another person.
-    fn accept(&self, code: &str, key: PublicKey) -> Result<(), ConsoleError> {
+    fn accept_key(&self, code: &str, key: PublicKey) -> Result<(), ConsoleError> {
         let hash = sha256_hex(code.as_bytes());
         let mut invitations = self.lock_living();
         if let Some(other) =
@@ -139,7 +144,7 @@ pub(super) async fn offer_invitation(
     let key = key.filter(|_| bailiwick_auth::is_server_key(&request.server_key));
     let person = key.as_ref().and_then(|key| key.name.as_str().strip_prefix(STAFF_KEY_PREFIX));
     let person = person.ok_or(ConsoleError::ForeignInvitation)?;
-    Ok(Json(console.invitations.offer(person, request, &console.config.origin)))
+    Ok(Json(console.invitations.offer_link(person, request, &console.config.origin)))
 }
 
 /// Reading the page does not use the link up, since mail programs open links to check them.
@@ -166,7 +171,7 @@ pub(super) async fn accept_invitation(
             return Err(ConsoleError::SharedBrowser(entered.person));
         }
         Some(entered) if entered.revoked => return Err(ConsoleError::RevokedKey),
-        _ => console.invitations.accept(&code, key)?,
+        _ => console.invitations.accept_key(&code, key)?,
     }
     Ok(console.enter_console(Arc::new(session), &headers, ""))
 }
@@ -175,14 +180,14 @@ pub(super) async fn accept_invitation(
 mod tests {
     use super::*;
 
-    fn offer(store: &InvitationStore, person: &str, server_key: &str) -> InvitationState {
+    fn repeat_request(store: &InvitationStore, person: &str, server_key: &str) -> InvitationState {
         let request =
             InvitationRequest { server_key: server_key.into(), roles: vec![StaffRole::Author] };
-        store.offer(person, request, "")
+        store.offer_link(person, request, "")
     }
 
-    fn invite(store: &InvitationStore, person: &str, server_key: &str) -> String {
-        let InvitationState::Created(link) = offer(store, person, server_key) else {
+    fn invite_person(store: &InvitationStore, person: &str, server_key: &str) -> String {
+        let InvitationState::Created(link) = repeat_request(store, person, server_key) else {
             panic!("no link")
         };
         link.rsplit('/').next().unwrap().to_owned()
@@ -195,24 +200,33 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_link_works_once_for_a_day_and_one_browser_is_one_person() {
         let store = InvitationStore::default();
-        let first = invite(&store, "ada", "one");
-        let ada = invite(&store, "ada", "two");
-        let ben = invite(&store, "ben", "three");
+        let first = invite_person(&store, "ada", "one");
+        let ada = invite_person(&store, "ada", "two");
+        let ben = invite_person(&store, "ben", "three");
         assert!(matches!(store.find_open(&first), Err(ConsoleError::EndedInvitation)));
-        assert!(matches!(offer(&store, "ada", "two"), InvitationState::Open));
+        assert!(matches!(repeat_request(&store, "ada", "two"), InvitationState::Open));
 
-        store.accept(&ada, make_key('a')).unwrap();
+        store.accept_key(&ada, make_key('a')).unwrap();
         assert!(
-            matches!(offer(&store, "ada", "two"), InvitationState::Accepted(key) if key == make_key('a'))
+            matches!(repeat_request(&store, "ada", "two"), InvitationState::Accepted(key) if key == make_key('a'))
         );
-        assert!(matches!(store.accept(&ada, make_key('b')), Err(ConsoleError::EndedInvitation)));
-        assert!(matches!(store.accept(&ben, make_key('a')), Err(ConsoleError::SharedBrowser(_))));
+        assert!(matches!(
+            store.accept_key(&ada, make_key('b')),
+            Err(ConsoleError::EndedInvitation)
+        ));
+        assert!(matches!(
+            store.accept_key(&ben, make_key('a')),
+            Err(ConsoleError::SharedBrowser(_))
+        ));
         let waiting = store.list_waiting(&[]);
         assert_eq!((waiting.len(), waiting[0].person.as_str()), (1, "ada"));
         assert!(store.list_waiting(&waiting).is_empty());
 
         assert!(store.find_open(&ben).is_ok(), "a refusal does not use the link up");
         tokio::time::advance(INVITATION_LIFETIME).await;
-        assert!(matches!(store.accept(&ben, make_key('b')), Err(ConsoleError::EndedInvitation)));
+        assert!(matches!(
+            store.accept_key(&ben, make_key('b')),
+            Err(ConsoleError::EndedInvitation)
+        ));
     }
 }

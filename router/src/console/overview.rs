@@ -36,7 +36,7 @@ pub(super) async fn show_overview(caller: LoggedIn) -> PageResult {
     {
         report = fetch_part(&caller, "/v1/report?made_up=true").await;
     }
-    let traffic = caller.console.router.metrics.list_times.summarize();
+    let traffic = caller.console.router.metrics.list_times.summarize_traffic();
     let parts = OverviewParts { cluster, report, cases, traffic };
     caller.render(move || render_overview(&view, &parts)).await
 }

@@ -216,7 +216,7 @@ impl ErasureService {
         Ok(committed.log_index)
     }
 
-    /// Closes the complaints whose text an erasure has taken. Nobody could read their answers.
+    /// Closes the complaints whose text an erasure has taken. Their answers would have no reader.
     async fn close_complaints(&self, user: &LocalUser, erased: UnixMillis) -> Result<(), Failure> {
         for StoredCase { id, mut row, .. } in
             read_cases(user.shard.group.reader(), Some(&user.key))?
