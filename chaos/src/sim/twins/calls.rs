@@ -20,6 +20,12 @@ pub(super) const STAFF_SCOPES: &str = "import items:write privacy:requests audit
 const TRAVEL_TIME: Duration = Duration::from_millis(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const ATTEMPTS_MAX: usize = 8;
+/// The words by which an erasure's report, a list and a read of the catalog say that a far node was late.
+const MISSED_NODE_SIGNS: [&str; 3] = [
+    r#""pending":"that domain answers""#,
+    r#""key":"home_unreachable""#,
+    "no leader confirmed that in time",
+];
 
 /// Returns a caller at the edge of a home. An empty token is none.
 pub(super) fn token_to_caller(token: &str, home: UserHome) -> ShopCaller {
@@ -82,10 +88,10 @@ impl TwinWorld {
             let line =
                 format!("{}@{} {body}: {} {text}", route.name(), caller.edge, status.as_u16());
             self.cluster.trace.add_line(line);
-            // Lost packets can make a status, a search or an erasure's report miss a far node.
+            // Three lost packets in a row can make any call miss a far node.
             let has_missed = route == Route::ClusterStatus && text.contains("it does not answer")
                 || route == Route::FindUser && text.contains(r#""unreachable":[""#)
-                || text.contains(r#""pending":"that domain answers""#);
+                || MISSED_NODE_SIGNS.iter().any(|sign| text.contains(sign));
             let is_late = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
             if self.is_cut || !(is_late || has_missed) {
                 break;
