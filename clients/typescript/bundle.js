@@ -2,17 +2,18 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { build, transformSync } from "esbuild";
+import { minify } from "terser";
 
 const TARGET = "../../pages/assets/row.js";
 /** Every page of a shop loads the script. */
-const BYTES_MAX = 45_750;
+const BYTES_MAX = 45_300;
 const BANNER = `// Generated from clients/typescript/src/row/script.ts by \`npm run build\`. Do not edit.
 /*! Includes openapi-fetch.\n${readFileSync("node_modules/openapi-fetch/LICENSE", "utf8")}*/`;
 
 /** Minifies the style sheet too, which is a string in its module. */
 function loadStyle({ path }) {
-  const minify = (_, css) => `STYLE = ${JSON.stringify(transformSync(css, { loader: "css", minify: true }).code)}`;
-  return { contents: readFileSync(path, "utf8").replace(/STYLE = `([^`]*)`/, minify), loader: "ts" };
+  const shrink = (_, css) => `STYLE = ${JSON.stringify(transformSync(css, { loader: "css", minify: true }).code)}`;
+  return { contents: readFileSync(path, "utf8").replace(/STYLE = `([^`]*)`/, shrink), loader: "ts" };
 }
 
 const { outputFiles } = await build({
@@ -20,12 +21,13 @@ const { outputFiles } = await build({
   bundle: true,
   minify: true,
   target: "es2022",
-  banner: { js: BANNER },
   write: false,
   plugins: [{ name: "style", setup: (bundler) => bundler.onLoad({ filter: /style\.ts$/ }, loadStyle) }],
 });
-const [{ text, contents }] = outputFiles;
-if (contents.length > BYTES_MAX) throw new Error(`row.js has ${contents.length} bytes, over ${BYTES_MAX}`);
+// Unlike esbuild, terser inlines functions with one caller. ASCII reads the same in a page of any encoding.
+const format = { preamble: BANNER, ascii_only: true };
+const { code: text } = await minify(outputFiles[0].text, { ecma: 2022, compress: { passes: 2 }, format });
+if (text.length > BYTES_MAX) throw new Error(`row.js has ${text.length} bytes, over ${BYTES_MAX}`);
 
 if (!process.argv.includes("--check")) {
   writeFileSync(TARGET, text);
