@@ -188,15 +188,19 @@ impl MembershipKeeper {
     /// would never get it, and a domain would not know that it has closed.
     fn is_unaware_of_removal(&self, group: &RaftGroup, view: &ControlView, id: RaftId) -> bool {
         let (GroupId::Control, Ok(now)) = (group.id(), self.clock.now()) else { return false };
-        let lacks_statements = |hello: &Hello, _| {
-            let position = hello.ledger.as_ref().map(|head| head.position);
-            hello.raft_id == id && position < Some(view.shared_ledger.position())
-        };
         view.ledger.list_retired_since(now.plus_ms(-NOTICE_MS_MAX)).any(|(retired, node)| {
             retired == id
                 && group.mesh.last_heard(node).is_some_and(|at| at.elapsed() < HEALTHY_AGE_MAX)
-                && self.statuses.read_hello(node, lacks_statements) == Some(true)
+                && self.lacks_statements(node, id, view)
         })
+    }
+
+    fn lacks_statements(&self, node: &NodeId, id: RaftId, view: &ControlView) -> bool {
+        let is_behind = self.statuses.read_hello(node, |hello, _| {
+            let position = hello.ledger.as_ref().map(|head| head.position);
+            hello.raft_id == id && position < Some(view.shared_ledger.position())
+        });
+        is_behind == Some(true)
     }
 
     /// Returns the Raft id of a node's latest incarnation. `None` until the node is ready to receive the group.
