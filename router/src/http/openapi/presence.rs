@@ -9,9 +9,9 @@ use bailiwick_proto::routes::{BodyKind, Operation};
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-/// The schemas of a row, its parts and the shop. Answers have them too, so they allow new fields.
-const TWO_WAY_SCHEMAS: [&str; 8] =
-    ["Shop", "Row", "Pin", "Boost", "Schedule", "Experiment", "Filter", "AttributeCondition"];
+/// The records that programs send in bulk. They declare no `null`, which would change the types of released clients.
+const SCHEMAS_WITHOUT_NULL: [&str; 5] =
+    ["Event", "FormerIdentity", "ImportedEvent", "Item", "SkuDetails"];
 
 /// Returns the names of the schemas that requests use.
 fn list_request_schemas() -> BTreeSet<String> {
@@ -27,9 +27,8 @@ fn list_request_schemas() -> BTreeSet<String> {
 pub(super) fn mark_presence(mut schemas: Map<String, Value>) -> Value {
     let in_requests = list_request_schemas();
     for (name, schema) in &mut schemas {
-        let takes_null = TWO_WAY_SCHEMAS.contains(&name.as_str())
-            || schema.get("additionalProperties").is_some();
         let is_answer = !in_requests.contains(name);
+        let takes_null = !is_answer && !SCHEMAS_WITHOUT_NULL.contains(&name.as_str());
         let mut required = Vec::new();
         let fields =
             schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
@@ -81,5 +80,12 @@ mod tests {
             |field: &str| answer["required"].as_array().unwrap().contains(&field.into());
         assert!(is_required("items") && !is_required("next_page"));
         assert_eq!(answer["properties"]["next_page"]["type"], "string");
+    }
+
+    #[test]
+    fn the_history_that_a_program_writes_back_with_its_shop_takes_null() {
+        let schemas = &build_document()["components"]["schemas"];
+        assert_eq!(schemas["ShopHistory"]["properties"]["changes"]["type"][1], "null");
+        assert_eq!(schemas["ShopChange"]["properties"]["by"]["type"][1], "null");
     }
 }
