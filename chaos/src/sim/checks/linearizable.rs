@@ -54,6 +54,9 @@ pub fn is_linearizable(history: &[RegisterOperation]) -> bool {
 }
 
 /// Returns the states after each operation that may come next. It must have begun before any remaining one ended.
+///
+/// A write with an unknown outcome comes only right before a read that finds it. Anywhere else it explains nothing, and
+/// each such write would double the states.
 fn next_states(
     history: &[RegisterOperation],
     SearchState { done, value }: SearchState,
@@ -62,7 +65,16 @@ fn next_states(
     let first_end =
         left().filter_map(|(_, operation)| operation.ended_us).min().unwrap_or(u64::MAX);
     let may = left().filter(|(_, operation)| operation.began_us <= first_end);
+    let mut awaited = BTreeSet::new();
+    for (_, operation) in may.clone() {
+        if let RegisterAction::Read(Some(found)) = operation.action {
+            awaited.insert(found);
+        }
+    }
     let after = may.filter_map(|(at, operation)| match operation.action {
+        RegisterAction::Write(new) if operation.ended_us.is_none() && !awaited.contains(&new) => {
+            None
+        }
         RegisterAction::Write(new) => Some(SearchState { done: done | 1 << at, value: Some(new) }),
         RegisterAction::Read(found) => {
             (found == value).then_some(SearchState { done: done | 1 << at, value })
@@ -110,5 +122,14 @@ mod tests {
         );
         // The write is lost: it was acknowledged, and then the older value is back.
         check(&[write(1, 0, Some(1)), write(2, 2, Some(3)), read(Some(1), 5, 6)], false);
+    }
+
+    #[test]
+    fn a_long_outage_with_a_hundred_unanswered_writes_is_judged() {
+        let mut history: Vec<_> = (0..100).map(|number| write(number, number, None)).collect();
+        history.extend([read(Some(70), 200, 201), read(Some(7), 202, 203)]);
+        assert!(is_linearizable(&history));
+        history.push(read(Some(70), 204, 205));
+        assert!(!is_linearizable(&history));
     }
 }
