@@ -407,8 +407,12 @@ test("a pin names the shop, and similar factors are one", async (t) => {
   const main_parameters = Object.entries(weights).map(([key, weight]) => ({ key, name: key, weight }));
   await changeLists(page, () => ({ main_parameters }));
   for (const [language, reason] of [["de", /^von Velo hier platziert$/i], ["en", /^placed here by Velo$/i]]) {
-    await setRows(page, `<bailiwick-row lang="${language}" row="picks" request='${JSON.stringify({ revision })}'></bailiwick-row>`);
-    await page.locator("[part=reason]", { hasText: reason }).waitFor();
+    const html = `<bailiwick-row lang="${language}" row="picks" request='${JSON.stringify({ revision })}'></bailiwick-row>`;
+    // A node renews its copy of the shop every five seconds, and a row asks only once.
+    await waitUntil(
+      () => setRows(page, html).then(() => page.locator("[part=reason]").allTextContents()),
+      (shown) => shown.some((text) => reason.test(text.trim())),
+    );
   }
   const shown = await page.locator("[part=parameter]").allTextContents();
   assert.deepEqual(shown, ["profile_texts · 50%", "profile_orders · 40%", "rising · 10%"]);
