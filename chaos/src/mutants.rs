@@ -184,6 +184,7 @@ async fn find_bug_on_processes(mutant: Mutant, seed: u64) -> Result<ScenarioRepo
         faults: FAULTS_MAX,
         seed,
         only: Some(only),
+        seconds: None,
         loopback: true,
     };
     process_faults::run_with_env(&args, None, &planted).await

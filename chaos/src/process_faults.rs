@@ -36,6 +36,9 @@ pub struct ProcessFaultArgs {
     /// Inject only this fault.
     #[arg(long, value_enum)]
     pub only: Option<ClusterFault>,
+    /// Let each fault last this many seconds, instead of a random time below three.
+    #[arg(long)]
+    pub seconds: Option<u64>,
     /// Run everything on loopback, even if network namespaces can be made.
     #[arg(long)]
     pub loopback: bool,
@@ -77,7 +80,8 @@ pub(crate) async fn run_with_env(
     grant_consent(&cluster, &users).await;
     for round in 0..args.faults {
         let fault = faults.choose(&mut rng).copied().unwrap_or(ClusterFault::Kill);
-        let duration = Duration::from_millis(rng.random_range(FAULT_DURATION_MS));
+        let drawn = Duration::from_millis(rng.random_range(FAULT_DURATION_MS));
+        let duration = args.seconds.map_or(drawn, Duration::from_secs);
         let workload = Workload::new(Arc::clone(&history));
         let working = workload.run(&cluster, &users, round);
         let injecting = async {

@@ -34,6 +34,7 @@ pub async fn run(
         faults: args.faults,
         seed: args.seed,
         only: None,
+        seconds: None,
         loopback: false,
     };
     let mut runs = command::run(&command::SimArgs::with_seeds(args.seeds, args.seed))?;

@@ -32,7 +32,8 @@ fn faults_on_processes_break_no_promise() {
 
 #[test]
 fn domains_that_are_cut_off_are_missed_and_break_no_promise() {
-    let arguments = ["live", "--faults", "2", "--only", "cut-off", "--seed", "3"];
+    // On a busy machine, a cut of two seconds can end before any list has given up on its home.
+    let arguments = ["live", "--faults", "2", "--only", "cut-off", "--seconds", "8", "--seed", "3"];
     let done = chaos(&arguments);
     let test = "domains_that_are_cut_off_are_missed_and_break_no_promise";
     if skipped(test, "no network namespaces can be made here", &done) {
