@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bailiwick_auth::generate_server_key;
 use bailiwick_core::pinned::LocalDomain;
@@ -184,6 +184,23 @@ impl Life<'_> {
         is_merged
     }
 
+    /// Returns whether the row was taken. After days have passed, a node refuses it until a peer confirms its clock.
+    async fn import(&self, caller: edge::Caller, domain: &str, row: v1::ImportedEvent) -> bool {
+        let services = self.world.services(TestCluster::of_domain(domain));
+        let mut client = ImportsClient::new(services.build_routes());
+        let began = Instant::now();
+        loop {
+            let rows = futures::stream::iter([row.clone()]);
+            match client.events(request(caller.clone(), rows)).await {
+                Err(refusal) if refusal.message().contains("clock has jumped") => {
+                    assert!(began.elapsed() < Duration::from_secs(120), "{refusal}");
+                }
+                answer => return answer.unwrap().get_ref().left_out.is_empty(),
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
     /// Returns whether the call was acknowledged.
     pub async fn send(&mut self, call: &Call, item: &str) -> bool {
         let services = self.world.services(TestCluster::of_domain(call.home.0));
@@ -239,9 +256,7 @@ impl Life<'_> {
                     at,
                     ..Default::default()
                 };
-                let mut client = ImportsClient::new(services.build_routes());
-                let answer = client.events(request(caller, futures::stream::iter([row]))).await;
-                answer.unwrap().get_ref().left_out.is_empty()
+                self.import(caller, call.home.0, row).await
             }
             Act::Move => {
                 let moved =
