@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_node_users::decision_log::folder::LogFileName;
 use bailiwick_proto::routes::Operation as Route;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::catalog::COMMON_ITEM;
-use super::exceptions::{EXCEPTIONS, LEASE_WARNING, RUN_ID_FIELD, STAFF_FIELDS, WAITING_TIME};
+use super::exceptions::{
+    EXCEPTIONS, LEASE_WARNING, LOG_AUDITS, RUN_ID_FIELD, STAFF_FIELDS, WAITING_TIME,
+};
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
 use crate::sim::observe::PromiseViolation;
@@ -29,9 +32,25 @@ impl ObservedAnswer {
         route: Route,
         answer: &SimResponse,
     ) -> Self {
-        let content = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let mut content = serde_json::from_slice(&answer.body).unwrap_or_default();
+        if LOG_AUDITS.contains(&route) && answer.status.is_success() {
+            merge_log_files(&mut content);
+        }
         Self { step, observer, source: route.name(), status: answer.status.as_u16(), content }
     }
+}
+
+/// Replaces the heads of an audit by their days and retentions, and counts each of these as one file.
+fn merge_log_files(audit: &mut Value) {
+    let heads = list_at(audit, "/heads");
+    let mut days = BTreeSet::new();
+    for head in heads {
+        let name = LogFileName::parse_records(text_at(head, "/file"));
+        days.insert(name.map(|name| (name.day_end().0, name.log_days)));
+    }
+    let merged = (heads.len() - days.len()) as u64;
+    audit["files"] = json!(audit["files"].as_u64().map(|files| files - merged));
+    audit["heads"] = json!(days);
 }
 
 /// Returns the first difference for each observer, route and field.
@@ -150,8 +169,6 @@ impl DifferenceSearch {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn count_differences(without: Value, with: Value) -> usize {
@@ -173,6 +190,21 @@ mod tests {
         assert_eq!(count_differences(list(1, "new"), list(2, "new")), 0);
         assert_eq!(count_differences(list(1, "new"), list(1, "popular")), 1);
         assert_eq!(count_differences(json!({"items": []}), list(1, "new")), 1);
+    }
+
+    #[test]
+    fn a_log_may_have_files_of_other_nodes_but_not_of_another_day_or_retention() {
+        let audit = |files: &[&str]| {
+            let heads: Value = files.iter().map(|file| json!({"file": file})).collect();
+            let mut audit = json!({"files": files.len(), "heads": heads});
+            merge_log_files(&mut audit);
+            audit
+        };
+        let first = "us-east-1.7/2027-01-25.00000012.180.batches";
+        let differences = |second| count_differences(audit(&[first]), audit(&[first, second]));
+        assert_eq!(differences("us-west-2.9/2027-01-25.00000340.180.batches"), 0);
+        assert_eq!(differences("us-west-2.9/2027-01-26.00000340.180.batches"), 2);
+        assert_eq!(differences("us-west-2.9/2027-01-25.00000340.90.batches"), 2);
     }
 
     #[test]

@@ -15,8 +15,6 @@ pub(super) struct FieldException {
 pub(super) const EXCEPTIONS: &[FieldException] = &[
     // Times. The person's requests take some, so the clocks of the worlds differ.
     FieldException { routes: &[], fields: &["at", "*_at", "*_ms", "until", "review_due"] },
-    // The size of a decision log, which depends on its times. The number of its records must be the same.
-    FieldException { routes: &["verify_log", "replay_log"], fields: &["length"] },
     // Random ids, and texts that derive from one or a time.
     FieldException {
         routes: &[],
@@ -38,7 +36,7 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     // Revisions and serving nodes. A group's log grows with the writes of all its users.
     FieldException {
         routes: &[],
-        fields: &["revision", "applied", "last_index", "served_by", "node"],
+        fields: &["revision", "applied", "last_index", "served_by", "checked_by", "node"],
     },
     // The moment at which a router hears a far domain again, which lost packets decide, and the seconds since its last call.
     FieldException { routes: &["list_edges", "cluster_status"], fields: &["is_down", "routers"] },
@@ -54,6 +52,10 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
         fields: &["count", "values", "histories", "mean", "low", "high", "requests"],
     },
 ];
+
+/// The routes that list the files of a decision log. Each serving node writes its own, and their sizes depend on times.
+/// So all files of one day and retention count as one. The number of records must be the same.
+pub(super) const LOG_AUDITS: [Route; 2] = [Route::VerifyLog, Route::ReplayLog];
 
 /// The words before a time in a warning. The worlds' clocks differ, so the rest of the text is not compared.
 pub(super) const WAITING_TIME: &str = "the oldest has waited";
