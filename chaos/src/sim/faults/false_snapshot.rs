@@ -10,7 +10,10 @@ use bailiwick_raft::store::state::AppliedState;
 use bailiwick_raft::types::LogId;
 use bytes::Bytes;
 
-/// Writes a snapshot of a replica's rows as `edit` leaves them. It claims to be one entry ahead.
+/// Users go on writing, and a node drops a snapshot that they have overtaken without counting a refusal.
+const ENTRIES_AHEAD: u64 = 100;
+
+/// Writes a snapshot of a replica's rows as `edit` leaves them. It claims to be far ahead.
 pub(super) fn forge_snapshot(
     group: &RaftGroup,
     edit: impl FnOnce(&mut BTreeMap<Bytes, Bytes>),
@@ -20,7 +23,7 @@ pub(super) fn forge_snapshot(
     let mut rows = rows.into_iter().map(|row| (row.key, row.value)).collect();
     edit(&mut rows);
     let AppliedState { last_applied, membership, .. } = machine.reader().applied_state();
-    let last_applied = last_applied.map(|id| LogId { index: id.index + 1, ..id });
+    let last_applied = last_applied.map(|id| LogId { index: id.index + ENTRIES_AHEAD, ..id });
     let mut state = AppliedState {
         last_applied,
         membership,
