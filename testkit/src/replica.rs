@@ -15,6 +15,8 @@ pub struct BareReplica {
     pub log_version: LogVersion,
     /// The index of the last entry.
     pub last_index: u64,
+    /// The rows, living or deleted, that the scans of the last command have visited.
+    pub visited_rows: u64,
     store: StateStore,
     group: GroupStore,
     _dir: tempfile::TempDir,
@@ -29,7 +31,14 @@ impl BareReplica {
         let data = DataDir::open(dir.path(), &cluster, &node).unwrap();
         let store = StateStore::open(&data, StoreOptions::default()).unwrap();
         let group = store.open_group(group).unwrap();
-        Self { log_version: LogVersion::NEWEST, last_index: 0, store, group, _dir: dir }
+        Self {
+            log_version: LogVersion::NEWEST,
+            last_index: 0,
+            visited_rows: 0,
+            store,
+            group,
+            _dir: dir,
+        }
     }
 
     /// Returns the reader of the rows.
@@ -58,6 +67,7 @@ impl BareReplica {
         let mut outcome = Vec::new();
         let changes = self.group.apply(|view| {
             outcome = machine.apply(at, command, view);
+            self.visited_rows = view.count_visited_rows();
             mark_applied(at.index)
         })?;
         machine.on_applied(StateChange::Batch(&changes), at.index)?;

@@ -9,6 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use super::data_dir::{DataDir, remove_tree};
+use super::deleted_runs::DeletedRuns;
 use super::error::StoreError;
 use super::layer::{ChangeLayer, LayerWrite};
 use super::layer_stack::LayerStack;
@@ -42,6 +43,7 @@ pub(crate) struct GroupStoreInner {
     stack: RwLock<Arc<LayerStack>>,
     /// Its lock is held while a batch is written, and while the stack changes.
     state: Mutex<AppliedState>,
+    deleted_runs: Mutex<DeletedRuns>,
 }
 
 /// The change of a group's position by a batch.
@@ -103,6 +105,7 @@ impl GroupStore {
             snapshots,
             stack: RwLock::new(Arc::new(stack)),
             state: Mutex::new(state),
+            deleted_runs: Mutex::default(),
         };
         inner.remove_other_layers()?;
         Ok(Self { inner: Arc::new(inner) })
@@ -141,10 +144,13 @@ impl GroupStore {
         work: impl FnOnce(&mut StateView<'_>) -> AppliedUpdate,
     ) -> Result<Vec<RowChange>, StoreError> {
         let stack = self.inner.stack();
-        let mut view = StateView::new(&stack);
+        // The runs follow the batch, so they are lost with one that fails.
+        let mut deleted_runs = std::mem::take(&mut *self.inner.deleted_runs.lock());
+        let mut view = StateView::new(&stack, &mut deleted_runs);
         let update = work(&mut view);
         let changes = view.into_changes()?;
         self.write_changes(&changes, update)?;
+        *self.inner.deleted_runs.lock() = deleted_runs;
         Ok(changes.into_iter().collect())
     }
 
@@ -214,6 +220,7 @@ impl GroupStore {
         let mut state = self.inner.state.lock();
         let fresh = LayerStack::from_snapshot(self.inner.snapshots.current());
         *state = fresh.state_below_live();
+        *self.inner.deleted_runs.lock() = DeletedRuns::default();
         self.inner.change_stack(|stack| *stack = fresh);
         drop(state);
         self.inner.remove_other_layers()

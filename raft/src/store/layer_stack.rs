@@ -9,7 +9,7 @@ use super::error::StoreError;
 use super::layer::ChangeLayer;
 use super::rows::KeyValue;
 use super::state::AppliedState;
-use super::view::{KeyRange, MergedRows};
+use super::view::{ChangeIterator, KeyRange, MergedChanges};
 use crate::snapshot::table::SnapshotTable;
 
 /// Rows in the order of their keys.
@@ -85,11 +85,21 @@ impl LayerStack {
         }
     }
 
+    /// Returns the living rows of a range.
     pub(crate) fn range<'a>(&'a self, range: KeyRange<'a>) -> RowIterator<'a> {
+        Box::new(self.list_changes(range).filter_map(|change| match change {
+            Ok((key, value)) => Some(Ok(KeyValue { key, value: value? })),
+            Err(error) => Some(Err(error)),
+        }))
+    }
+
+    /// Returns them with the markers of the deleted ones.
+    pub(super) fn list_changes<'a>(&'a self, range: KeyRange<'a>) -> ChangeIterator<'a> {
         let cold = self.snapshot.iter().flat_map(move |table| table.range(range));
+        let cold = cold.map(|row| row.map(|row| (row.key, Some(row.value))));
         let cold = Box::new(self.check_present().err().map(Err).into_iter().chain(cold));
-        self.layers().fold(cold, |below: RowIterator<'a>, layer| {
-            Box::new(MergedRows::new(below, layer.range(range)))
+        self.layers().fold(cold, |below: ChangeIterator<'a>, layer| {
+            Box::new(MergedChanges::new(below, layer.range(range)))
         })
     }
 }

@@ -10,6 +10,7 @@
 pub mod blocking;
 pub mod checked_file;
 pub mod data_dir;
+mod deleted_runs;
 mod engine;
 pub mod error;
 pub mod group;

@@ -1,12 +1,13 @@
 //! The state as a command sees it: the stored rows, and over them the writes of the same batch.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::ops::Bound;
 
 use bytes::Bytes;
 
+use super::deleted_runs::{DeletedRun, DeletedRuns};
 use super::error::StoreError;
 use super::layer_stack::LayerStack;
 use super::rows::{self, KeyValue, RowError};
@@ -25,12 +26,20 @@ pub(crate) type RowChanges = BTreeMap<Bytes, Option<Bytes>>;
 pub struct StateView<'a> {
     stored: &'a LayerStack,
     changes: RowChanges,
+    deleted_runs: RefCell<&'a mut DeletedRuns>,
+    visited_rows: Cell<u64>,
     fault: OnceCell<StoreError>,
 }
 
 impl<'a> StateView<'a> {
-    pub(crate) fn new(stored: &'a LayerStack) -> Self {
-        Self { stored, changes: RowChanges::new(), fault: OnceCell::new() }
+    pub(super) fn new(stored: &'a LayerStack, deleted_runs: &'a mut DeletedRuns) -> Self {
+        Self {
+            stored,
+            changes: RowChanges::new(),
+            deleted_runs: RefCell::new(deleted_runs),
+            visited_rows: Cell::new(0),
+            fault: OnceCell::new(),
+        }
     }
 
     /// The value of `key`.
@@ -49,7 +58,9 @@ impl<'a> StateView<'a> {
     pub fn put(&mut self, key: &[u8], value: impl Into<Bytes>) -> Result<(), RowError> {
         let value = value.into();
         rows::check_row(key, &value)?;
-        self.changes.insert(Bytes::copy_from_slice(key), Some(value));
+        let key = Bytes::copy_from_slice(key);
+        self.deleted_runs.get_mut().note_row(&key);
+        self.changes.insert(key, Some(value));
         Ok(())
     }
 
@@ -72,13 +83,62 @@ impl<'a> StateView<'a> {
         self.scan_range((from, to), limit)
     }
 
-    /// Returns the first `limit` rows of a range of keys.
+    /// Returns the first `limit` rows of a range of keys. Its work does not grow with the deleted rows that an earlier
+    /// scan has passed.
     pub fn scan_range(&self, range: KeyRange<'_>, limit: usize) -> Vec<KeyValue> {
-        let Some(range) = clamp_to_group_keys(range) else { return Vec::new() };
+        self.try_scan(range, limit).unwrap_or_else(|error| self.record_failure(error))
+    }
+
+    fn try_scan(
+        &self,
+        (from, to): KeyRange<'_>,
+        limit: usize,
+    ) -> Result<Vec<KeyValue>, StoreError> {
+        let mut deleted_runs = self.deleted_runs.borrow_mut();
+        let mut rows = Vec::new();
+        let mut run = None;
+        let mut from = from.map(Bytes::copy_from_slice);
+        'seek: while rows.len() < limit {
+            let start = from.clone();
+            for change in self.list_changes((start.as_ref().map(|key| &key[..]), to)) {
+                self.visited_rows.set(self.visited_rows.get() + 1);
+                let (key, value) = change?;
+                let Some(value) = value else {
+                    let run = run.get_or_insert_with(|| DeletedRun::new(key.clone()));
+                    if let Some(end) = deleted_runs.extend_run(run, key) {
+                        from = Bound::Included(end);
+                        continue 'seek;
+                    }
+                    continue;
+                };
+                if let Some(run) = run.take() {
+                    deleted_runs.keep_run(run);
+                }
+                rows.push(KeyValue { key, value });
+                if rows.len() == limit {
+                    break;
+                }
+            }
+            break;
+        }
+        if let Some(run) = run {
+            deleted_runs.keep_run(run);
+        }
+        Ok(rows)
+    }
+
+    /// Returns the rows and the markers of a range, with the changes of this batch.
+    fn list_changes<'s>(&'s self, range: KeyRange<'s>) -> ChangeIterator<'s> {
+        let Some(range) = clamp_to_group_keys(range) else { return Box::new(std::iter::empty()) };
         let changes = self.changes.range::<[u8], _>(range);
         let changes = changes.map(|(key, value)| Ok((key.clone(), value.clone())));
-        let rows = MergedRows::new(self.stored.range(range), changes).take(limit);
-        rows.collect::<Result<_, _>>().unwrap_or_else(|error| self.record_failure(error))
+        Box::new(MergedChanges::new(self.stored.list_changes(range), changes))
+    }
+
+    /// Returns the number of rows, living or deleted, that the scans of this batch have visited. It differs between
+    /// replicas, so only a test may read it.
+    pub fn count_visited_rows(&self) -> u64 {
+        self.visited_rows.get()
     }
 
     /// Stops this replica at a command that it can't apply as the others do. Nothing of the batch is written, and the
@@ -129,40 +189,39 @@ pub(crate) fn clamp_to_group_keys<'k>((from, to): KeyRange<'k>) -> Option<KeyRan
     (!empty).then_some((from, to))
 }
 
-/// Two ordered streams, merged into one. The changes hide the rows of the tree.
-pub(crate) struct MergedRows<T: Iterator, C: Iterator> {
-    tree: Peekable<T>,
-    changes: Peekable<C>,
+/// Rows and markers in the order of their keys.
+pub(crate) type ChangeIterator<'a> = Box<dyn Iterator<Item = Result<RowChange, StoreError>> + 'a>;
+
+/// Two ordered streams, merged into one. A change of the upper one hides that of the lower one.
+///
+/// Markers pass through, so each step reads at most one change of each layer.
+pub(crate) struct MergedChanges<L: Iterator, U: Iterator> {
+    lower: Peekable<L>,
+    upper: Peekable<U>,
 }
 
-impl<T: Iterator, C: Iterator> MergedRows<T, C> {
-    pub(crate) fn new(tree: T, changes: C) -> Self {
-        Self { tree: tree.peekable(), changes: changes.peekable() }
+impl<L: Iterator, U: Iterator> MergedChanges<L, U> {
+    pub(crate) fn new(lower: L, upper: U) -> Self {
+        Self { lower: lower.peekable(), upper: upper.peekable() }
     }
 }
 
-impl<T, C> Iterator for MergedRows<T, C>
+impl<L, U> Iterator for MergedChanges<L, U>
 where
-    T: Iterator<Item = Result<KeyValue, StoreError>>,
-    C: Iterator<Item = Result<RowChange, StoreError>>,
+    L: Iterator<Item = Result<RowChange, StoreError>>,
+    U: Iterator<Item = Result<RowChange, StoreError>>,
 {
-    type Item = Result<KeyValue, StoreError>;
+    type Item = Result<RowChange, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let key = match self.changes.peek() {
-                None => return self.tree.next(),
-                Some(Err(error)) => return Some(Err(error.clone())),
-                Some(Ok((key, _))) => key,
-            };
-            if let Some(row) = self.tree.next_if(|row| row.as_ref().map_or(true, |r| r.key < *key))
-            {
-                return Some(row);
+        match (self.lower.peek(), self.upper.peek()) {
+            (Some(Ok((lower, _))), Some(Ok((upper, _)))) if lower < upper => self.lower.next(),
+            (Some(Ok((lower, _))), Some(Ok((upper, _)))) if lower == upper => {
+                self.lower.next();
+                self.upper.next()
             }
-            self.tree.next_if(|row| row.as_ref().is_ok_and(|r| r.key == *key));
-            if let Some(Ok((key, Some(value)))) = self.changes.next() {
-                return Some(Ok(KeyValue { key, value }));
-            }
+            (Some(Err(_)), _) | (_, None) => self.lower.next(),
+            _ => self.upper.next(),
         }
     }
 }

@@ -10,6 +10,7 @@
 )]
 
 mod adapters;
+mod deleted_rows;
 mod state;
 mod support;
 mod wal;
