@@ -261,7 +261,7 @@ impl ClusterViewCell {
         if is_authority {
             view.keys_asked_at = Some(asked);
             view.registered_nodes = self.parse_own_nodes(&topology.nodes);
-            view.edge_urls = self.merge_edge_urls(topology.edges);
+            view.edge_urls = self.merge_edge_urls(topology.edges, &view.nodes);
             for node in &view.nodes {
                 let site = &node.endpoint.site;
                 let told = topology.nodes.iter().find(|told| {
@@ -351,8 +351,16 @@ impl ClusterViewCell {
         connect_nodes(&*self.connector, &wanted, old)
     }
 
-    fn merge_edge_urls(&self, named: BTreeMap<String, String>) -> BTreeMap<DomainId, String> {
+    fn merge_edge_urls(
+        &self,
+        named: BTreeMap<String, String>,
+        nodes: &[Arc<UpstreamNode>],
+    ) -> BTreeMap<DomainId, String> {
+        // The settings may still name a domain that has closed.
         let mut edge_urls = self.edge_urls.clone();
+        edge_urls.retain(|domain, _| {
+            *domain == self.local_domain || nodes.iter().any(|node| node.domain() == domain)
+        });
         for (domain, url) in named {
             match domain.parse() {
                 Ok(domain) if is_base_url(&url) => drop(edge_urls.insert(domain, url)),
@@ -497,8 +505,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_seed_of_a_closed_domain_is_forgotten() {
-        let cluster_view = open_view(&topology_node("us-1", "127.0.0.1:2"));
+    async fn the_seed_and_the_edge_of_a_closed_domain_are_forgotten() {
+        let seeds = vec![parse_node_address(&topology_node("us-1", "127.0.0.1:2")).unwrap()];
+        let edges = [("us".parse().unwrap(), "http://us.example".to_owned())].into();
+        let cluster_view =
+            ClusterViewCell::new(Box::new(Lazily), "eu".parse().unwrap(), seeds, edges);
         apply(&cluster_view, "eu", &[topology_node("eu-1", "127.0.0.1:1")], "http://eu.example");
         assert!(!cluster_view.current().has_domain(&"us".parse().unwrap()));
     }
