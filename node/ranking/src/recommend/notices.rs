@@ -10,9 +10,7 @@ use bailiwick_proto::validate::{EventKindSet, RecommendQuery, RowKind};
 use super::RecommendationInput;
 use super::backing::{is_bought_together, is_evidence};
 use super::groups::{SERIES, TITLE};
-use super::row::{
-    RequestedRow, can_show_history, find_definition, leading_signal, would_hiding_tell,
-};
+use super::row::{RequestedRow, can_show_history, find_definition, leading_signal};
 use super::source_table;
 use crate::catalog::CatalogView;
 
@@ -106,7 +104,7 @@ pub fn list_notices(
     let row = RequestedRow::resolve(request, catalog);
     let granted = request.decision.variant.required_signals();
     let mut notices = Vec::new();
-    if let Some(signal) = find_missing_signal(request, row.definition.kind) {
+    if let Some(signal) = find_missing_signal(request, &row) {
         notices.push(build_notice(
             "signal_missing",
             format!(
@@ -154,13 +152,16 @@ fn build_notice(key: &str, text: String) -> v1::Notice {
 }
 
 /// Returns the first signal that a request needs and may not use.
-fn find_missing_signal(request: &RecommendationInput<'_>, kind: RowKind) -> Option<Signal> {
+fn find_missing_signal(
+    request: &RecommendationInput<'_>,
+    row: &RequestedRow<'_>,
+) -> Option<Signal> {
     let query = request.query;
     let granted = request.decision.variant.required_signals();
     let hidden =
-        query.hide.filter(|kinds| *kinds != EventKindSet::default() && would_hiding_tell(request));
+        query.hide.filter(|kinds| *kinds != EventKindSet::default() && row.would_gaps_tell);
     let wanted = [
-        leading_signal(kind),
+        leading_signal(row.definition.kind),
         query.words.as_ref().map(|_| Signal::Context),
         hidden.map(|_| Signal::Behavior),
     ];

@@ -142,7 +142,12 @@ impl QualityTest {
                 rng: CounterRng::new(0),
             };
             let definition = Cow::Owned(NamedRow { kind: case.kind, ..NamedRow::default() });
-            let row = RequestedRow { definition, kind: case.kind, boosts: Vec::new() };
+            let row = RequestedRow {
+                definition,
+                kind: case.kind,
+                boosts: Vec::new(),
+                would_gaps_tell: false,
+            };
             let evidence = Evidence::from_lists(&catalog, &lists, Some(&lists.trends), self.floors);
             let slate = rank_row(&request, row, evidence.without_model()).items;
             slate

@@ -8,9 +8,13 @@ use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
 };
 
+use super::filters::find_passing_rows;
 use super::plan::RankingPlan;
 use super::{HistoryDisclosure, RecommendationInput, items_to_rows};
 use crate::catalog::CatalogView;
+
+/// One result can hold all items of a filter that passes no more.
+const NARROW_FILTER_ITEMS_MAX: usize = 100;
 
 /// The events that keep an item out of a slate.
 #[derive(Clone, Copy)]
@@ -28,6 +32,8 @@ pub(super) struct RequestedRow<'a> {
     pub(super) kind: RowKind,
     /// The boosts that hold now.
     pub(super) boosts: Vec<&'a RowBoost>,
+    /// Whether another domain can tell all items that could come. A missing or lowered one would then show it the history.
+    pub(super) would_gaps_tell: bool,
 }
 
 /// Returns the definition of the row that a query names, for the query's arm.
@@ -72,11 +78,6 @@ pub(super) fn can_show_history(request: &RecommendationInput<'_>) -> bool {
         && request.disclosure == HistoryDisclosure::Named
 }
 
-/// Returns whether the missing candidates would show the user's history to another domain.
-pub(super) fn would_hiding_tell(request: &RecommendationInput<'_>) -> bool {
-    request.query.candidates.is_some() && request.disclosure == HistoryDisclosure::Hidden
-}
-
 /// Returns whether the slate is that of the followed creators, which the operator may not reorder.
 pub(super) fn is_led_by_follows(request: &RecommendationInput<'_>, kind: RowKind) -> bool {
     request.decision.variant == AlgorithmVariant::Following
@@ -101,18 +102,20 @@ impl<'a> RequestedRow<'a> {
             }
             _ => Vec::new(),
         };
-        Self {
-            kind: if is_granted { definition.kind } else { RowKind::ForYou },
-            definition,
-            boosts,
-        }
+        let kind = if is_granted { definition.kind } else { RowKind::ForYou };
+        let mut row = Self { kind, definition, boosts, would_gaps_tell: false };
+        row.would_gaps_tell = request.disclosure == HistoryDisclosure::Hidden
+            && (request.query.candidates.is_some()
+                || find_passing_rows(request, &row, catalog)
+                    .is_some_and(|rows| rows.count() <= NARROW_FILTER_ITEMS_MAX));
+        row
     }
 
     pub(super) fn hidden_events(&self, request: &RecommendationInput<'_>) -> HiddenEvents {
         let none = EventKindSet::default();
         let query = request.query;
         match (query.hide.or(self.definition.hide), self.definition.kind) {
-            _ if would_hiding_tell(request) => HiddenEvents::Kinds(none),
+            _ if self.would_gaps_tell => HiddenEvents::Kinds(none),
             (Some(kinds), _) => HiddenEvents::Kinds(kinds),
             (None, kind) if kind.is_own_history() || query.candidates.is_some() => {
                 HiddenEvents::Kinds(none)
@@ -154,6 +157,7 @@ impl<'a> RequestedRow<'a> {
     pub(super) fn has_fatigue(&self, request: &RecommendationInput<'_>) -> bool {
         let is_feed = request.decision.facts.service.is_feed();
         self.definition.fatigue.unwrap_or(is_feed && !Self::is_plain(self.kind))
+            && !self.would_gaps_tell
             && request.decision.variant.required_signals().contains(Signal::Behavior)
     }
 

@@ -202,6 +202,34 @@ fn abroad_no_missing_candidate_tells_what_the_user_bought() {
 }
 
 #[test]
+fn abroad_neither_a_narrow_filter_nor_fatigue_tells_the_history() {
+    let cafe = cafe(json!({"kind": "new", "fatigue": true}));
+    let decision = decided(agreeing());
+    let location = "US".parse().unwrap();
+    let mut history = busy_history();
+    history.showings = vec![("soup".parse().unwrap(), vec![super::feeds::NOW])];
+    let filter = json!({"category": ["breakfast"]});
+    for asked in [
+        json!({"row": "menu", "candidates": ["eggs", "soup"]}),
+        json!({"row": "menu", "filter": filter, "hide": ["view"]}),
+    ] {
+        let query = validate::validate_recommend_request(from_json(asked)).unwrap();
+        let list_scores = |disclosure, history| {
+            let request = RecommendationInput {
+                disclosure,
+                ..request(&decision, &query, &location, history, &[], 0)
+            };
+            let ranking = recommend_items(&request, &cafe.catalog.view());
+            ranking.items.iter().map(|item| (item.row, item.score)).collect::<Vec<_>>()
+        };
+        let blank = UserHistory { blocked: history.blocked.clone(), ..UserHistory::default() };
+        let of_nobody = list_scores(HistoryDisclosure::Hidden, &blank);
+        assert_eq!(list_scores(HistoryDisclosure::Hidden, &history), of_nobody);
+        assert_ne!(list_scores(HistoryDisclosure::Named, &history), of_nobody);
+    }
+}
+
+#[test]
 fn words_find_a_title_before_a_description() {
     let cafe = plain_cafe();
     let search = |words| {
