@@ -16,6 +16,7 @@
 //! | `distance` | the time that a call across a border gets for its way |
 //! | `pinned` | the type of values that may not leave their domain |
 //! | `places`, `place_code` | countries and regions in free text, and the spellings of a place |
+//! | `spelling` | the spellings of one user id, which an import may link |
 //! | `ids`, `limits`, `error_kind` | checked ids, the bounds that crates share, and the nine kinds of errors |
 //! | `math`, `simd`, `rng` | arithmetic and random numbers with the same bits on every processor |
 
@@ -36,4 +37,5 @@ pub mod report;
 pub mod rng;
 pub mod routing;
 pub mod simd;
+pub mod spelling;
 pub mod time;

@@ -20,6 +20,8 @@ pub struct ReadSummary {
     pub items: u64,
     /// The number of different people. It is an estimate above 1.5 million.
     pub people: u64,
+    /// The number of ids that are read in another spelling. The cluster links those that it has stored.
+    pub respelled_ids: u64,
     /// The rows that gave nothing.
     pub reported: RowReport,
     /// Sentences about rows that were read in a special way.

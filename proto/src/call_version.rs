@@ -26,8 +26,10 @@ impl CallVersion {
     pub const SEVENTH: Self = Self(7);
     /// A change of consent switches a purpose, a row has goals, a list has distinct values, and an item has a series.
     pub const EIGHTH: Self = Self(8);
+    /// The release for a move names another id.
+    pub const NINTH: Self = Self(9);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::EIGHTH;
+    pub const NEWEST: Self = Self::NINTH;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

@@ -30,6 +30,7 @@ impl ImportEventsResponse {
         self.undone += part.undone;
         self.not_undone += part.not_undone;
         self.conflicts += part.conflicts;
+        self.linked_ids += part.linked_ids;
         for rows in part.left_out {
             self.leave_out(&rows.reason, rows.count, rows.lines.into_iter().map(&find_line));
         }

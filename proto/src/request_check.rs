@@ -42,7 +42,6 @@ checked_requests! {
     GetConsentRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     GetInterestsRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     PutInterestsRequest: |r| validate::validate_interests(r).map(drop);
-    MoveRequest: |r| validate::parse_former_home(r).and(validate::parse_new_home(r)).map(drop);
     EraseRequest: |_| Ok(());
     ResetRequest: |_| Ok(());
     ComplaintRequest: validate::check_complaint;
@@ -169,6 +168,18 @@ impl CheckedRequest for v1::PutConsentRequest {
 
     fn version_needed(&self) -> CallVersion {
         if self.purposes.is_some() { CallVersion::EIGHTH } else { CallVersion::FIRST }
+    }
+}
+
+impl CheckedRequest for v1::MoveRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::parse_former_home(self)?;
+        validate::parse_new_home(self)?;
+        validate::parse_new_id(self).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        if self.new_id.is_some() { CallVersion::NINTH } else { CallVersion::FIRST }
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use bailiwick_core::circles::LearningCircles;
-use bailiwick_core::ids::{IdError, ItemId, Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{IdError, ItemId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
     Consent, ListPurpose, LocalHour, ParseEnumError, PersonalizationToggle, SensitiveConsent,
@@ -439,9 +439,24 @@ pub fn parse_former_home(request: &v1::MoveRequest) -> ValidationResult<Option<J
 /// # Errors
 /// A [`Failure`] that names the field `to`.
 pub fn parse_new_home(request: &v1::MoveRequest) -> ValidationResult<Option<Jurisdiction>> {
-    if request.to.is_some() && (request.from.is_some() || request.erase_rest) {
-        let message = "to goes to the former home alone; send from and erase_rest to the new one";
+    if request.to.is_some()
+        && (request.from.is_some() || request.erase_rest || request.join_existing)
+    {
+        let message = "to goes to the former home alone; send from, erase_rest and join_existing to the new one";
         return Err(Failure::invalid_field("to", message));
     }
     validate_optional(request.to.clone(), |text| parse_id("to", &text))
+}
+
+/// Returns the id that a release names for the new home.
+///
+/// # Errors
+/// A [`Failure`] that names the field `new_id`.
+pub fn parse_new_id(request: &v1::MoveRequest) -> ValidationResult<Option<Subject>> {
+    if request.new_id.is_some() && request.to.is_none() {
+        let message =
+            "new_id goes to the former home, with to; at the new home, name the user by that id";
+        return Err(Failure::invalid_field("new_id", message));
+    }
+    request.new_id.as_deref().map(|text| parse_id("new_id", text)).transpose()
 }

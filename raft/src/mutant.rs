@@ -88,11 +88,17 @@ pub enum Mutant {
     ShowErasedDecisions,
     /// A token from before an erasure stores data again.
     BelieveOldToken,
+    /// The number of a domain's users orders equally popular items.
+    ReorderTies,
+    /// An import links any former person.
+    LinkStrangers,
+    /// A renamed id is a person of its own in the counts.
+    CountIds,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 45] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -135,6 +141,9 @@ impl Mutant {
         Self::KeepChildSlices,
         Self::ShowErasedDecisions,
         Self::BelieveOldToken,
+        Self::ReorderTies,
+        Self::LinkStrangers,
+        Self::CountIds,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -182,6 +191,9 @@ impl Mutant {
             Self::KeepChildSlices => "keep-child-slices",
             Self::ShowErasedDecisions => "show-erased-decisions",
             Self::BelieveOldToken => "believe-old-token",
+            Self::ReorderTies => "reorder-ties",
+            Self::LinkStrangers => "link-strangers",
+            Self::CountIds => "count-ids",
         }
     }
 }

@@ -20,6 +20,7 @@ mod everyday_input;
 mod last_choice;
 mod lists;
 mod merge;
+mod moves;
 mod orders;
 mod owners;
 mod person;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bailiwick_cli_client::ApiClient;
 use bailiwick_core::policy::AgeBand;
+use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::TestUser;
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
@@ -161,8 +162,8 @@ async fn an_old_tab_s_event_at_a_home_that_had_nothing_is_in_the_export_there() 
 }
 
 #[tokio::test]
-async fn ids_that_are_renamed_in_a_ring_are_one_person() {
-    let ids = ["ring-1", "ring-2", "ring-3"];
+async fn spellings_that_are_renamed_back_and_forth_are_one_person() {
+    let ids = ["Ring@x", "ring@x", "RING@x"];
     let users = create_texans(ids).await;
     for id in ids {
         import_renamed(id, id, id, "granted").await;
@@ -182,10 +183,63 @@ async fn ids_that_are_renamed_in_a_ring_are_one_person() {
         }
     }
     erase(&users[1]).await;
-    import_renamed("ring-1", "ring-2", "ring-1", "none").await;
+    import_renamed(ids[0], ids[1], ids[0], "none").await;
     for user in &users {
         assert_eq!(export(user).await["found"], false);
     }
+}
+
+/// Imports lines of adult Texans, and returns the report.
+async fn import_lines(lines: impl IntoIterator<Item = Value>) -> Value {
+    let mut lines: Vec<_> = lines.into_iter().collect();
+    for line in &mut lines {
+        line["home"] = json!("US-TX");
+        line["age_band"] = json!("18+");
+    }
+    let staff = staff_client("US-TX", "import", "us").await;
+    expect(&staff, "POST /v1/import/events", lines.into()).await
+}
+
+#[tokio::test]
+async fn a_tool_s_ids_that_are_a_shuffle_of_the_shop_s_join_nobody() {
+    let ids = ["aB3x", "Ab3x", "ab3x", "90417"];
+    let users = create_texans(ids).await;
+    users[2].set_consent(json!({"consent": "refused"})).await;
+    let lines = ids.iter().zip(ids.iter().cycle().skip(1)).map(|(id, tool_id)| {
+        json!({"person": id, "former": {"person": tool_id}, "consent": "granted", "id": id, "item": id, "kind": "like"})
+    });
+    for _night in 0..2 {
+        assert_eq!(import_lines(lines.clone()).await["linked_ids"], 0);
+    }
+    assert_eq!(export(&users[2]).await["consent"]["consent"], "refused");
+    erase(&users[0]).await;
+    for (user, id) in users.iter().zip(ids).skip(1) {
+        assert_eq!(list_items(&export(user).await), id);
+    }
+}
+
+#[tokio::test]
+async fn an_import_says_once_how_many_ids_it_links() {
+    let like = |person, former| json!({"person": person, "former": former, "id": "1", "item": "a", "kind": "like"});
+    import_lines(["Once@x", "90418,0"].map(|id| like(id, Value::Null))).await;
+    let renames = [("once@x", "Once@x"), ("90418", "90418,0"), ("never@x", "Never@x")];
+    let lines = renames.map(|(id, former)| like(id, json!({"person": former})));
+    assert_eq!(import_lines(lines.clone()).await["linked_ids"], 2);
+    assert_eq!(import_lines(lines).await["linked_ids"], 0);
+}
+
+#[tokio::test]
+async fn a_guest_s_order_that_is_imported_after_the_login_joins_the_account_once() {
+    let [account, guest] = create_texans(["late-import", "late-import-guest"]).await;
+    guest.send_event("1", "like", "a").await;
+    let order = json!({
+        "person": "late-import-guest", "id": "2", "item": item_id("noir", 1), "kind": "purchase", "order": "late-import",
+        "at": jiff::Timestamp::now().to_string(),
+    });
+    merge(&account, &guest).await;
+    assert_eq!(import_lines([order.clone()]).await["linked"], 1);
+    assert_eq!(import_lines([order]).await["duplicates"], 1);
+    assert_eq!(export(&account).await["events"].as_array().unwrap().len(), 2);
 }
 
 #[tokio::test]

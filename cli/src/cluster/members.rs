@@ -225,6 +225,7 @@ impl OperatorSession {
             older.map(|group| format!("{} has the former rules", group.group))
         })
         .await?;
+        self.apply_at(self.find_working_node(&survey, None)?, Action::RepairLinks(true)).await?;
         print_line(format_args!(
             "Domain {} uses the new release's rules. Don't put the former one back.",
             self.domain()

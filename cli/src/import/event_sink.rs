@@ -165,6 +165,7 @@ impl EventSink {
             self.stored.undone += u64::from(answer.undone);
             self.stored.not_undone += u64::from(answer.not_undone);
             self.stored.conflicts += u64::from(answer.conflicts);
+            self.stored.linked_ids += u64::from(answer.linked_ids);
             self.left_out.add_report(left_out);
         }
         Ok(())

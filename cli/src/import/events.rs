@@ -35,7 +35,10 @@ pub(super) fn import_events(
                 Ok(output.show_row(FileRow::Event(&row))?)
             })?;
             summary.notes.extend(homeless.to_sentences());
-            output.show_summary(&summary, ImportOutcome::DryRun)
+            output.show_summary(
+                &summary,
+                ImportOutcome::DryRun { linked_ids: Some(summary.respelled_ids) },
+            )
         }
     }
 }

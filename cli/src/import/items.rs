@@ -78,7 +78,7 @@ pub(super) fn import_items(
     output.show_interpretation(&args.file, &file.interpretation())?;
     let Some(clients) = clients else {
         let summary = visit_items(&file, args, |row| Ok(output.show_row(FileRow::Item(&row))?))?;
-        return output.show_summary(&summary, ImportOutcome::DryRun);
+        return output.show_summary(&summary, ImportOutcome::DryRun { linked_ids: None });
     };
     let mut variants = dev_variants::load_variants(args)?;
     let bar = create_bar(file.row_count(), args);

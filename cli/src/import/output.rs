@@ -22,12 +22,17 @@ pub(super) struct StoredEvents {
     pub(super) undone: u64,
     pub(super) not_undone: u64,
     pub(super) conflicts: u64,
+    pub(super) linked_ids: u64,
 }
 
 #[derive(Clone, Copy, Serialize)]
 #[serde(untagged)]
 pub(super) enum ImportOutcome {
-    DryRun,
+    DryRun {
+        /// The most ids that the import would link. It links only those that an earlier one has stored.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        linked_ids: Option<u64>,
+    },
     Events(StoredEvents),
     Items {
         upserted: u64,
@@ -143,7 +148,7 @@ impl ImportOutput for TerminalOutput<'_> {
         summary: &ReadSummary,
         outcome: ImportOutcome,
     ) -> Result<(), ImportError> {
-        let ReadSummary { events, items, people, ref reported, ref notes } = *summary;
+        let ReadSummary { events, items, people, ref reported, ref notes, .. } = *summary;
         if self.is_json {
             let lines = reported
                 .list_lines()
@@ -183,7 +188,7 @@ pub(super) fn require_rows(
     shown_rows: u64,
 ) -> Result<(), ImportError> {
     let taken = match outcome {
-        ImportOutcome::DryRun => shown_rows,
+        ImportOutcome::DryRun { .. } => shown_rows,
         ImportOutcome::Events(stored) => {
             stored.linked + stored.counted + stored.duplicates + stored.undone + stored.not_undone
         }
@@ -214,9 +219,23 @@ pub(super) fn format_counts(summary: &ReadSummary) -> String {
     }
 }
 
+/// Returns the line in which a dry run tells of the ids that the import would link.
+pub(super) fn announce_links(count: Option<u64>) -> String {
+    let ids = match count {
+        None | Some(0) => return String::new(),
+        Some(1) => "1 id".to_owned(),
+        Some(count) => format!("{count} ids"),
+    };
+    format!(
+        "The import would link up to {ids} with another spelling of the same id: those that are stored already.\n"
+    )
+}
+
 pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
     match outcome {
-        ImportOutcome::DryRun => "This was a dry run. Nothing was sent.".to_owned(),
+        ImportOutcome::DryRun { linked_ids } => {
+            format!("{}This was a dry run. Nothing was sent.", announce_links(linked_ids))
+        }
         ImportOutcome::Items { upserted, hidden: None } => format!("{upserted} stored."),
         ImportOutcome::Items { upserted, hidden: Some(hidden) } => {
             format!("{upserted} stored, and {hidden} hidden that the file lacks or keeps private.")
@@ -229,7 +248,15 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
             undone,
             not_undone,
             conflicts,
+            linked_ids,
         }) => {
+            let links = match linked_ids {
+                0 => String::new(),
+                1 => "\n1 id was linked with another spelling of the same id.".to_owned(),
+                _ => {
+                    format!("\n{linked_ids} ids were linked with another spelling of the same id.")
+                }
+            };
             let conflicts = match conflicts {
                 0 => String::new(),
                 _ => format!(
@@ -249,7 +276,7 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
             };
 
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before or repeated in the file, {left_out} left out.{conflicts}{undone}{why}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before or repeated in the file, {left_out} left out.{links}{conflicts}{undone}{why}"
             )
         }
     }

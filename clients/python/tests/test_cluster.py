@@ -147,7 +147,11 @@ def test_two_keys_move_a_user(cluster, client):
         former = us.for_user("ida", home="US-TX")
         former.put_consent("refused")
         moved = client.for_user("ida", home="DE").move_from(former)
-    assert moved.done and moved.consent.consent == "refused"
+        assert moved.done and moved.consent.consent == "refused"
+        former = us.for_user("77", home="US-TX")
+        former.put_consent("refused")
+        moved = client.for_user("jürgen 77", home="DE").move_from(former, join_existing=True)
+        assert moved.done and moved.consent.consent == "refused"
 
 
 def test_a_batch_names_an_erased_user(client):

@@ -66,11 +66,12 @@ impl<'a> EventConverter<'a> {
         let person = if is_unowned { "" } else { self.read_person(cells)? };
         let with_fraction =
             self.read_value(cells, Person).and_then(|cell| layout.person_ids.find_former_id(cell));
-        let former_person =
-            layout.read_former_person(cells).or(with_fraction.filter(|_| !is_unowned));
-        let former_person = former_person.unwrap_or(person).to_owned();
-        let former_item = items.and_then(|cell| layout.item_ids.find_former_id(cell));
+        let written_person = with_fraction.filter(|_| !is_unowned).unwrap_or(person);
         let person = layout.options.spell_person(person);
+        // Another spelling goes before a tool's id, because only its link brings the person's refusals along.
+        let tool_id = layout.read_former_person(cells).filter(|_| written_person == person);
+        let former_person = tool_id.unwrap_or(written_person).to_owned();
+        let former_item = items.and_then(|cell| layout.item_ids.find_former_id(cell));
         let items = items
             .ok_or("no item id")?
             .split(LIST_SEPARATOR)

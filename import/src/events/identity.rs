@@ -2,13 +2,14 @@
 //!
 //! INVARIANT: if a line gets another identity than release 0.4 gave it, it carries that one as its former identity.
 
+use bailiwick_core::spelling::strip_any_zeros;
 use csv::StringRecord;
 use sha2::{Digest as _, Sha256};
 
 use super::{EventFile, EventRow};
 use crate::ColumnRole::*;
 use crate::columns::ColumnMap;
-use crate::values::id::{strip_any_zeros, strip_zero_fraction, unwrap_id};
+use crate::values::id::{strip_zero_fraction, unwrap_id};
 
 /// The identity that an earlier import may have given to an event.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -17,7 +18,8 @@ pub struct FormerIdentity {
     pub ids: Vec<String>,
     /// The number of its order in release 0.4.
     pub order: Option<String>,
-    /// Its person in release 0.4: a tool's own id, or an address with its capitals, or a number with its `,0`.
+    /// Its person in an earlier import: an address with its capitals, a number with its `,0`, or else a tool's own id.
+    /// The cluster links only the first two with the present id.
     pub person: Option<String>,
 }
 

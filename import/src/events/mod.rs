@@ -16,6 +16,7 @@ pub use scale::RatingScale;
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use bailiwick_core::spelling::is_respelling;
 use serde::Serialize;
 
 use self::convert::EventConverter;
@@ -194,7 +195,7 @@ impl EventFile {
     ) -> Result<ReadSummary, ReadError> {
         let mut converter = EventConverter::new(self);
         let mut summary = ReadSummary::default();
-        let [mut people, mut items]: [DistinctCounter; 2] = Default::default();
+        let [mut people, mut respelled, mut items]: [DistinctCounter; 3] = Default::default();
         self.table.scan_rows(&mut |line, cells| {
             let events =
                 cells.map_err(str::to_owned).and_then(|cells| converter.convert_row(line, cells));
@@ -214,12 +215,19 @@ impl EventFile {
                 if !event.person.is_empty() {
                     people.add_text(&event.person);
                 }
+                if let Some(former) =
+                    event.former.as_ref().and_then(|former| former.person.as_ref())
+                    && is_respelling(former, &event.person)
+                {
+                    respelled.add_text(former);
+                }
                 items.add_text(&event.item);
                 visit(event)
             })
         })?;
         Ok(ReadSummary {
             people: people.estimate_count(),
+            respelled_ids: respelled.estimate_count(),
             items: items.estimate_count(),
             notes: converter.remarks.to_sentences(),
             ..summary

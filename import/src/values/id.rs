@@ -1,5 +1,7 @@
 //! Ids of people and items. They stay as they are written, except for what a spreadsheet wrapped around them.
 
+use bailiwick_core::spelling::strip_any_zeros;
+
 use super::text::present_value;
 use crate::ColumnRole;
 use crate::columns::ColumnMap;
@@ -125,12 +127,6 @@ fn is_digits(text: &str) -> bool {
 
 pub(crate) fn strip_zero_fraction(id: &str) -> Option<&str> {
     id.strip_suffix(".0").filter(|whole| is_digits(whole))
-}
-
-/// Strips the zeros of `17.0`, `17,0` and `17,00`. Three of them may be a thousand.
-pub(crate) fn strip_any_zeros(id: &str) -> Option<&str> {
-    let (whole, zeros) = id.split_once(['.', ','])?;
-    (is_digits(whole) && matches!(zeros, "0" | "00")).then_some(whole)
 }
 
 /// `12E45` is an ordinary id. A rounded number has a decimal sign or a plus.

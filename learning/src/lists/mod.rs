@@ -32,6 +32,7 @@ use bailiwick_core::policy::SupportFloor;
 
 use self::baskets::PairMatrix;
 use self::history::{TimedHistory, count_users};
+use crate::neighbors::{Neighbor, PairSums};
 use crate::{InteractionMatrix, ItemNeighbors, LearningError};
 
 /// The lists that a domain learns from its users.
@@ -116,6 +117,41 @@ impl DomainLists {
         } else {
             wanted.pair_min
         }
+    }
+
+    /// Counts the users of each pair again, by these histories alone. A pair with too few of them goes.
+    pub fn recount_pairs(&mut self, histories: &[TimedHistory<'_>]) {
+        let item_count = self.user_counts.len();
+        let mut histories_by_item = vec![Vec::new(); item_count];
+        for history in histories {
+            for item in history.items {
+                if let Some(own) = histories_by_item.get_mut(*item as usize) {
+                    own.push(history.items);
+                }
+            }
+        }
+        let mut sums = PairSums::new(item_count);
+        let mut recounted = <[ItemNeighbors; 3]>::default();
+        for (item, own) in (0..).zip(&histories_by_item) {
+            if self.count_users(item) > 0 {
+                for other in own.iter().copied().flatten() {
+                    sums.add_user(*other, [1.0]);
+                }
+            }
+            let [mut supported] = sums.take_lists(item, self.floor.pair_min);
+            supported.sort_unstable_by_key(|pair| pair.item);
+            for (lists, kept) in
+                [&self.taste, &self.next, &self.adjacent].into_iter().zip(&mut recounted)
+            {
+                let entries = lists.list_entries(item).filter_map(|entry| {
+                    let place =
+                        supported.binary_search_by_key(&entry.item, |pair| pair.item).ok()?;
+                    Some(Neighbor { users: supported.get(place)?.users, ..entry })
+                });
+                kept.push_list(&entries.collect::<Vec<_>>());
+            }
+        }
+        [self.taste, self.next, self.adjacent] = recounted;
     }
 
     /// Returns whether the counts and the sales keep this floor too.

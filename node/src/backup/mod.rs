@@ -32,7 +32,7 @@ use bailiwick_proto::failure::Failure;
 
 pub use self::claim::{is_new_copy, is_trial, mark_as_copy};
 pub use self::reader::BackupReader;
-pub use self::restore::{check_empty, restore_node};
+pub use self::restore::{check_empty, restore_node, restore_node_as};
 pub(crate) use self::store::BackupStore;
 pub(crate) use self::writer::{BackupRound, BackupWriter};
 

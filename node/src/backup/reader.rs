@@ -44,12 +44,16 @@ pub(super) fn format_time(at: UnixMillis) -> String {
 /// Opens the backup that a node's configuration names, with that node's keys.
 pub(super) async fn open_with_keys(
     config: &NodeConfig,
+    identity: Option<ProcessIdentity>,
 ) -> Result<(BackupReader, ProcessIdentity, KekRing, DomainSecret), BackupError> {
     let settings = config.storage.backup.as_ref().ok_or_else(BackupError::not_configured)?;
-    let identity = TlsCredentials::load(&config.credentials_dir)
-        .map_err(BackupError::other)?
-        .identity()
-        .clone();
+    let identity = match identity {
+        Some(identity) => identity,
+        None => TlsCredentials::load(&config.credentials_dir)
+            .map_err(BackupError::other)?
+            .identity()
+            .clone(),
+    };
     let epochs = config.key_folder().read_epochs().await.map_err(BackupError::other)?;
     let keys = keys::open_with_epochs(
         &config.keys_dir,
@@ -78,7 +82,7 @@ impl BackupReader {
     /// # Errors
     /// [`BackupError`], here and in the methods below.
     pub async fn open(config: &NodeConfig) -> Result<Self, BackupError> {
-        Ok(open_with_keys(config).await?.0)
+        Ok(open_with_keys(config, None).await?.0)
     }
 
     /// Lists the groups that have a folder. Fails if the place has no backup of this domain.

@@ -57,6 +57,7 @@ struct NodeRestore {
     backup: BackupReader,
     options: RestoreOrder,
     identity: ProcessIdentity,
+    has_certificates: bool,
     ring: Arc<dyn KeyRing>,
     secret: DomainSecret,
     layout: GroupLayout,
@@ -107,6 +108,18 @@ pub async fn restore_node(
     config: &NodeConfig,
     options: RestoreOrder,
 ) -> Result<Vec<String>, BackupError> {
+    restore_node_as(config, None, options).await
+}
+
+/// Does the same as [`restore_node`]. A simulated node has no certificate files, so it states its `identity`.
+///
+/// # Errors
+/// [`BackupError`]. The data directory is then as before.
+pub async fn restore_node_as(
+    config: &NodeConfig,
+    identity: Option<ProcessIdentity>,
+    options: RestoreOrder,
+) -> Result<Vec<String>, BackupError> {
     let data_dir = &config.data_dir;
     let unfinished = config.data_dir.join(UNFINISHED_DIR);
     // The entries that an interrupted restore has moved up are its own.
@@ -125,7 +138,7 @@ pub async fn restore_node(
         is_trial: options.is_trial,
         dir_birth_ns: None,
     };
-    let restored = restore_into(&unfinished, config, options).await;
+    let restored = restore_into(&unfinished, config, identity, options).await;
     let restored = restored.and_then(|report| write_local(data_dir, claim).map(|()| report));
     let moved =
         RESTORED_ENTRIES.iter().filter(|name| restored.is_ok() && unfinished.join(name).exists());
@@ -139,9 +152,11 @@ pub async fn restore_node(
 async fn restore_into(
     path: &Path,
     config: &NodeConfig,
+    identity: Option<ProcessIdentity>,
     options: RestoreOrder,
 ) -> Result<Vec<String>, BackupError> {
-    let (backup, identity, ring, secret) = open_with_keys(config).await?;
+    let has_certificates = identity.is_none();
+    let (backup, identity, ring, secret) = open_with_keys(config, identity).await?;
     let stored = backup.list_stored_groups().await?;
     let layout = GroupLayout::new(&identity.domain, &stored, config.users_groups, options.groups);
     let written_ms = backup
@@ -168,6 +183,7 @@ async fn restore_into(
         backup,
         options,
         identity,
+        has_certificates,
         ring: Arc::new(ring),
         secret,
         layout,
@@ -226,14 +242,18 @@ impl NodeRestore {
         for group in self.backup.groups.clone().iter().filter(|it| it.pinned_to().is_none()) {
             let (opened, reached) = self.replay_group(group).await?;
             let reader = opened.machine.reader();
-            self.check_certificate(config)?;
+            if self.has_certificates {
+                self.check_certificate(config)?;
+            }
             self.check_receipt_key(config)?;
             self.layout.check_counts(&self.control.view().ledger)?;
             let members = reader.applied_state().membership;
             let has_other_domains = !self.options.whole_cluster
                 && members.membership().nodes().any(|(_, it)| it.domain != self.identity.domain);
             if has_other_domains {
-                self.check_trust(config)?;
+                if self.has_certificates {
+                    self.check_trust(config)?;
+                }
                 if self.layout.is_shard_split() && reader.log_version() < LogVersion::DIVIDED_GROUPS
                 {
                     return Err(BackupError::other(

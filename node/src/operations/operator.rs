@@ -64,6 +64,7 @@ impl OperatorService {
     pub async fn apply_action(&self, action: Action) -> Result<Vec<String>, Failure> {
         let done = match action {
             Action::CountDue(_) => return Ok(vec![self.upkeep.count_due().await?]),
+            Action::RepairLinks(_) => return self.upkeep.repair_links().await,
             Action::Expire(accepts_clock) => return self.expire(accepts_clock).await,
             Action::Rewrite(_) => self.upkeep.rewrite(RewritePace::Now).await,
             Action::AdoptDecisions(name) => self.adopt_decisions(&name).await,
@@ -269,6 +270,7 @@ fn describe_action(action: &Action) -> String {
         Action::FinalizeUpgrade(_) => "finalize the upgrade".into(),
         Action::TakeOver(order) => format!("take over {:?}", order.group),
         Action::StateOwners(_) => "state the first policy keys".into(),
+        Action::RepairLinks(_) => "repair the links of release 0.6".into(),
         Action::CountDue(_) => "count what is past its time".into(),
         Action::Expire(accepts_clock) => format!("expire; accepts the clock: {accepts_clock}"),
         Action::Rewrite(_) => "rewrite the files".into(),

@@ -192,7 +192,7 @@ impl UserService {
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
         let (committed, applied) = self.users.propose_with_retry(&user.shard, &build).await?;
         let consent = applied.consent.unwrap_or_default().to_proto();
-        self.events.count_answers(caller, &before.to_consent(), &consent);
+        self.events.count_answers(caller, &before, &consent);
         // The receipt below is made here, so this replica must have the change.
         user.shard
             .group

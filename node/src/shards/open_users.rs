@@ -56,9 +56,7 @@ fn count_text_bytes<'a>(texts: impl Iterator<Item = &'a str>) -> usize {
 }
 
 fn count_stored_bytes(UserRecord { profile, interests, blocked_items, .. }: &UserRecord) -> usize {
-    let items = (profile.explicit.iter().chain(&profile.behavior).map(|entry| &entry.item))
-        .chain(profile.older_items.iter().chain(&profile.follows))
-        .chain(blocked_items.iter().map(|block| &block.item));
+    let items = profile.list_items().chain(blocked_items.iter().map(|block| &block.item));
     let names = [&interests.categories, &interests.creators, &interests.languages];
     let texts = names.into_iter().flatten().map(String::as_str).chain(items.map(ItemId::as_str));
     USER_BYTES + count_text_bytes(texts)

@@ -71,6 +71,8 @@ impl Upkeep {
                 self.status().unreadable_users.lock().remove(group.id());
                 continue;
             }
+            // A false link must not wait for the next scan, or for a clock.
+            self.check_links(shard).await?;
             if let Some(days) = find_clock_jump(group.reader(), self.now())
                 && order != ScanOrder::NowByThisClock
             {
@@ -105,6 +107,7 @@ impl Upkeep {
         order: ScanOrder,
     ) -> Result<u64, Failure> {
         let has_queued_links = self.queue_earlier_links(shard).await?;
+        let has_checked_links = self.check_links(shard).await?;
         let mut after = None;
         let mut expired = 0;
         let mut unreadable = 0;
@@ -181,8 +184,17 @@ impl Upkeep {
                 "the clock has jumped during the scan",
             ));
         }
-        self.propose(shard, Expire { ends_scan: true, has_queued_links, holds_until_ms, ..limits })
-            .await?;
+        self.propose(
+            shard,
+            Expire {
+                ends_scan: true,
+                has_queued_links,
+                has_checked_links,
+                holds_until_ms,
+                ..limits
+            },
+        )
+        .await?;
         Ok(expired)
     }
 

@@ -7,6 +7,7 @@
 //! ```
 
 mod expiry;
+mod links;
 mod outbox;
 mod plain_counters;
 mod retention;

@@ -1,6 +1,6 @@
 //! What a node knows of its own files and of the backup. Erasure reports, `status` and the metrics read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -43,6 +43,8 @@ pub struct UpkeepStatus {
     pub(crate) keeps_versions: AtomicBool,
     /// By the last scan of each group that this node leads.
     pub(crate) unreadable_users: Mutex<BTreeMap<GroupId, u64>>,
+    /// The groups whose links this process has repaired.
+    pub(crate) checked_groups: Mutex<BTreeSet<GroupId>>,
     pub(crate) late_erasures: AtomicU64,
     /// The age of the oldest unanswered row in the outboxes that this node sends.
     pub(crate) outbox_age_s: AtomicU64,
@@ -60,6 +62,7 @@ impl UpkeepStatus {
             backups: Mutex::default(),
             keeps_versions: false.into(),
             unreadable_users: Mutex::default(),
+            checked_groups: Mutex::default(),
             late_erasures: 0.into(),
             outbox_age_s: 0.into(),
             done_indexes: Mutex::default(),

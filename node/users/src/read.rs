@@ -17,6 +17,8 @@ mod shop;
 mod tallies;
 mod user_rows;
 
+use std::mem::take;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
@@ -41,11 +43,11 @@ pub use self::erasures::{
 pub use self::event_pages::{ContestedCard, EventPage, EventReader, TimePosition};
 pub use self::log_heads::read_log_heads;
 pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
-pub use self::moving_profile::{read_counted_items, read_moving_profile};
+pub use self::moving_profile::{has_events_before, read_counted_items, read_moving_profile};
 pub use self::orders::{read_event_states, read_former_states, read_line_states};
 pub use self::outbox::{
-    OutboxPage, read_forwarding, read_last_home, read_outbox_page, read_sealed_name,
-    read_user_outbox,
+    OutboxPage, read_forwarding, read_last_home, read_move_notes, read_outbox_page,
+    read_sealed_name, read_user_outbox,
 };
 pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
@@ -132,6 +134,31 @@ pub struct UserProfile {
     pub showings: Vec<(ItemId, Vec<UnixMillis>)>,
 }
 
+impl UserProfile {
+    /// Returns the opinions, and then the behavior.
+    pub fn entries(&self) -> impl Iterator<Item = &ProfileEntry> + Clone {
+        self.explicit.iter().chain(&self.behavior)
+    }
+
+    /// Returns the items of all parts. One may come several times.
+    pub fn list_items(&self) -> impl Iterator<Item = &ItemId> {
+        let Self { explicit, behavior, older_items, follows, showings } = self;
+        let entries = explicit.iter().chain(behavior).map(|entry| &entry.item);
+        entries.chain(older_items).chain(follows).chain(showings.iter().map(|(item, _)| item))
+    }
+
+    /// Keeps the entries of the wanted times, and none of the parts that could be of any time.
+    fn retain_times(&mut self, is_wanted: impl Fn(UnixMillis) -> bool) {
+        self.explicit.retain(|entry| is_wanted(entry.at));
+        self.behavior.retain(|entry| is_wanted(entry.at));
+        *self = Self {
+            explicit: take(&mut self.explicit),
+            behavior: take(&mut self.behavior),
+            ..Self::default()
+        };
+    }
+}
+
 /// An item that must never be shown to the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockedItem {
@@ -171,8 +198,7 @@ impl UserRecord {
             self.known.judge(Datum { at, source: DatumSource::AccountExport }).fate
                 == DatumFate::Kept
         };
-        shown.profile.explicit.retain(|entry| is_shown(entry.at));
-        shown.profile.behavior.retain(|entry| is_shown(entry.at));
+        shown.profile.retain_times(is_shown);
         shown.blocked_items.retain(|block| is_shown(block.at));
         shown.known.facts.take_if(|facts| !is_shown(facts.stated_at));
         if !self.interests_at.is_some_and(is_shown) {
@@ -182,10 +208,7 @@ impl UserRecord {
         if !is_shown(self.known.choices.asked_at) {
             shown.known.choices.end_permissions();
         }
-        // These parts have no time.
-        shown.profile.older_items.clear();
-        shown.profile.follows.clear();
-        shown.profile.showings.clear();
+        // Slices have no time.
         shown.slices.clear();
         shown
     }
@@ -202,6 +225,8 @@ pub struct TrainingProfile {
     pub profile: UserProfile,
     /// The user's part in merges.
     pub role: UserRole,
+    /// The id to which an import has renamed this one.
+    pub newest_id: Option<UserKey>,
     /// The time at which the user's rows were made; 0 if an earlier release made them.
     pub created_at: UnixMillis,
     /// The time at which the role or the facts last changed, while the user had a history.
@@ -277,6 +302,7 @@ fn join_known(
     if let Some(rows) = rows {
         known.has_rows = true;
         known.role = rows.record.role;
+        known.newest_id = rows.record.newest_id;
         known.choices = rows.read_consent()?;
         known.facts = rows.read_facts()?;
         if known.role == UserRole::Guest {

@@ -104,7 +104,7 @@ impl DepartedUsers<'_> {
         person: &TrainingProfile,
         permission: TrainingPermission,
     ) -> ErasedLearning {
-        let taken = !person.profile.explicit.is_empty() || !person.profile.behavior.is_empty();
+        let taken = person.profile.entries().next().is_some();
         let Some(since) = self.model_learned_at.filter(|_| taken) else {
             return ErasedLearning::No;
         };
@@ -151,8 +151,10 @@ pub struct UserHistory {
     pub return_share: Option<f32>,
     /// Whether the user has played an item.
     pub has_plays: bool,
-    /// Those of `items` that the user has only skipped. They tell a taste in pairs, and make no item rise.
+    /// Those of `items` that the user has only skipped. They tell a taste, but lift nothing over a privacy threshold.
     pub skipped: BTreeSet<u32>,
+    /// Those that the user has taken only under a renamed id. No counter has them.
+    pub uncounted: BTreeSet<u32>,
 }
 
 impl UserHistory {
@@ -170,6 +172,63 @@ impl UserHistory {
         let (items, times) = taken.unzip();
         Cow::Owned(Self { items, times, ..self.clone() })
     }
+
+    /// Keeps the items that `is_kept` accepts.
+    pub(crate) fn retain_items(&mut self, is_kept: impl Fn(u32) -> bool) {
+        if !self.items.iter().all(|item| is_kept(*item)) {
+            (self.items, self.times) =
+                self.timed().events().filter(|(item, _)| is_kept(*item)).unzip();
+        }
+    }
+
+    /// Adds the history of a renamed id of the same person.
+    fn add_renamed(&mut self, other: Self) {
+        let taken: BTreeSet<_> = self.drop_skips().items.iter().copied().collect();
+        let other_taken: BTreeSet<_> = other.drop_skips().items.iter().copied().collect();
+        self.uncounted.extend(other_taken.difference(&taken));
+        self.skipped.extend(&other.skipped);
+        self.skipped.retain(|item| !taken.contains(item) && !other_taken.contains(item));
+
+        let mut events: Vec<_> = self.timed().events().chain(other.timed().events()).collect();
+        events.sort_by_key(|(_, at)| *at);
+        let last_places: BTreeMap<_, _> =
+            events.iter().enumerate().map(|(place, (item, _))| (*item, place)).collect();
+        let last = events
+            .iter()
+            .enumerate()
+            .filter(|(place, (item, _))| last_places.get(item) == Some(place));
+        (self.items, self.times) = last.map(|(_, event)| *event).unzip();
+
+        self.purchases.extend(other.purchases);
+        self.purchases.sort_unstable();
+        self.purchases.dedup();
+        self.has_plays |= other.has_plays;
+        self.return_share = self.return_share.or(other.return_share);
+    }
+}
+
+/// Returns the number of users who have taken each item. A skip does not count.
+pub(crate) fn count_takers(item_count: usize, users: &[UserHistory]) -> Vec<u32> {
+    let mut counts = vec![0; item_count];
+    for user in users {
+        for item in user.items.iter().filter(|item| !user.skipped.contains(item)) {
+            if let Some(count) = counts.get_mut(*item as usize) {
+                *count += 1;
+            }
+        }
+    }
+    counts
+}
+
+/// Drops the skips of each item that fewer than `item_min` users have taken, so they can't lift it over that threshold.
+pub fn drop_unsupported_skips(item_count: usize, users: &mut [UserHistory], item_min: u32) {
+    let takers = count_takers(item_count, users);
+    for user in users {
+        let skipped = user.skipped.clone();
+        user.retain_items(|item| {
+            !skipped.contains(&item) || takers.get(item as usize) >= Some(&item_min)
+        });
+    }
 }
 
 /// The rows of one users group that training reads.
@@ -186,6 +245,8 @@ pub struct GroupRows<'a> {
 #[derive(Default)]
 pub struct DomainHistories {
     kept: Vec<UserHistory>,
+    /// The histories of renamed ids, each with the tag of its newest id.
+    renamed: Vec<UserHistory>,
     gone: ErasureCounts,
 }
 
@@ -226,7 +287,9 @@ impl DomainHistories {
                 let purchases = list_purchases(&person.profile, find_number);
                 interactions += items.len().max(purchases.len()).max(1);
                 let is_sampled = found.kept.len() * group_count < RETURN_SAMPLE_USERS;
-                found.kept.push(UserHistory {
+                let list =
+                    if person.newest_id.is_some() { &mut found.renamed } else { &mut found.kept };
+                list.push(UserHistory {
                     return_share: if is_sampled {
                         read_return_share(reader, cipher, &key, local_domain)?
                     } else {
@@ -238,8 +301,9 @@ impl DomainHistories {
                         .iter()
                         .any(|it| it.kind == EventKind::Play.as_str()),
                     skipped: list_skipped(&person.profile, find_number),
+                    uncounted: BTreeSet::new(),
                     purchases,
-                    tag: user_tag(&key),
+                    tag: user_tag(&person.newest_id.unwrap_or(key)),
                     home: person.facts.home.clone(),
                     items,
                     times,
@@ -254,13 +318,33 @@ impl DomainHistories {
     /// Adds the users of another group.
     pub fn add_group(&mut self, other: Self) {
         self.kept.extend(other.kept);
+        self.renamed.extend(other.renamed);
         let ErasureCounts { trained_on, maybe_trained_on } = &mut self.gone;
         *trained_on = trained_on.saturating_add(other.gone.trained_on);
         *maybe_trained_on = maybe_trained_on.saturating_add(other.gone.maybe_trained_on);
     }
 
-    /// Returns the users, without those who must be missing beside the departed ones.
+    /// Adds each renamed id to its newest one, which may be in any group, or have nothing to learn from.
+    fn join_renamed(&mut self) {
+        let tags: BTreeSet<_> = self.renamed.iter().map(|user| user.tag).collect();
+        let newest = self.kept.iter().enumerate().filter(|(_, user)| tags.contains(&user.tag));
+        let mut places: BTreeMap<_, _> = newest.map(|(place, user)| (user.tag, place)).collect();
+        for mut renamed in std::mem::take(&mut self.renamed) {
+            if let Some(newest) =
+                places.get(&renamed.tag).and_then(|place| self.kept.get_mut(*place))
+            {
+                newest.add_renamed(renamed);
+            } else {
+                renamed.uncounted = renamed.drop_skips().items.iter().copied().collect();
+                places.insert(renamed.tag, self.kept.len());
+                self.kept.push(renamed);
+            }
+        }
+    }
+
+    /// Returns one history for each person, without those who must be missing beside the departed ones.
     pub fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
+        self.join_renamed();
         if let Some(departed) = departed {
             let others = departed.count_to_exclude(self.gone);
             exclude_random_users(&mut self.kept, &departed, others);
@@ -340,7 +424,7 @@ fn list_skipped(
     profile: &UserProfile,
     find_number: impl Fn(&ItemId) -> Option<u32>,
 ) -> BTreeSet<u32> {
-    let touches = profile.explicit.iter().chain(&profile.behavior);
+    let touches = profile.entries();
     let skips =
         touches.clone().filter(|it| it.weight <= 0.0 && it.kind == EventKind::Play.as_str());
     let mut skipped: BTreeSet<_> = skips.map(|it| &it.item).collect();
@@ -360,7 +444,7 @@ fn liked_items(
     let disliked: BTreeSet<&ItemId> =
         profile.explicit.iter().filter(|touch| touch.weight < 0.0).map(|t| &t.item).collect();
     let mut newest = BTreeMap::new();
-    for touch in profile.explicit.iter().chain(&profile.behavior) {
+    for touch in profile.entries() {
         // Users who start the same items have a like taste, also if they skip some.
         if (touch.weight > 0.0 || touch.kind == EventKind::Play.as_str())
             && !disliked.contains(&touch.item)

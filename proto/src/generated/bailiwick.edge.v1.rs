@@ -984,7 +984,7 @@ pub struct KnownNode {
 pub struct Operation {
     #[prost(
         oneof = "operation::Action",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 24, 25, 26"
     )]
     pub action: ::core::option::Option<operation::Action>,
 }
@@ -1050,6 +1050,9 @@ pub mod operation {
         /// Makes the node a writer of its backup, under the claim with this id.
         #[prost(fixed64, tag = "25")]
         TakeBackup(u64),
+        /// Separates the people whom an import of release 0.6 has linked, in all groups, and says how many there are.
+        #[prost(bool, tag = "26")]
+        RepairLinks(bool),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -444,6 +444,12 @@ pub struct Handover {
     /// Each is a bailiwick.store.v1.PurposeSwitch.
     #[prost(bytes = "vec", repeated, tag = "18")]
     pub purposes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The time at which the former home has released the user for the new one. Absent if the move needs no release.
+    #[prost(int64, optional, tag = "19")]
+    pub released_ms: ::core::option::Option<i64>,
+    /// The user's id at the former home, if the release has named another for the new one.
+    #[prost(string, optional, tag = "20")]
+    pub former_id: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChildAge {
@@ -549,7 +555,7 @@ pub struct HomeNotice {
     /// The time of the user's request.
     #[prost(int64, tag = "2")]
     pub asked_ms: i64,
-    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "home_notice::Content", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub content: ::core::option::Option<home_notice::Content>,
 }
 /// Nested message and enum types in `HomeNotice`.
@@ -573,7 +579,17 @@ pub mod home_notice {
         Child(super::ChildAge),
         #[prost(message, tag = "10")]
         LateEvents(super::LateEvents),
+        #[prost(message, tag = "11")]
+        NewId(super::NewId),
     }
+}
+/// The place to which a user has moved, and the other id that the user has there.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewId {
+    #[prost(string, tag = "1")]
+    pub home: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
 }
 /// Undos and unblocks, each a bailiwick.store.v1.EventRow. They go only where the pack of the user's home reaches.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

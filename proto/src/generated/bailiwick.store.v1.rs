@@ -1346,6 +1346,9 @@ pub struct Expire {
     /// For the ScanRow, from log version 14 on.
     #[prost(bool, tag = "12")]
     pub has_queued_links: bool,
+    /// For the ScanRow, from log version 16 on.
+    #[prost(bool, tag = "13")]
+    pub has_checked_links: bool,
 }
 /// Deletes what a user did and liked, and notes the time in the tombstone. One command does a bounded amount of work.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1423,6 +1426,9 @@ pub struct ScanRow {
     /// True once the users that earlier releases have merged were put into the outbox.
     #[prost(bool, tag = "4")]
     pub has_queued_links: bool,
+    /// From log version 16 on: true once no account of the group has a link to another person. Release 0.6 made such links.
+    #[prost(bool, tag = "5")]
+    pub has_checked_links: bool,
 }
 /// Changes one user's rows. `body` is a sealed PersonBody.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1770,6 +1776,11 @@ pub struct SliceNote {
     /// From log version 15 on, for the SlicesRow.
     #[prost(message, optional, tag = "3")]
     pub name: ::core::option::Option<Sealed>,
+    /// This field and the next exist from log version 16 on, for the SlicesRow. With `arrival`, the domain is no slice.
+    #[prost(int64, optional, tag = "4")]
+    pub released_ms: ::core::option::Option<i64>,
+    #[prost(bytes = "vec", optional, tag = "5")]
+    pub arrival: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// Events that are counted without a link to a user. Their marks are keyed with a salt that is destroyed when its day
 /// ends.
@@ -2104,6 +2115,9 @@ pub struct MergedRow {
     /// In a command: true if the user leaves its account or its guests for `account`.
     #[prost(bool, tag = "10")]
     pub replaces_links: bool,
+    /// For an account, from log version 16 on: the time at which an import last renamed an id to this one.
+    #[prost(int64, optional, tag = "11")]
+    pub renamed_ms: ::core::option::Option<i64>,
 }
 /// The id of a user. Other domains find their rows only by it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2228,6 +2242,9 @@ pub struct HeadRow {
     /// The time of the newest undo that has expired. No event up to then is stored again. From log version 15 on.
     #[prost(int64, optional, tag = "17")]
     pub expired_undo_ms: ::core::option::Option<i64>,
+    /// From log version 16 on: the row key of the id to which an import has renamed this one. The person counts there.
+    #[prost(bytes = "vec", optional, tag = "18")]
+    pub newest_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2485,6 +2502,12 @@ pub struct SlicesRow {
     /// From log version 15 on: the UserName, sealed under a key of the domain.
     #[prost(message, optional, tag = "4")]
     pub name: ::core::option::Option<Sealed>,
+    /// This field and the next exist from log version 16 on. The time at which the user was released for `new_home`.
+    #[prost(int64, optional, tag = "5")]
+    pub released_ms: ::core::option::Option<i64>,
+    /// The key that stands for the former id and home of the last move by API keys that has begun to arrive here.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub arrival: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Interaction {

@@ -1392,7 +1392,8 @@ pub struct FormerIdentity {
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
-    /// The user's id in that import. An event that is stored or was erased under that id stays with it.
+    /// The user's id in that import. An event that is stored or was erased under that id stays with it. The two ids are
+    /// linked only if one is an e-mail address or a number that the other spells differently.
     #[prost(string, optional, tag = "3")]
     pub person: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -1427,6 +1428,10 @@ pub struct ImportEventsResponse {
     #[prost(uint32, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub conflicts: u32,
+    /// The ids that were newly linked with another spelling of the same id, such as `Anna@x.com` with `anna@x.com`.
+    #[prost(uint32, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub linked_ids: u32,
 }
 /// The rows that were left out for one reason.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1850,6 +1855,13 @@ pub struct MoveRequest {
     /// The code of the new home, in a request to the former one. Nothing moves yet, but a server key of the new home may then move the user.
     #[prost(string, optional, tag = "3")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
+    /// With `to` and an API key: the user's id at the new home, if it is another one.
+    #[prost(string, optional, tag = "4")]
+    pub new_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// With an API key, at the new home: true confirms a move onto an id that had events before the former home's release.
+    #[prost(bool, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub join_existing: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

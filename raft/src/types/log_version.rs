@@ -160,8 +160,18 @@ impl LogVersion {
     /// The report counts plays, and sums the public value of an experiment's lists.
     pub const PLAY_TALLIES: Self = Self(15);
 
+    /// The last version of release 0.6.
+    pub const RELEASE_0_6: Self = Self(15);
+
+    /// An aggregate command deletes only a few expired hashes, and leaves the rest to the daily scan.
+    pub const SMALL_DELETIONS: Self = Self(16);
+    /// A renamed id counts under its newest one, and a group notes that it has no link between two people.
+    pub const CHECKED_LINKS: Self = Self(16);
+    /// A release for a move has a time and may name another id, and a new home notes who has arrived.
+    pub const CHECKED_MOVES: Self = Self(16);
+
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self(15);
+    pub const NEWEST: Self = Self(16);
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     pub fn from_number(number: u32) -> Self {

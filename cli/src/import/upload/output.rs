@@ -12,7 +12,8 @@ use bailiwick_pages::console::upload::{ColumnSample, RoleChoice, UploadReport};
 
 use crate::import::error::ImportError;
 use crate::import::output::{
-    EXAMPLE_ROWS, FileRow, ImportOutcome, ImportOutput, format_counts, format_outcome, require_rows,
+    EXAMPLE_ROWS, FileRow, ImportOutcome, ImportOutput, announce_links, format_counts,
+    format_outcome, require_rows,
 };
 
 /// The most columns that the page offers for each role.
@@ -117,7 +118,9 @@ impl ImportOutput for PageOutput<'_> {
                 Some(rows.map_err(ImportError::read_error(Path::new("The file")))?);
         }
         let fate = match outcome {
-            ImportOutcome::DryRun => "Nothing is stored yet.".to_owned(),
+            ImportOutcome::DryRun { linked_ids } => {
+                format!("{}Nothing is stored yet.", announce_links(linked_ids))
+            }
             _ => format_outcome(outcome),
         };
         report.outcome.push(format_counts(summary));

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, MutableMapping
 from copy import copy
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
+from urllib.parse import unquote
 
 from .batches import split_into_batches
 from .errors import InvalidError, StaleError
@@ -140,13 +141,23 @@ class User:
             self._note_write(answer.consent.revision, answer.consent.receipt)
         return answer
 
-    def move_from(self, former: "User", *, erase_rest: bool = False) -> MoveResponse:
-        """Moves the user here. `former` is the user at the former home, by that domain's key."""
+    def move_from(self, former: "User", *, erase_rest: bool = False, join_existing: bool = False) -> MoveResponse:
+        """Moves the user here. `former` is the user at the former home, by that domain's key.
+
+        The two ids may differ. If this one has a history, `join_existing` must confirm that it is
+        the same person's.
+        """
         homes = [user._transport.headers.get("X-User-Home") for user in (former, self)]
         if not homes[0] or not homes[1]:
             raise ValueError("both users need a home, from for_user")
-        move_home.sync(client=former.api, body=MoveRequest(to=homes[1]))
+        release = MoveRequest(to=homes[1])
+        former_id, new_id = (user._transport.headers.get("X-User") for user in (former, self))
+        if new_id and new_id != former_id:
+            release.new_id = unquote(new_id)
+        move_home.sync(client=former.api, body=release)
         body = MoveRequest(from_=homes[0], erase_rest=erase_rest)
+        if join_existing:
+            body.join_existing = True
         answer = unwrap(move_home.sync(client=self.api, body=body))
         if answer.consent:
             self._note_write(answer.consent.revision, answer.consent.receipt)

@@ -89,7 +89,9 @@ impl FederatedLearning {
         })?;
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
-        let lists = self.block_on_background(|| release.build_lists(&histories, &customers))??;
+        let mut lists =
+            self.block_on_background(|| release.build_lists(&histories, &customers))??;
+        self.block_on_background(|| release.discount_skips(&mut lists, &users))?;
         let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
         let histories: Vec<_> = taken.iter().map(|user| user.timed()).collect();
         let trends = self

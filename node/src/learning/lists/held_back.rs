@@ -94,6 +94,7 @@ pub(super) fn rewind_user(user: &UserHistory, moment: UnixMillis) -> UserHistory
     UserHistory {
         home: user.home.clone(),
         skipped: user.skipped.clone(),
+        uncounted: user.uncounted.clone(),
         items,
         times,
         purchases,
@@ -133,6 +134,7 @@ mod tests {
             return_share: None,
             has_plays: false,
             skipped: Default::default(),
+            uncounted: Default::default(),
             home: "US".parse().unwrap(),
             items: vec![0, 1],
             times: vec![day(3); 2],

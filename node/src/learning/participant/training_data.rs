@@ -15,7 +15,7 @@ use bailiwick_learning::{
 use bailiwick_node_users::read::RowReader;
 use bailiwick_node_users::training::{
     DepartedUsers, DomainHistories, GroupRows, TrainingDataError, TrainingPermission, UserHistory,
-    build_matrix, may_train_on,
+    build_matrix, drop_unsupported_skips, may_train_on,
 };
 use bailiwick_node_users::{RowCipher, TrainingProfile};
 use bailiwick_proto::failure::Failure;
@@ -138,9 +138,14 @@ impl FederatedLearning {
         let shards = self.confirm_users().await?;
         let options = training_options(&session.run);
         let audience = self.describe_audience(&session.run, &options);
-        let users = self.collect_histories(shards, &numbering, Some(audience)).await?;
+        let mut users = self.collect_histories(shards, &numbering, Some(audience)).await?;
         let users = self
             .run_blocking(move |learning| {
+                // Under noise, no user's part may depend on the others.
+                if options.budget.is_none() {
+                    let item_min = learning.domain_floors().support.item_min;
+                    drop_unsupported_skips(numbering.len(), &mut users, item_min);
+                }
                 Ok(learning.build_training_data(&users, &options, &numbering)?)
             })
             .await?;

@@ -109,8 +109,7 @@ impl RecommendService {
             let Some(person) = &person else { continue };
             let person = context.open_local(person)?;
             let law = context.resolve_law(&person.facts.home, &person.facts.home);
-            let has_history =
-                !person.profile.explicit.is_empty() || !person.profile.behavior.is_empty();
+            let has_history = person.profile.entries().next().is_some();
             if has_history && may_train_on(&law, person, &context.local_domain, None) {
                 people.push(person.clone());
             }

@@ -252,7 +252,11 @@ impl UserService {
             }),
             blocked: count(export.blocked.len(), |guest| guest.blocked.len()),
             guests: export.guests.len() as u32,
-            is_guest: self.users.read_merged(&user).await?.account.is_some(),
+            is_guest: self
+                .users
+                .find_account(&user, self.users.read_merged(&user).await?.account)
+                .await?
+                .is_some(),
             former_homes: others.found,
             not_asked: others.not_asked,
             unreachable: others.unreachable,

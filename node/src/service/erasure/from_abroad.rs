@@ -109,7 +109,7 @@ impl ErasureService {
         token: Option<&VerifiedToken>,
     ) -> Result<UserErasure, Failure> {
         let delivery = ErasureDelivery {
-            name: token.map(|token| self.users.seal_name(token)).transpose()?,
+            name: token.map(|token| self.users.seal_name_of(token, user)).transpose()?.flatten(),
             home_domain: Some(home.to_string()),
             is_binding: self.users.read_known(user).is_ok_and(|it| it.has_left()),
             ..ErasureDelivery::default()

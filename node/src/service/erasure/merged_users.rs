@@ -151,12 +151,11 @@ impl ErasureService {
     ) -> Result<Option<LocatedErasure>, Failure> {
         let asked = UnixMillis(erasure.asked_ms);
         let guest = self.users.locate_key(parse_user_key(key)?).await?;
-        let links = self.users.read_merged(&guest).await?;
+        let is_linked = self.users.is_guest_of(&guest, account).await?;
         let (_, mut erase) = self.prepare_erasure(&guest, asked, erasure.deadline_days).await?;
         let rows = guest.shard.group.reader();
         let is_bare = has_traces(rows, &guest.key)? && !has_rows(rows, &guest.key)?;
-        let is_due = (is_bare || links.account == Some(account))
-            && read_last_erasure(rows, &guest.key)? <= Some(asked);
+        let is_due = (is_bare || is_linked) && read_last_erasure(rows, &guest.key)? <= Some(asked);
         if is_due && guest.shard.read_erasure(&erase.receipt_hash).await?.is_none() {
             erase.is_move = erasure.is_move;
             erase.is_given_up =

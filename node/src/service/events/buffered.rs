@@ -27,7 +27,7 @@ impl PendingEvents {
             received_at,
             asked_at: self.asked_at,
             issued_by: self.issued_by,
-            is_from_backend: self.sender == EventSender::Backend,
+            is_from_backend: self.sender != EventSender::Browser,
             name: self.name,
             request_facts: self.facts,
             events: self.events,
@@ -207,15 +207,18 @@ impl EventService {
             return Ok(DeliveryOutcome::Undecided);
         };
         let decision = decide_with(&law, &facts);
-        Ok(match self.store_or_follow(&pending, &decision).await.map(|stored| stored.total()) {
-            Ok((_, 0)) => DeliveryOutcome::Dropped,
-            Ok(_) => DeliveryOutcome::Delivered,
-            // The events themselves are invalid, so a retry can't help. Waiting would only delay the other events.
-            Err(RecordError::Failed(failure)) if failure.kind == ErrorKind::Invalid => {
-                DeliveryOutcome::Dropped
-            }
-            Err(_) => DeliveryOutcome::Deferred,
-        })
+        Ok(
+            match self.store_or_follow(&pending, &decision, None).await.map(|stored| stored.total())
+            {
+                Ok((_, 0)) => DeliveryOutcome::Dropped,
+                Ok(_) => DeliveryOutcome::Delivered,
+                // The events themselves are invalid, so a retry can't help. Waiting would only delay the other events.
+                Err(RecordError::Failed(failure)) if failure.kind == ErrorKind::Invalid => {
+                    DeliveryOutcome::Dropped
+                }
+                Err(_) => DeliveryOutcome::Deferred,
+            },
+        )
     }
 
     fn is_within_reach(&self, user: &LocalUser, reach: &SenderReach) -> bool {

@@ -6,6 +6,7 @@ use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{EventId, Jurisdiction, Subject};
 use bailiwick_core::policy::Consent;
+use bailiwick_core::spelling::is_respelling;
 use bailiwick_node_users::read::{read_event_states, read_former_states};
 use bailiwick_node_users::{
     AnswerMeaning, BEFORE_ANY_CHOICE, Datum, DatumFate, DatumSource, UserAnswer as _, UserEvent,
@@ -13,13 +14,14 @@ use bailiwick_node_users::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 use bailiwick_proto::validate::{FormerIdentity, ImportRow};
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::import::CONCURRENT_USERS;
 use super::orders::OrderLines;
 use super::{EventService, PendingEvents};
 use crate::service::user::access::LocalUser;
-use crate::service::user::renaming::NamedRows;
+use crate::service::user::joining::NamedRows;
 
 /// The former identities of one user's events, by their present ids.
 pub(super) type FormerIdentities = BTreeMap<EventId, FormerIdentity>;
@@ -27,17 +29,41 @@ pub(super) type FormerIdentities = BTreeMap<EventId, FormerIdentity>;
 /// A valid row of an import, after the number of its line.
 pub(super) type NumberedRow = (u32, ImportRow);
 
+/// The effect of an import's renames.
+#[derive(Default)]
+pub(super) struct RenameReport {
+    /// The number of new links.
+    pub(super) linked_ids: u32,
+    /// The new ids of users who have moved away.
+    pub(super) departed: BTreeSet<Subject>,
+}
+
+/// The fate that a line has met under the id of its former person. That id may as well be a stranger's, so nothing new is
+/// ever stored under it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FormerLine {
+    /// The former person has the event. It stays there.
+    Stored,
+    /// It is from before that person's erasure or reset.
+    Forgotten,
+    /// That person has refused, so it was at most counted.
+    Refused,
+}
+
 impl EventService {
-    /// Links each id that the rows rename. Returns the new ids of users who have moved away.
+    /// Links each id of which the rows have another spelling.
     pub(super) async fn link_renamed_users(
         &self,
         token: &VerifiedToken,
         rows: &[NumberedRow],
-    ) -> Result<BTreeSet<Subject>, Failure> {
+    ) -> Result<RenameReport, Failure> {
         let mut renames = BTreeMap::new();
         for (_, row) in rows {
             let former = row.former.as_ref().and_then(|former| former.person.as_ref());
-            if let Some((former, new)) = former.zip(row.person.as_ref()).filter(|(a, b)| a != b) {
+            if let Some((former, new)) = former.zip(row.person.as_ref())
+                && (is_respelling(former.as_str(), new.as_str())
+                    || is_planted(Mutant::LinkStrangers))
+            {
                 renames.insert([former, new], row.home.as_ref().unwrap_or(&token.home));
             }
         }
@@ -48,15 +74,18 @@ impl EventService {
         // Renames that share an id, as in a chain or a ring, take turns.
         let (apart, entwined): (Vec<_>, Vec<_>) =
             renames.iter().partition(|(ids, _)| ids.iter().all(|id| counts.get(id) == Some(&1)));
-        let mut departed = BTreeSet::new();
+        let mut report = RenameReport::default();
         for (renames, width) in [(apart, CONCURRENT_USERS), (entwined, 1)] {
             let links: Vec<_> =
                 renames.into_iter().map(|(ids, home)| self.link_ids(token, *ids, home)).collect();
             let found: Vec<_> =
                 futures::stream::iter(links).buffer_unordered(width).try_collect().await?;
-            departed.extend(found.into_iter().flatten());
+            for part in found {
+                report.linked_ids += part.linked_ids;
+                report.departed.extend(part.departed);
+            }
         }
-        Ok(departed)
+        Ok(report)
     }
 
     async fn link_ids(
@@ -64,29 +93,32 @@ impl EventService {
         token: &VerifiedToken,
         ids @ [_, new_id]: [&Subject; 2],
         home: &Jurisdiction,
-    ) -> Result<Option<Subject>, Failure> {
+    ) -> Result<RenameReport, Failure> {
+        let mut report = RenameReport::default();
         let mut named = Vec::new();
         for subject in ids {
             let user = match self.users.locate_subject(token, subject).await {
-                Err(failure) if failure.kind != ErrorKind::Unavailable => return Ok(None),
+                Err(failure) if failure.kind != ErrorKind::Unavailable => return Ok(report),
                 located => located?,
             };
             named.push(NamedRows { user, name: self.users.seal_subject(token, subject, home)? });
         }
-        let [former, new] = named.as_slice() else { return Ok(None) };
+        let [former, new] = named.as_slice() else { return Ok(report) };
         if self.users.read_known(&former.user)?.has_left() {
             let known = self.users.read_known(&new.user)?;
-            return Ok((!known.has_rows()).then(|| new_id.clone()));
+            report.departed.extend((!known.has_rows()).then(|| new_id.clone()));
+        } else {
+            report.linked_ids = Box::pin(self.users.link_renamed(former, new)).await?.into();
         }
-        Box::pin(self.users.link_renamed(former, new)).await.map(|()| None)
+        Ok(report)
     }
 
-    /// Returns the lines that stay with their former user. Under the present id they would be stored again.
+    /// Returns the lines that their former person knows. Under the present id they would be stored again.
     pub(super) async fn find_lines_of_former_users(
         &self,
         token: &VerifiedToken,
         rows: &[NumberedRow],
-    ) -> Result<BTreeSet<u32>, Failure> {
+    ) -> Result<BTreeMap<u32, FormerLine>, Failure> {
         let mut by_user = BTreeMap::<_, Vec<_>>::new();
         for numbered @ (_, row) in rows {
             if let Some(FormerIdentity { person: Some(subject), .. }) = &row.former {
@@ -106,23 +138,27 @@ impl EventService {
         token: &VerifiedToken,
         subject: &Subject,
         rows: &[&NumberedRow],
-    ) -> Result<BTreeSet<u32>, Failure> {
+    ) -> Result<BTreeMap<u32, FormerLine>, Failure> {
         let user = match self.users.locate_subject(token, subject).await {
-            Err(failure) if failure.kind != ErrorKind::Unavailable => return Ok(BTreeSet::new()),
+            Err(failure) if failure.kind != ErrorKind::Unavailable => return Ok(BTreeMap::new()),
             located => located?,
         };
         let known = self.users.read_known(&user)?;
         let ids: Vec<_> = rows.iter().flat_map(|(_, row)| list_event_ids(row)).collect();
         let stored = read_id_states(&user, &ids).await?;
-        let is_known = |row: &ImportRow| {
+        let mut found = BTreeMap::new();
+        for (line, row) in rows {
             let at = row.event.at.unwrap_or(BEFORE_ANY_CHOICE);
             let verdict = known.judge(Datum { at, source: DatumSource::Import(Consent::None) });
-            let refuses = verdict.choices.consent.meaning() == AnswerMeaning::Refuses;
-            refuses
-                || verdict.fate == DatumFate::Forgotten
-                || list_event_ids(row).any(|id| stored.contains_key(id))
-        };
-        Ok(rows.iter().filter(|(_, row)| is_known(row)).map(|(line, _)| *line).collect())
+            if list_event_ids(row).any(|id| stored.contains_key(id)) {
+                found.insert(*line, FormerLine::Stored);
+            } else if verdict.fate == DatumFate::Forgotten {
+                found.insert(*line, FormerLine::Forgotten);
+            } else if verdict.choices.consent.meaning() == AnswerMeaning::Refuses {
+                found.insert(*line, FormerLine::Refused);
+            }
+        }
+        Ok(found)
     }
 
     /// Gives each line the state that it has under its former identity, and points undos at the stored events.

@@ -27,7 +27,7 @@ use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
-use super::former::FormerIdentities;
+use super::former::{FormerIdentities, FormerLine, NumberedRow};
 use super::from_abroad::error_to_failure;
 use super::orders::OrderLines;
 use super::retractions::is_retraction;
@@ -43,6 +43,7 @@ pub(super) const CONCURRENT_USERS: usize = 64;
 /// Nobody waits for a single command of an import, so it may take longer than an app's.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const HOME_ABROAD: &str = "the person has a home in another domain";
+const FORGOTTEN: &str = "the person was erased since, or started afresh";
 
 /// Imports past events.
 pub struct ImportService {
@@ -67,6 +68,8 @@ struct UserRows {
     events: Vec<(u32, UserEvent)>,
     /// True if an event has no time. It may then be from before an erasure.
     lacks_times: bool,
+    /// True if the former person of a line has refused. That may be this user, so the lines count as refused.
+    has_former_refusal: bool,
     currencies: OrderCurrencies,
     former: FormerIdentities,
 }
@@ -171,20 +174,20 @@ impl ImportService {
                 Err(failure) => report.leave_out(&failure.message, 1, [line]),
             }
         }
-        let departed = self.events.link_renamed_users(token, &valid).await?;
+        let renames = self.events.link_renamed_users(token, &valid).await?;
+        report.linked_ids = renames.linked_ids;
         let moved = valid.extract_if(.., |(_, row)| {
-            row.person.as_ref().is_some_and(|person| departed.contains(person))
+            row.person.as_ref().is_some_and(|person| renames.departed.contains(person))
         });
         leave_out_all(HOME_ABROAD, moved.map(|(line, _)| line).collect(), report);
         let former_lines = self.events.find_lines_of_former_users(token, &valid).await?;
         let mut users = BTreeMap::new();
-        for (line, mut row) in valid {
-            if let Some(former) = &mut row.former
-                && !former_lines.contains(&line)
-            {
-                former.person = None;
+        for (line, row) in valid {
+            let former_line = former_lines.get(&line).copied();
+            if former_line == Some(FormerLine::Forgotten) {
+                report.leave_out(FORGOTTEN, 1, [line]);
             }
-            if let Err(failure) = self.add_row(token, line, row, now, &mut users) {
+            if let Err(failure) = self.add_row(token, (line, row), former_line, now, &mut users) {
                 report.leave_out(&failure.message, 1, [line]);
             }
         }
@@ -207,12 +210,12 @@ impl ImportService {
         Ok(row)
     }
 
-    /// Gives a row's event to its former user, if it names one. Its age and refusal then hold for both users.
+    /// Gives a row's event to its former user, if that one has it already. Its age and refusal then hold for both users.
     fn add_row(
         &self,
         token: &VerifiedToken,
-        line: u32,
-        row: ImportRow,
+        (line, row): NumberedRow,
+        former_line: Option<FormerLine>,
         now: UnixMillis,
         users: &mut BTreeMap<RowOwner, UserRows>,
     ) -> Result<(), Failure> {
@@ -230,7 +233,13 @@ impl ImportService {
         let owner = owner.ok_or_else(|| Failure::invalid_field("person", "person is empty"))?;
         let mut rows = users.entry(owner).or_default();
         rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
-        if let Some(subject) = row.former.as_ref().and_then(|former| former.person.clone()) {
+        if former_line == Some(FormerLine::Forgotten) {
+            return Ok(());
+        }
+        rows.has_former_refusal |= former_line == Some(FormerLine::Refused);
+        if former_line == Some(FormerLine::Stored)
+            && let Some(subject) = row.former.as_ref().and_then(|former| former.person.clone())
+        {
             // A consent would link counted events under an id that the app's erasure misses.
             let refuses = row.consent.meaning() == AnswerMeaning::Refuses;
             let consent = if refuses { row.consent } else { Consent::None };
@@ -288,6 +297,7 @@ impl ImportService {
             }
             users.share_choices(user).await?;
         }
+        let consent = if rows.has_former_refusal && !refuses { Consent::Refused } else { consent };
         let line = Datum { at: self.events.context.now(), source: DatumSource::Import(consent) };
         Ok(known.facts().map(|facts| (facts.clone(), known.judge(line).choices)))
     }
@@ -435,7 +445,7 @@ impl ImportService {
         report: &mut ImportEventsResponse,
     ) -> Result<StoredEvents, Failure> {
         pending.check_kinds()?;
-        match self.events.store_as_decided(pending, decision, orders).await {
+        match self.events.store_or_follow(pending, decision, Some(orders)).await {
             Ok(stored) => {
                 report_outcome(&stored, decision, &lines, report);
                 Ok(stored)
@@ -475,11 +485,7 @@ fn report_outcome(
         report.not_undone = total.unmatched;
     }
     report.duplicates = total.duplicates;
-    report.leave_out(
-        "the person was erased since, or started afresh",
-        total.erased,
-        lines_if_all(total.erased),
-    );
+    report.leave_out(FORGOTTEN, total.erased, lines_if_all(total.erased));
     let barred = sent.saturating_sub(total.accepted + total.duplicates + total.erased);
     let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
     let reason = format!("the law allows no storage ({})", codes.join(", "));

@@ -28,10 +28,10 @@ use prost::Message as _;
 use tokio::time::timeout;
 
 use super::from_abroad::error_to_failure;
-use super::orders::hash_lines;
+use super::orders::{OrderLines, hash_lines};
 use super::retractions::list_retractions;
 use super::store::{StoredEvents, add_outcome};
-use super::{EventService, PendingEvents, RecordError};
+use super::{EventSender, EventService, PendingEvents, RecordError};
 use crate::service::log_decision::DecisionSubject;
 use crate::service::outbox::{EVENTS_PER_NOTICE, HOPS_MAX, build_answer};
 use crate::service::user::access::LocalUser;
@@ -62,18 +62,20 @@ fn list_ids<'a>(events: impl IntoIterator<Item = &'a UserEvent>) -> Vec<String> 
 }
 
 impl EventService {
-    /// Stores the events of an app, except those that belong to the user's account or new home by now.
+    /// Stores the events of an app or an import, except those that belong to the user's account or new home by now. An
+    /// import reads and marks the `lines` of all its users' orders at once.
     pub(super) async fn store_or_follow(
         &self,
         pending: &PendingEvents,
         decision: &Decision,
+        lines: Option<&OrderLines>,
     ) -> Result<StoredEvents, RecordError> {
         let is_home = decision.home_domain.as_ref() == Some(self.context.domain());
         if !is_home || !pending.user().has_owner() {
-            return self.store_once(pending, decision).await;
+            return self.store_timely(pending, decision, lines).await;
         }
         if !self.has_late_event(pending)? {
-            let stored = self.store_once(pending, decision).await?;
+            let stored = self.store_timely(pending, decision, lines).await?;
             let (outcome, log_index) = stored.total();
             if outcome.erased == 0 {
                 return Ok(stored);
@@ -84,7 +86,19 @@ impl EventService {
                 return Ok(stored);
             }
         }
-        self.store_and_follow(pending, decision).boxed().await
+        self.store_and_follow(pending, decision, lines).boxed().await
+    }
+
+    async fn store_timely(
+        &self,
+        pending: &PendingEvents,
+        decision: &Decision,
+        lines: Option<&OrderLines>,
+    ) -> Result<StoredEvents, RecordError> {
+        match lines {
+            Some(lines) => self.store_as_decided(pending, decision, lines).await,
+            None => self.store_once(pending, decision).await,
+        }
     }
 
     fn has_late_event(&self, pending: &PendingEvents) -> Result<bool, Failure> {
@@ -97,16 +111,18 @@ impl EventService {
         &self,
         pending: &PendingEvents,
         decision: &Decision,
+        lines: Option<&OrderLines>,
     ) -> Result<StoredEvents, RecordError> {
         let user = pending.user();
         let record = self.users.read_record(&user)?;
-        let lines = hash_lines(&pending.events);
+        let hashes = hash_lines(&pending.events);
         let mut timely = Vec::new();
         let mut following = Vec::new();
         let mut unlinked = Vec::new();
-        let mut earlier = None;
+        // An import is decided by the present choices and those of its file, as for all its lines.
+        let mut earlier = (pending.sender == EventSender::Import).then(|| decision.clone());
         for event in &pending.events {
-            let event = UserEvent { order_line: lines.get(&event.id).copied(), ..event.clone() };
+            let event = UserEvent { order_line: hashes.get(&event.id).copied(), ..event.clone() };
             let verdict = record.known.judge(pending.to_datum(event.at));
             if verdict.fate != DatumFate::Late {
                 timely.push(event);
@@ -116,7 +132,9 @@ impl EventService {
                 Some(decision) => decision,
                 None => earlier.insert(self.decide_again(pending, verdict.choices)?),
             };
-            if event.meant_kind().is_instruction() || self.is_linked_here(then, &event) {
+            let is_linked = self.place_by_age(then, &event, pending.linked_from)
+                == EventPlacement::Linked(self.context.domain().clone());
+            if event.meant_kind().is_instruction() || is_linked {
                 following.push(event);
             } else {
                 unlinked.push(event);
@@ -124,7 +142,7 @@ impl EventService {
         }
         let mut stored = StoredEvents::default();
         if !timely.is_empty() {
-            stored = self.store_once(&pending.with_events(timely), decision).await?;
+            stored = self.store_timely(&pending.with_events(timely), decision, lines).await?;
         }
         if let Some(then) = earlier.filter(|_| !unlinked.is_empty()) {
             let counted = pending.with_events(unlinked).into_transfer();

@@ -423,7 +423,7 @@ impl EventService {
                 return Err(wrong_domain(domain).into());
             }
         }
-        let mut stored = self.store_or_follow(pending, decision).await?;
+        let mut stored = self.store_or_follow(pending, decision, None).await?;
         if is_guest_slice
             && let Err(failure) = Box::pin(self.users.mark_guest_slice(&pending.user())).await
         {

@@ -72,11 +72,8 @@ impl EventService {
         events: &[UserEvent],
     ) -> Result<CommandOutcome, RecordError> {
         let LocalUser { key, shard } = user;
-        let profile = &record.profile;
         let is_known = |event: &&UserEvent| {
-            let entries = profile.explicit.iter().chain(&profile.behavior).map(|entry| &entry.item);
-            let mut items = entries.chain(&profile.older_items).chain(&profile.follows);
-            event.undo.is_some() && items.any(|item| *item == event.item)
+            event.undo.is_some() && record.profile.list_items().any(|item| *item == event.item)
                 || record.blocked_items.iter().any(|block| block.item == event.item)
         };
         let own: Vec<_> = events.iter().filter(is_known).cloned().collect();

@@ -112,7 +112,7 @@ impl EventService {
     }
 
     /// An event from before `linked_from` is never linked. Instructions don't expire.
-    fn place_by_age(
+    pub(super) fn place_by_age(
         &self,
         decision: &Decision,
         event: &UserEvent,

@@ -45,7 +45,8 @@ impl UserService {
         if users.find_owner(&token.home) != *self.context.domain()
             && let Some(former) = users.locate_former(token).await?
             && former.key != user.key
-            && (users.is_linked_to_home(token, &former)? || users.is_forwarded(token, &former)?)
+            && (users.is_linked_to_home(token, &former).await?
+                || users.is_forwarded(token, &former)?)
             && has_rows(former.shard.group.reader(), &former.key)?
             && (!token.names_only_some_users()
                 || users.read_new_home(&former)?.is_none()
@@ -233,7 +234,7 @@ fn facts_to_proto(facts: &StoredRequestFacts) -> v1::AppFacts {
 }
 
 fn profile_to_proto(profile: &UserProfile) -> Vec<v1::ProfileItem> {
-    let mut entries: Vec<_> = profile.explicit.iter().chain(&profile.behavior).collect();
+    let mut entries: Vec<_> = profile.entries().collect();
     entries.sort_by_key(|entry| std::cmp::Reverse(entry.at));
     let listed = entries.iter().map(|entry| v1::ProfileItem {
         item: entry.item.to_string(),

@@ -3,7 +3,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
-use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::{
@@ -22,10 +22,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 
+use super::arrival::require_key;
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::erasure::ErasureTarget;
 use crate::service::user::access::LocalUser;
+use crate::service::user::releases::ForeignPerson;
 
 /// A user whose home this domain was.
 pub(super) struct FormerUser {
@@ -41,6 +43,7 @@ impl UserService {
         &self,
         caller: &VerifiedCaller,
         to: &Jurisdiction,
+        new_id: Option<Subject>,
     ) -> Result<v1::MoveResponse, Failure> {
         let user = self.users.require_stored_user(caller).await?;
         let message =
@@ -50,7 +53,17 @@ impl UserService {
             .find_other_domain(to)
             .ok_or_else(|| Failure::invalid_field("to", message))?;
         user.shard.group.require_log_version(LogVersion::PERSONS)?;
-        self.users.record_new_home(&user, &new_home).await?;
+        let token = caller.require_token()?;
+        if new_id.is_some() {
+            require_key(token, "new_id")?;
+            // The catalog's group spans all domains. One of release 0.6 would take the new id for the former one.
+            if let Some(group) = &self.events.catalog_group {
+                group.require_log_version(LogVersion::CHECKED_MOVES)?;
+            }
+        }
+        let subject = new_id.as_ref().unwrap_or(token.user_subject());
+        let person = ForeignPerson { issuer: &token.issuer, subject, domain: &new_home };
+        Box::pin(self.users.release_as(&user, person, self.users.seal_name(token)?)).await?;
         self.users.note_token_of_change(caller, &user).await;
         let consent =
             self.consent_to_proto(caller, &user, self.users.read_known(&user)?.to_consent(), None);
@@ -78,13 +91,24 @@ impl UserService {
             self.users.announce_new_home(&user, from, &request.token).await?;
             self.users.share_choices(&user).await?;
             if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
-                self.users.record_new_home(&user, from.domain()).await?;
+                let person = ForeignPerson::from_token(&token, from.domain());
+                Box::pin(self.users.record_new_home(&user, person)).await?;
             }
         } else if request.has_moved && !token.names_only_some_users() {
             // A key could name any id, and so collect the refusals of a stranger who comes here later.
             self.users.begin_forwarding(&user, &token, request.address).await?;
         }
-        self.build_migration(&user, from.domain()).await
+        let mut migration = self.build_migration(&user, from.domain()).await?;
+        let notes = self.users.read_move_notes(&user).await?;
+        // Release 0.6 noted no time. If such a user has not left yet, this is the first move.
+        let is_first = notes.new_home.is_some() && !self.users.read_known(&user)?.has_left();
+        migration.released_ms = notes.released_ms.or(is_first.then(|| self.context.now().0));
+        if let Some(name) = self.users.seal_name_of(&token, &user)? {
+            let subject = self.users.open_name(&name)?.subject;
+            migration.former_id =
+                (subject != *token.user_subject()).then(|| subject.as_str().to_owned());
+        }
+        Ok(migration)
     }
 
     pub(in crate::service) async fn send_history(

@@ -9,7 +9,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, decide_with};
 use bailiwick_node_users::read::{hash_record, read_erased_at, read_last_erasure};
-use bailiwick_node_users::{CommandTime, Datum, GUESTS_MAX, StoredRequestFacts, UserClaim};
+use bailiwick_node_users::{Datum, GUESTS_MAX, StoredRequestFacts, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Handover;
 use bailiwick_proto::store::MergedRow;
@@ -22,6 +22,7 @@ use super::{UserMove, mark_half_done};
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
+use crate::service::user::joining::{JoinCause, NamedRows};
 
 const KEPT: &str = "the law or a choice of one of the two keeps some of the history out; it stays with the guest, until both allow it and are merged again";
 const DROPPED: &str =
@@ -141,7 +142,7 @@ impl UserService {
             ));
         } else if is_mixed {
             "one of the two is a child and the other is not, so they are two people"
-        } else if own.account.is_some() {
+        } else if own.account.is_some() && !own.is_renamed {
             "the caller is itself the guest of another account"
         } else if !other.guests.is_empty()
             || other.account.is_some_and(|key| key != account.newest_id.key)
@@ -164,13 +165,6 @@ impl UserService {
     ) -> Result<v1::MergeResponse, Failure> {
         let asked_at = account.caller.asked_at;
         let guest_time = self.choose_guest_time(guest, asked_at)?;
-        if !was_merged {
-            let known = self.users.read_known(&guest.user)?;
-            let joined_at = asked_at.min(self.context.now());
-            self.users
-                .merge_choices(&account.user, UserClaim::NewGuest(&known, joined_at), asked_at)
-                .await?;
-        }
         self.users.note_token_of_change(account.caller, &account.user).await;
         let link = self.link_parties(account, guest, guest_time).await?;
         self.move_complaints(&guest.user, &account.user, asked_at).await?;
@@ -191,7 +185,7 @@ impl UserService {
             self.erasures
                 .erase_merged_guest(&guest.user, account.newest_id.key, seen_record, guest_time)
                 .await?;
-            self.store_merge(&guest.user, link, later).await?;
+            self.users.store_link(&guest.user, link, later).await?;
             self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
         }
         self.users.note_facts(&guest.user, &guest.facts, later, true).await?;
@@ -227,39 +221,29 @@ impl UserService {
         Ok(merged_at.map_or(asked_at, |at| at.plus_ms(1).max(asked_at)))
     }
 
-    /// Links the guest first, so that only one of two accounts gets it. Returns the guest's row.
+    /// Returns the guest's row.
     async fn link_parties(
         &self,
         account: &MergeParty<'_>,
         guest: &MergeParty<'_>,
         guest_time: UnixMillis,
     ) -> Result<MergedRow, Failure> {
-        let begin_row = |party: &MergeParty<'_>| -> Result<_, Failure> {
-            let name = self.users.seal_name(party.caller.require_token()?)?;
-            Ok(MergedRow { name: Some(name), ..MergedRow::default() })
-        };
-        let mut guests = self.make_room(account, guest).await?;
-        let link = MergedRow {
-            account: Some(account.newest_id.key.as_bytes().into()),
-            merged_ms: Some(self.context.now().0),
+        let login = JoinCause::Login {
+            guest_time,
             is_unmarked: !guest.caller.is_guest(),
-            ..begin_row(guest)?
+            room: self.make_room(account, guest).await?,
         };
-        self.store_merge(&guest.user, link.clone(), guest_time).await?;
-        if self
-            .users
-            .read_merged(&guest.user)
-            .await?
-            .account
-            .is_some_and(|it| it != account.newest_id.key)
-        {
-            return Err(refuse_guest(ErrorKind::Refused, MERGED_ELSEWHERE));
-        }
         let asked_at = account.caller.asked_at;
-        guests.guests.push(guest.user.key.as_bytes().into());
-        guests.name =
-            begin_row(account)?.name.filter(|_| account.newest_id.key == account.user.key);
-        self.store_merge(&account.newest_id, guests, asked_at).await.map(|()| link)
+        let link = self
+            .users
+            .join_ids(&self.name_party(guest)?, &self.name_party(account)?, login, asked_at)
+            .await?;
+        link.ok_or_else(|| refuse_guest(ErrorKind::Refused, MERGED_ELSEWHERE))
+    }
+
+    fn name_party(&self, party: &MergeParty<'_>) -> Result<NamedRows, Failure> {
+        let name = self.users.seal_name(party.caller.require_token()?)?;
+        Ok(NamedRows { user: party.user.clone(), name })
     }
 
     /// Erases the oldest guest of a full account that has nothing of its own. Returns the change of the account's row,
@@ -277,8 +261,7 @@ impl UserService {
         let own = self.read_newest_record(&account.user).await?.unwrap_or_default();
         for key in guests {
             let old = self.users.locate_key(key).await?;
-            let is_needed = self.users.read_merged(&old).await?.account
-                == Some(account.newest_id.key)
+            let is_needed = self.users.is_guest_of(&old, account.newest_id.key).await?
                 && (self.has_own_history(&old, &own)?
                     || !self.list_complaints(&old).await?.is_empty());
             if !is_needed {
@@ -318,15 +301,5 @@ impl UserService {
         let decision = decide_with(&law, &guest.facts.to_request_facts(verdict.choices));
         let source = HistorySource::Guest(&guest.user, &record.interests, &decision);
         attempt.fetch_history(source, migration).await
-    }
-
-    pub(super) async fn store_merge(
-        &self,
-        user: &LocalUser,
-        others: MergedRow,
-        asked_at: UnixMillis,
-    ) -> Result<(), Failure> {
-        let when = CommandTime { asked_at, proposed_at: self.context.now() };
-        self.users.store_link(user, others, when).await
     }
 }

@@ -4,6 +4,7 @@
 //! A history that can't come along stays until the user decides. The answer can't carry it, since it passes through
 //! the new domain.
 
+mod arrival;
 mod former_home;
 mod history;
 mod merge;
@@ -60,7 +61,7 @@ impl UserService {
         request: &v1::MoveRequest,
     ) -> Result<v1::MoveResponse, Failure> {
         if let Some(to) = validate::parse_new_home(request)? {
-            return self.release_user(caller, &to).await;
+            return self.release_user(caller, &to, validate::parse_new_id(request)?).await;
         }
         let (user, visited_from) = self.locate_arrival(caller).await?;
         let (domains, not_asked) = self.choose_domains(caller, request)?;
@@ -108,6 +109,9 @@ impl UserService {
             );
             return Err(Failure::new(ErrorKind::Unavailable, message));
         }
+        for (domain, migration) in &migrations {
+            Box::pin(attempt.admit_arrival(domain, migration, request.join_existing)).await?;
+        }
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
         attempt.known_user = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
         self.users.end_forwarding(&attempt.user).await.map_err(mark_half_done)?;
@@ -118,7 +122,7 @@ impl UserService {
             noted.await.map_err(mark_half_done)?;
         }
         for (domain, migration) in &migrations {
-            attempt.adopt_own_slice(domain).await.map_err(mark_half_done)?;
+            attempt.adopt_own_slice(domain, migration).await.map_err(mark_half_done)?;
             attempt.adopt_facts(migration).await.map_err(mark_half_done)?;
             attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
         }
@@ -240,9 +244,15 @@ impl UserMove<'_> {
     }
 
     /// Takes the slice that the user has here from visits. The former home has just named the user as this one.
-    async fn adopt_own_slice(&self, former_home: &DomainId) -> Result<(), Failure> {
+    async fn adopt_own_slice(
+        &self,
+        former_home: &DomainId,
+        migration: &Handover,
+    ) -> Result<(), Failure> {
         let users = &self.service.users;
-        let slice = users.locate_slice(&self.user, former_home).await?;
+        let issuer = &self.caller.require_token()?.issuer;
+        let namesake = users.locate_resident(issuer, &self.read_former_id(migration)?).await?;
+        let slice = users.locate_slice(&namesake, former_home).await?;
         users.transfer_slice(&slice, &self.user, self.caller.home()).await
     }
 
@@ -254,7 +264,7 @@ impl UserMove<'_> {
         if migration.is_account
             && self.user.shard.group.require_log_version(LogVersion::PERSONS).is_ok()
         {
-            service.store_merge(&self.user, MergedRow::default(), asked_at).await?;
+            service.users.store_link(&self.user, MergedRow::default(), asked_at).await?;
         }
         service.users.note_facts(&self.user, &stated, asked_at, false).await
     }

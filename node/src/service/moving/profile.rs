@@ -28,7 +28,7 @@ impl UserMove<'_> {
         let oldest = self.find_oldest(LimitKind::ProfileDays, terms.receiver);
         let oldest_event = self.find_oldest(LimitKind::EventsDays, terms.receiver);
         let mut items = BTreeSet::new();
-        for part in [&mut profile.entries, &mut profile.follows, &mut profile.older] {
+        for part in profile.parts_mut() {
             for mut entry in std::mem::take(part) {
                 let item: ItemId = entry.item.parse().map_err(unreadable_answer)?;
                 let kind: EventKind = entry.kind.parse().map_err(unreadable_answer)?;
@@ -74,8 +74,7 @@ impl UserMove<'_> {
 fn has_arrived(moving: &MovingProfile, own: &UserProfile) -> bool {
     let is_among = |items: &[ItemId], item: &str| items.iter().any(|it| it.as_str() == item);
     let has_entries = moving.entries.iter().chain(&moving.older).all(|entry| {
-        let mut same =
-            own.explicit.iter().chain(&own.behavior).filter(|it| it.item.as_str() == entry.item);
+        let mut same = own.entries().filter(|it| it.item.as_str() == entry.item);
         same.any(|it| {
             it.kind == entry.kind
                 || entry.kind.parse().is_ok_and(|kind| it.other_kinds.contains(kind))

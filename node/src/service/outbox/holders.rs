@@ -35,7 +35,8 @@ impl UserAccess {
         };
         let known = self.read_known(user)?;
         let slices = self.list_slices(user)?;
-        if known.role() == UserRole::Guest {
+        // A person counts in the slice of the account, or of the newest id.
+        if known.role() == UserRole::Guest || known.newest_id().is_some() {
             self.store_notice(&source, &slices, Content::Merged(GuestMerged {})).await?;
         }
         if let Some(child) = known.facts().and_then(|facts| facts.to_child_age())
@@ -108,7 +109,6 @@ impl UserAccess {
         }
         let account = self.derive_account_abroad(user).as_bytes().into();
         let link = MergedRow { account: Some(account), ..MergedRow::default() };
-        self.store_link(&user.with_origin(ChangeOrigin::Link), link, self.context.now().into())
-            .await
+        self.store_link(&user.with_origin(ChangeOrigin::Link), link, self.context.now()).await
     }
 }

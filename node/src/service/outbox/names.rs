@@ -7,6 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, Issuer, Jurisdiction, Subject};
 use bailiwick_net::PeerCall;
 use bailiwick_node_users::crypto::SealContext;
+use bailiwick_node_users::read::read_sealed_name;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{OutboxRow, Sealed, UserName};
 use prost::Message;
@@ -14,12 +15,13 @@ use prost::Message;
 use super::parse_domain;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
+use crate::service::user::access::LocalUser;
 
 const NAME_PURPOSE: &str = "name";
 
-pub(super) struct OpenName {
+pub(in crate::service) struct OpenName {
     pub(super) issuer: Issuer,
-    pub(super) subject: Subject,
+    pub(in crate::service) subject: Subject,
     pub(super) home: Jurisdiction,
     token: Option<String>,
 }
@@ -80,6 +82,21 @@ impl UserAccess {
         self.seal_for_domain(NAME_PURPOSE, &name)
     }
 
+    /// Seals the id under which this domain and its slices know a token's user. After a move under a new id that is the
+    /// stored one, since the token's id may be another person's here.
+    pub(in crate::service) fn seal_name_of(
+        &self,
+        token: &VerifiedToken,
+        user: &LocalUser,
+    ) -> Result<Option<Sealed>, Failure> {
+        let resident =
+            self.derive_person_key(&token.issuer, token.user_subject(), self.context.domain());
+        if [resident, self.derive_key(token)].contains(&user.key) {
+            return self.seal_name(token).map(Some);
+        }
+        Ok(read_sealed_name(user.shard.group.reader(), &user.shard.cipher, &user.key)?)
+    }
+
     /// Seals the caller's id with the token, as proof of the request.
     pub(in crate::service) fn seal_caller(
         &self,
@@ -96,7 +113,7 @@ impl UserAccess {
         self.seal_for_domain(NAME_PURPOSE, &UserName { token: None, ..name })
     }
 
-    pub(super) fn open_name(&self, sealed: &Sealed) -> Result<OpenName, Failure> {
+    pub(in crate::service) fn open_name(&self, sealed: &Sealed) -> Result<OpenName, Failure> {
         let UserName { issuer, subject, home, token } =
             self.open_for_domain(NAME_PURPOSE, sealed)?;
         Ok(OpenName {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_auth::VerifiedToken;
-use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::{VerifiedPeer, rpc};
 use bailiwick_node_users::read::{has_traces, read_erased_at, read_last_home, read_sealed_name};
 use bailiwick_node_users::{
@@ -13,7 +13,7 @@ use bailiwick_node_users::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::home_notice::Content;
 use bailiwick_proto::peer::{
-    DelayedBlocks, HomeNotice, HomeNoticeAnswer, Instruction, PassedRefusals, Retractions,
+    DelayedBlocks, HomeNotice, HomeNoticeAnswer, Instruction, NewId, PassedRefusals, Retractions,
 };
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRow, Sealed};
@@ -25,6 +25,7 @@ use super::{build_answer, parse_domain};
 use crate::join::join_all;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
+use crate::service::user::releases::ForeignPerson;
 use crate::service::{ErasureService, UserAccess, UserService};
 
 const NOTICE_PURPOSE: &str = "notice";
@@ -94,6 +95,10 @@ impl UserAccess {
         let new_home = self.read_new_home(source.user)?;
         // A guest ends with its account's move. Its id went nowhere, and may be another person's abroad.
         if new_home.is_none() && read_last_home(shard.group.reader(), key)?.is_some() {
+            return Ok(());
+        }
+        // So may the id of a user who has moved under a new one.
+        if self.has_new_id(source.user).await? {
             return Ok(());
         }
         let refusals = PassedRefusals {
@@ -166,9 +171,15 @@ impl UserAccess {
         let token = self.context.verify_token(token, self.context.now())?;
         let mut domains = self.list_slices(user)?;
         domains.retain(|domain| domain != from.domain());
-        let source =
-            NoticeSource { user, name: self.seal_name(&token)?, asked_at: self.context.now() };
-        self.queue_notice(&source, &domains, Content::NewHome(token.home.to_string())).await
+        let Some(name) = self.seal_name_of(&token, user)? else { return Ok(()) };
+        let home = token.home.to_string();
+        let content = if self.open_name(&name)?.subject == *token.user_subject() {
+            Content::NewHome(home)
+        } else {
+            Content::NewId(NewId { home, id: token.user_subject().as_str().to_owned() })
+        };
+        let source = NoticeSource { user, name, asked_at: self.context.now() };
+        self.queue_notice(&source, &domains, content).await
     }
 
     /// Returns the row of a notice for each domain. A group with an outbox has stored them.
@@ -296,7 +307,7 @@ impl UserAccess {
         {
             return Ok(());
         }
-        self.delete_history(user, Some(asked_at), Some(self.seal_name(token)?)).await?;
+        self.delete_history(user, Some(asked_at), self.seal_name_of(token, user)?).await?;
         self.share_choices(user).await
     }
 }
@@ -350,7 +361,13 @@ impl UserService {
                 Content::Child(child) => users.receive_child_age(user, child).await?,
                 Content::NewHome(home) => {
                     let home = home.parse().map_err(hide_unreadable)?;
-                    self.erasures.receive_new_home(token, user, home, caller.asked_at).await?;
+                    let id = token.user_subject();
+                    self.erasures.receive_new_home(token, user, home, id, caller.asked_at).await?;
+                }
+                Content::NewId(NewId { home, id }) => {
+                    let home = home.parse().map_err(hide_unreadable)?;
+                    let id = id.parse().map_err(hide_unreadable)?;
+                    self.erasures.receive_new_home(token, user, home, &id, caller.asked_at).await?;
                 }
                 Content::Refusals(_) | Content::Blocks(_) | Content::LateEvents(_) => {}
             }
@@ -366,6 +383,7 @@ impl ErasureService {
         token: &VerifiedToken,
         user: &LocalUser,
         home: Jurisdiction,
+        new_id: &Subject,
         moved_at: UnixMillis,
     ) -> Result<(), Failure> {
         let users = &self.users;
@@ -376,7 +394,8 @@ impl ErasureService {
             return Ok(());
         }
         let resident = users.locate_resident(&token.issuer, token.user_subject()).await?;
-        let slice = users.locate_slice(&resident, &domain).await?;
+        let namesake = users.locate_resident(&token.issuer, new_id).await?;
+        let slice = users.locate_slice(&namesake, &domain).await?;
         if is_visitor && user.has_owner() && user.key != resident.key {
             return users.transfer_slice(user, &slice, &home).await;
         }
@@ -392,7 +411,11 @@ impl ErasureService {
                 let moved = StoredRequestFacts { home, stated_at: moved_at, ..facts.clone() };
                 users.store_facts(&user, &moved, self.context.now()).await
             }
-            _ => users.record_new_home(&user, &domain).await,
+            _ => {
+                let person =
+                    ForeignPerson { issuer: &token.issuer, subject: new_id, domain: &domain };
+                users.record_new_home(&user, person).await
+            }
         }
     }
 }

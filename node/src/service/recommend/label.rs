@@ -25,6 +25,8 @@ pub(in crate::service) struct LabeledList {
     pub(in crate::service) nonce: [u8; 8],
     /// The number that stands for the user, if this domain counts the list.
     pub(in crate::service) person: Option<u32>,
+    /// The id under which the user counts, if an import has renamed the caller's.
+    pub(in crate::service) newest_id: Option<UserKey>,
 }
 
 impl LabeledList {
@@ -72,11 +74,13 @@ impl RecommendService {
                 || decision.epsilon_max().is_some(),
             ..ListLabel::default()
         };
+        let open = user.person.as_ref().map(|open| self.context.open_local(&open.record));
+        let newest_id = open.transpose()?.and_then(|record| record.known.newest_id());
         let identity = caller.user_identity();
         let here = self.context.domain();
         let is_at_home = decision.home_domain.as_ref() == Some(here);
         if label.is_uncounted || identity.is_some() && !is_at_home {
-            return Ok(LabeledList { label, nonce, person: None });
+            return Ok(LabeledList { label, nonce, person: None, newest_id });
         }
         // The user's key is a keyed hash that only home can compute.
         let key =
@@ -92,7 +96,7 @@ impl RecommendService {
             let draws = if !has_profile {
                 chance
             } else if let Some(user) = &user.at_home {
-                let first_guest = self.users.read_links(user).await?.first_guest;
+                let first_guest = self.users.read_stored_links(user).await?.first_guest;
                 first_guest.map_or(person, key_to_draws)
             } else {
                 person
@@ -103,6 +107,7 @@ impl RecommendService {
             label.is_control = draws.bernoulli(0, share);
             label.bucket = draws.draw_below(1, BUCKETS as u64) as u32;
         }
-        Ok(LabeledList { label, nonce, person: Some(person.draw_u64(0) as u32) })
+        let person = newest_id.map_or(person, key_to_draws).draw_u64(0) as u32;
+        Ok(LabeledList { label, nonce, person: Some(person), newest_id })
     }
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, Consent, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, Tally, TallyKind, day_to_month};
-use bailiwick_node_users::{census_to_row, counts_to_change};
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::{KnownUser, census_to_row, counts_to_change};
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::v1;
 use parking_lot::Mutex;
@@ -54,9 +55,14 @@ impl CountedCells {
 
 impl EventService {
     /// Returns the number that stands for a user all month. The data directory must not show whose bit is set.
-    fn number_person(&self, caller: &VerifiedCaller, day: u32) -> Option<u64> {
+    fn number_person(
+        &self,
+        caller: &VerifiedCaller,
+        newest_id: Option<UserKey>,
+        day: u32,
+    ) -> Option<u64> {
         let shards = &self.users.shards;
-        let key = self.users.derive_key(caller.verified.as_ref()?);
+        let key = newest_id.unwrap_or(self.users.derive_key(caller.verified.as_ref()?));
         let month = *day_to_month(day).start();
         Some(u128::from_le_bytes(shards.case_id(&key, &[&month.to_be_bytes()])) as u64)
     }
@@ -73,7 +79,9 @@ impl EventService {
         }
         let day = list.label.day;
         let label = list.label.encode_to_vec();
-        let person = self.number_person(caller, day).unwrap_or(u64::from_le_bytes(list.nonce));
+        let person = self
+            .number_person(caller, list.newest_id, day)
+            .unwrap_or(u64::from_le_bytes(list.nonce));
         let is_compared = list.label.experiment != 0 && self.has_play_tallies(0);
         let values = measured.as_ref().and_then(|measured| measured.values).filter(|_| is_compared);
         let mut unsent = self.unsent_counts.0.lock();
@@ -102,14 +110,15 @@ impl EventService {
     pub(in crate::service) fn count_answers(
         &self,
         caller: &VerifiedCaller,
-        before: &v1::Consent,
+        known: &KnownUser,
         after: &v1::Consent,
     ) {
+        let before = known.to_consent();
         let law = self.context.resolve_law(caller.home(), caller.home());
         let day = self.today();
         let is_counted = law.policy.limits.dp_epsilon_max.is_none() && !caller.is_probe();
         let (true, Some(pack), Some(person)) =
-            (is_counted, law.packs.first(), self.number_person(caller, day))
+            (is_counted, law.packs.first(), self.number_person(caller, known.newest_id(), day))
         else {
             return;
         };

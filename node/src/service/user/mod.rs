@@ -3,8 +3,11 @@
 pub(super) mod access;
 mod claims;
 pub(super) mod context;
+pub(super) mod joining;
+mod link_repair;
 pub(super) mod owner;
 pub(super) mod person;
+pub(super) mod releases;
 pub(super) mod renaming;
 pub(super) mod revision_tracker;
 mod slice_transfer;

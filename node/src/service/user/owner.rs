@@ -17,6 +17,7 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::access::LocalUser;
+use super::releases::ForeignPerson;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
 
@@ -249,17 +250,6 @@ impl UserAccess {
         Ok(())
     }
 
-    pub(in crate::service) async fn record_new_home(
-        &self,
-        user: &LocalUser,
-        domain: &DomainId,
-    ) -> Result<(), Failure> {
-        let LocalUser { key, shard } = user;
-        let build =
-            || shard.builder.record_new_home(shard.group.reader(), key, domain, self.context.now());
-        self.commit_sealed(shard, &build).await
-    }
-
     /// Returns a token's user, for a peer of the home that the token names. So a domain that only saw a traveler's
     /// token can neither fetch nor erase anything with it.
     ///
@@ -314,14 +304,20 @@ impl UserAccess {
         &self,
         token: &VerifiedToken,
     ) -> Result<Option<LocalUser>, Failure> {
+        let home = self.find_owner(&token.home);
+        let person = ForeignPerson::from_token(token, &home);
+        if let Some(user) = Box::pin(self.find_released_under_new_id(person)).await? {
+            return Ok(Some(user));
+        }
         let user = self.locate_resident(&token.issuer, token.user_subject()).await?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let is_open = !token.names_only_some_users() || self.is_linked_to_home(token, &user)?;
+        let is_open =
+            !token.names_only_some_users() || self.is_linked_to_home(token, &user).await?;
         Ok(is_open.then_some(user))
     }
 
     /// Returns whether a resident has moved to the domain of a token's home, or was hosted here before that domain came.
-    pub(in crate::service) fn is_linked_to_home(
+    pub(in crate::service) async fn is_linked_to_home(
         &self,
         token: &VerifiedToken,
         resident: &LocalUser,
@@ -331,6 +327,8 @@ impl UserAccess {
             self.find_owner(&facts.home) == home && self.find_owner(&facts.location) == home
         });
         let was_hosted = was_hosted && has_rows(resident.shard.group.reader(), &resident.key)?;
-        Ok(was_hosted || self.read_new_home(resident)? == Some(home))
+        Ok(was_hosted
+            || Box::pin(self.is_released_as(resident, ForeignPerson::from_token(token, &home)))
+                .await?)
     }
 }

@@ -28,8 +28,20 @@ use crate::service::outbox::build_answer;
 pub(in crate::service) const CONCURRENT_GUESTS: usize = 64;
 
 impl UserAccess {
-    /// Reads with whom a user was merged, as this replica has it. A user who can't be read can still be erased.
+    /// Reads with whom a user was merged, as this replica has it. It first repairs what release 0.6 has falsely linked.
     pub(in crate::service) async fn read_links(
+        &self,
+        user: &LocalUser,
+    ) -> Result<MergedUsers, Failure> {
+        let links = self.read_stored_links(user).await?;
+        if links != MergedUsers::default() && self.repair_links_of(user, &links).boxed().await? {
+            return self.read_stored_links(user).await;
+        }
+        Ok(links)
+    }
+
+    /// Reads the same without a repair, for a caller that follows no link. A user who can't be read can still be erased.
+    pub(in crate::service) async fn read_stored_links(
         &self,
         user: &LocalUser,
     ) -> Result<MergedUsers, Failure> {
@@ -83,7 +95,17 @@ impl UserAccess {
         key: UserKey,
     ) -> Result<Option<LocalUser>, Failure> {
         let guest = self.locate_key(key).await?;
-        Ok((self.read_merged(&guest).await?.account == Some(account.key)).then_some(guest))
+        Ok(self.is_guest_of(&guest, account.key).await?.then_some(guest))
+    }
+
+    /// Returns whether an id that an account lists names that account too, as the group's leader has it.
+    pub(in crate::service) async fn is_guest_of(
+        &self,
+        guest: &LocalUser,
+        account: UserKey,
+    ) -> Result<bool, Failure> {
+        guest.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        Ok(self.read_stored_links(guest).await?.account == Some(account))
     }
 
     /// Shares an age that is about to be stored, if it is lower than the stored one. The others get it first, so the

@@ -93,7 +93,8 @@ impl UserAccess {
                 None => Ok(()),
             };
         }
-        let account = self.read_merged(resident).await?.account;
+        shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let account = self.read_stored_links(resident).await?.account;
         let seen_record = hash_record(shard.group.reader(), key)?;
         let record = self.read_record(resident)?;
         let Some(writer) = record.known.facts().and_then(|facts| self.find_writer(facts)) else {
@@ -297,7 +298,7 @@ impl SliceCopy<'_> {
     async fn store_profile(&self, mut profile: MovingProfile) -> Result<(), Failure> {
         let LocalUser { key, shard } = &self.to;
         let mut is_empty = true;
-        for part in [&mut profile.entries, &mut profile.follows, &mut profile.older] {
+        for part in profile.parts_mut() {
             part.retain(|entry| self.is_wanted(UnixMillis(entry.at_ms)));
             is_empty &= part.is_empty();
         }

@@ -28,7 +28,10 @@ use crate::rows::schema::{FORMAT, UsersRowKind, dedup_hash_key, kind_key, pair_k
 const DEDUP_HASH_BYTES: usize = 16;
 /// The most expired deduplication hashes that one command deletes. Their salt is deleted at once, so the deduplication
 /// hashes mean nothing any more.
-const EXPIRED_HASHES_MAX: usize = 4096;
+pub(super) const EXPIRED_HASHES_MAX: usize = 4096;
+/// The same for a command that a request waits for. An event leaves two or three hashes, so a day's traffic deletes
+/// those of the day before without getting slower. The daily scan takes the rest.
+const EXPIRED_HASHES_PER_REQUEST: usize = 8;
 /// The value of a deduplication hash that the shop has not brought yet.
 const UNCONFIRMED_HASH: &[u8] = &[1];
 /// The most items of an order that make pairs, up to log version 13.
@@ -49,7 +52,12 @@ pub(crate) fn apply(
     let salt = salt_for_day(batch, change)?;
     let OpenBody { events, tallies, revenue, census, baskets, witness } =
         open_body(batch, change, &salt)?;
-    delete_expired_hashes(batch, day);
+    let is_small = batch.log_version() >= LogVersion::SMALL_DELETIONS;
+    delete_expired_hashes(
+        batch,
+        day,
+        if is_small { EXPIRED_HASHES_PER_REQUEST } else { EXPIRED_HASHES_MAX },
+    );
     let mut outcome = CommandOutcome::default();
     let mut purchases = Vec::new();
     for (event, item) in &events {
@@ -363,13 +371,16 @@ fn witness_hash(
 }
 
 /// Deletes some deduplication hashes of the days before `day`. Returns whether more may be left.
-pub(super) fn delete_expired_hashes(batch: &mut CommandBatch<'_, '_>, day: u32) -> bool {
-    let old =
-        batch.stored_keys(&dedup_hash_key(0, &[]), &dedup_hash_key(day, &[]), EXPIRED_HASHES_MAX);
+pub(super) fn delete_expired_hashes(
+    batch: &mut CommandBatch<'_, '_>,
+    day: u32,
+    limit: usize,
+) -> bool {
+    let old = batch.stored_keys(&dedup_hash_key(0, &[]), &dedup_hash_key(day, &[]), limit);
     for key in &old {
         batch.delete(key.to_vec());
     }
-    old.len() == EXPIRED_HASHES_MAX
+    old.len() == limit
 }
 
 /// Returns the deduplication hash of an event that is no line of an order.

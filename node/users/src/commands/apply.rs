@@ -170,7 +170,8 @@ fn change_user(
     let mut body = body.change.ok_or_else(missing)?;
     let has_origins = batch.log_version() >= LogVersion::PERSONS;
     let origin = if has_origins { change.origin() } else { ChangeOrigin::Request };
-    let is_undone = restored_until.is_some_and(|at| !keep_wishes(&mut body, change.origin(), at));
+    let is_undone = restored_until
+        .is_some_and(|at| !keep_wishes(&mut body, change.origin(), at, batch.log_version()));
     let is_stored = || batch.contains_key(&UsersRowKind::Key.user_row_key(&user));
     if is_undone || origin == ChangeOrigin::Link && !is_stored() {
         return Ok(CommandOutcome::default());

@@ -247,19 +247,18 @@ impl CommandBuilder {
         name: Option<Sealed>,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let note = SliceNote { domain: domain.to_string(), is_new_home: false, name };
+        let note = SliceNote { domain: domain.to_string(), name, ..SliceNote::default() };
         self.build_user_change(reader, user, Body::Slice(note), now.into())
     }
 
-    /// Records that the user moves to `domain`. It needs log version 13.
-    pub fn record_new_home(
+    /// Records that the user moves to another domain, or arrives from one. It needs log version 13.
+    pub fn record_move(
         &self,
         reader: &RowReader,
         user: &UserKey,
-        domain: &DomainId,
+        note: SliceNote,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let note = SliceNote { domain: domain.to_string(), is_new_home: true, name: None };
         self.build_user_change(reader, user, Body::Slice(note), now.into())
     }
 
@@ -373,8 +372,12 @@ impl CommandBuilder {
             EventArrival { origin: self.origin, asked_at, log_version: LogVersion::NEWEST };
         let is_erased = |event: &UserEvent| erasure.is_past(event, arrival, has);
         // A merged guest is no further person. Its account may be in another group, under another salt.
+        // On the day of a rename, the former id may have counted already.
+        let links = read_merged_users(reader, &self.cipher, user)?;
         let lacks_customer = !counting.has_customer()
-            || read_merged_users(reader, &self.cipher, user)?.account.is_some();
+            || links.account.is_some() && !links.is_renamed
+            || links.newest_id.is_some()
+            || links.renamed_at.is_some_and(|at| day_of(at) == day_of(now));
         let has_purchases = events.iter().any(|event| event.kind == EventKind::Purchase);
         self.build_aggregate(reader, now, |salt| {
             let remaining = events.iter().filter(|event| !is_erased(event));

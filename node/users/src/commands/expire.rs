@@ -8,7 +8,7 @@ use bailiwick_proto::store::{BlocksRow, Expire, ExpireUser, ProfileRow, SaltRow,
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
-use super::anonymous_events::delete_expired_hashes;
+use super::anonymous_events::{EXPIRED_HASHES_MAX, delete_expired_hashes};
 use super::apply::parse_user_key;
 use super::cases::delete_complaint;
 use super::key_renewal::renew_keys;
@@ -79,7 +79,7 @@ pub(super) fn apply(
     if change.ends_scan {
         let today = day_of(now).unwrap_or_default();
         let salt = UsersRowKind::Salt.prefix();
-        progress.outcome.is_unfinished |= delete_expired_hashes(batch, today);
+        progress.outcome.is_unfinished |= delete_expired_hashes(batch, today, EXPIRED_HASHES_MAX);
         if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
             batch.delete(salt);
         }
@@ -90,6 +90,8 @@ pub(super) fn apply(
                 ended_ms: now.0,
                 holds_until_ms: change.holds_until_ms,
                 has_queued_links: change.has_queued_links,
+                has_checked_links: change.has_checked_links
+                    && batch.log_version() >= LogVersion::CHECKED_LINKS,
             },
         )?;
     }
@@ -142,6 +144,7 @@ fn expire_user(
             && keeps_only_wishes
         {
             (record.consent, record.facts) = record.list_wishes();
+            record.newest_id = None;
             batch.delete(UsersRowKind::Merged.user_row_key(user));
         }
     }

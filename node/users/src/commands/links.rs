@@ -2,9 +2,10 @@
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::{
-    ForwardingAddress, ForwardingChange, MergedRow, Sealed, SliceNote, SlicesRow, TombstoneRow,
-    UserRole,
+    ChangeOrigin, ForwardingAddress, ForwardingChange, MergedRow, Sealed, SliceNote, SlicesRow,
+    TombstoneRow, UserRole,
 };
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
@@ -36,6 +37,17 @@ pub(super) fn record_slice(
     let at = writer.row_key(UsersRowKind::Slices);
     let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     row.format = FORMAT;
+    if batch.log_version() >= LogVersion::CHECKED_MOVES {
+        if note.arrival.is_some() {
+            row.arrival.clone_from(&note.arrival);
+            return batch.put_sealed(&writer.key, at, &row);
+        }
+        if note.is_new_home
+            && (note.released_ms.is_some() || row.new_home.as_ref() != Some(&note.domain))
+        {
+            row.released_ms = note.released_ms;
+        }
+    }
     let is_named =
         batch.log_version() >= LogVersion::ROW_OWNERS && row.name.is_none() && note.name.is_some();
     if is_named {
@@ -78,7 +90,11 @@ pub(super) fn record_return(
 ) -> Result<(), ApplyError> {
     let at = writer.row_key(UsersRowKind::Slices);
     if let Some(row) = batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
-        batch.put_sealed(&writer.key, at, &SlicesRow { new_home: None, ..row })?;
+        batch.put_sealed(
+            &writer.key,
+            at,
+            &SlicesRow { new_home: None, released_ms: None, ..row },
+        )?;
     }
     let at = tombstone_key(&writer.user);
     let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
@@ -126,17 +142,29 @@ pub(super) fn record_merge(
     keys.try_for_each(|key| parse_user_key(key).map(drop))?;
     let at = writer.row_key(UsersRowKind::Merged);
     let mut row: MergedRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
+    let mut has_news = others.replaces_links;
     if batch.log_version() >= LogVersion::PERSONS {
         row.account = row.account.or(take_merged_into(batch, writer)?);
         if batch.log_version() >= LogVersion::ROW_OWNERS {
             update_terms(&mut row, &others);
+        }
+        if batch.log_version() >= LogVersion::CHECKED_LINKS {
+            // A node of release 0.6 that holds no replica of this group would link strangers after the repair.
+            if writer.origin == ChangeOrigin::Import
+                && others.account.is_none()
+                && others.renamed_ms.is_none()
+            {
+                return Err(CommandRefusal::malformed("an import needs all nodes upgraded").into());
+            }
+            row.renamed_ms = row.renamed_ms.max(others.renamed_ms);
+            has_news |= update_newest_id(writer, &row, &others)?;
         }
         row.name = others.name.or(row.name);
         let is_new = writer.record.as_ref().is_some_and(|record| record.entries().next().is_none());
         if is_new && row.guests.is_empty() {
             row.first_guest = others.guests.first().cloned();
         }
-        // An app may go on with a renamed id, so that one keeps its counts.
+        // An app may go on with a renamed id, so that one keeps its history and can permit.
         let is_guest = !row.is_renamed && (row.account.is_some() || others.account.is_some());
         writer.put_role(if is_guest { UserRole::Guest } else { UserRole::Account });
     }
@@ -157,10 +185,31 @@ pub(super) fn record_merge(
     row.format = FORMAT;
     row.account = row.account.or(others.account);
     batch.put_sealed(&writer.key, at, &row)?;
-    if others.replaces_links && batch.log_version() >= LogVersion::ROW_OWNERS {
+    if has_news && batch.log_version() >= LogVersion::ROW_OWNERS {
         queue_choices(batch, &writer.user, now)?;
     }
     Ok(())
+}
+
+/// Notes in the record under which id a renamed one counts. Returns whether that has changed.
+fn update_newest_id(
+    writer: &mut UserWriter,
+    row: &MergedRow,
+    change: &MergedRow,
+) -> Result<bool, ApplyError> {
+    let Some(record) = &mut writer.record else { return Ok(false) };
+    let before = record.newest_id;
+    if !change.guests.is_empty() {
+        // Only a newest id gets guests. Its former account has expired.
+        record.newest_id = None;
+    } else if let Some(account) = &change.account
+        && row.is_renamed
+        && row.account.as_ref() == Some(account)
+        && !is_planted(Mutant::CountIds)
+    {
+        record.newest_id = Some(parse_user_key(account)?);
+    }
+    Ok(record.newest_id != before)
 }
 
 /// Takes the terms of a change that links this user to an account.

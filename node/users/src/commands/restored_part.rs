@@ -1,8 +1,9 @@
 //! The part of the log that a restore to an earlier time still applies.
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::store::person_body::Change as Body;
+use bailiwick_proto::store::{ChangeOrigin, MergedRow};
+use bailiwick_raft::types::LogVersion;
 
 use crate::rows::profile::trim_entry;
 use crate::{CommandRefusal, ConsentPatch, EventKind, StoredRequestFacts};
@@ -18,12 +19,21 @@ pub enum AppliedPart {
 }
 
 /// Takes from a change after `until` what the restore undoes. Returns whether something is left.
-pub(super) fn keep_wishes(body: &mut Body, origin: ChangeOrigin, until: UnixMillis) -> bool {
+pub(super) fn keep_wishes(
+    body: &mut Body,
+    origin: ChangeOrigin,
+    until: UnixMillis,
+    log_version: LogVersion,
+) -> bool {
     match (body, origin) {
         // A wrong file is a main reason to go back. Only what it forbids stays.
         (Body::Consent(change), ChangeOrigin::Import) => {
             ConsentPatch::from_change(change).is_ok_and(|patch| !patch.has_permission())
         }
+        // The link by which another id has passed a permission on may be undone.
+        (Body::Consent(change), ChangeOrigin::Link) => ConsentPatch::from_change(change)
+            .is_ok_and(|patch| patch.merged.is_some() || patch.without_refusals().is_none()),
+        (Body::Merged(link), _) => !is_of_rename(link, origin, log_version),
         (Body::Events(linked), ChangeOrigin::Import) => {
             linked.events.retain(|event| event.kind == EventKind::Block.as_str());
             linked.facts = linked.facts.take().filter(|facts| {
@@ -42,13 +52,36 @@ pub(super) fn keep_wishes(body: &mut Body, origin: ChangeOrigin, until: UnixMill
             true
         }
         (Body::Profile(moving), _) => {
-            for part in [&mut moving.entries, &mut moving.follows, &mut moving.older] {
+            for part in moving.parts_mut() {
                 part.retain_mut(|entry| {
                     entry.at_ms <= until.0 || trim_entry(entry, |at_ms| at_ms > until.0)
                 });
             }
             true
         }
-        _ => true,
+        (
+            Body::Consent(_)
+            | Body::Interests(_)
+            | Body::Slice(_)
+            | Body::Complaint(_)
+            | Body::ResidentHome(_),
+            _,
+        ) => true,
+    }
+}
+
+/// Returns whether a change of links is a step of an import's rename, or rests on an unchecked one.
+fn is_of_rename(link: &MergedRow, origin: ChangeOrigin, log_version: LogVersion) -> bool {
+    match origin {
+        ChangeOrigin::Import => true,
+        // A guest follows its renamed account, or a renamed id begins to count there. A change with both flags only
+        // moves an id from a stranger to its own other spelling.
+        ChangeOrigin::Link => link.replaces_links != link.is_renamed,
+        // Release 0.6 gave the step of the former id no origin. It gave a guest who logged in under a renamed id to the
+        // newest one, without that id's name, although that may be a stranger.
+        _ => {
+            let is_for_other_id = !link.guests.is_empty() && link.name.is_none();
+            link.replaces_links || is_for_other_id && log_version == LogVersion::RELEASE_0_6
+        }
     }
 }

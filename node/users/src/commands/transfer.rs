@@ -23,7 +23,7 @@ pub(super) fn add_profile(
 ) -> Result<CommandOutcome, ApplyError> {
     let undos = StoredUndos::read_all(batch, writer)?;
     let unheard_ms = forgotten_at.map(|at| at.0).filter(|ms| Some(*ms) > moving.forgotten_ms);
-    for part in [&mut moving.entries, &mut moving.follows, &mut moving.older] {
+    for part in moving.parts_mut() {
         part.iter().try_for_each(|entry| check_entry(entry).map(drop))?;
         part.retain_mut(|entry| {
             entry.at_ms = entry.at_ms.min(now.0);

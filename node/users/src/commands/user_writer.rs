@@ -453,6 +453,10 @@ impl UserWriter {
         if record.role == UserRole::Guest && batch.log_version() >= LogVersion::COUNT_RELEASE {
             record.counted_days.clear();
         }
+        // A renamed id adds its items to those of its newest id when counts are released.
+        if record.newest_id.is_some() {
+            record.counted_days.clear();
+        }
         // Nor do late events count at a home that the user has left.
         if batch.log_version() >= LogVersion::ROW_OWNERS
             && record.consent.as_ref().is_some_and(|row| row.left_ms != 0)

@@ -11,7 +11,9 @@ mod verdict;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
-use bailiwick_core::policy::{AgeAssurance, AgeBand, Consent, GlobalPrivacyControl};
+use bailiwick_core::policy::{
+    AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle, SensitiveConsent,
+};
 use bailiwick_proto::store::UserRole;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
@@ -23,6 +25,7 @@ pub use self::verdict::{Datum, DatumFate, DatumSource, DatumVerdict};
 use super::{
     AnswerMeaning, CommandRefusal, ConsentPatch, ConsentState, StoredRequestFacts, UserAnswer,
 };
+use crate::crypto::UserKey;
 
 /// The time of a consent in an import's row. It is older than any choice or erasure of its user.
 pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
@@ -53,6 +56,8 @@ pub struct KnownUser {
     /// The time up to which the history is forgotten: that of the last reset or erasure, in any home.
     pub(crate) forgotten_at: Option<UnixMillis>,
     pub(crate) role: UserRole,
+    /// The id to which an import has renamed this one.
+    pub(crate) newest_id: Option<UserKey>,
     pub(crate) tombstone: Option<TombstoneTimes>,
     /// The time up to which the user's events belong to an account or a new home.
     pub(crate) handed_over_at: Option<UnixMillis>,
@@ -107,6 +112,8 @@ pub enum UserClaim<'a> {
     NewGuest(&'a KnownUser, UnixMillis),
     /// The knowledge about the id that an import has renamed to this one. The later answer holds, also a permission.
     FormerId(&'a KnownUser),
+    /// The user was linked with a stranger. So each permission may be the stranger's, and may have replaced a refusal.
+    FalseLink,
     /// An erasure from another home. It may be months old.
     Erasure {
         asked_at: UnixMillis,
@@ -133,6 +140,7 @@ impl KnownUser {
                 merged.choices.left_at = None;
             }
             UserClaim::FormerId(former) => merged.take_all_answers(former, true),
+            UserClaim::FalseLink => merged.withdraw_permissions(),
             UserClaim::Erasure { asked_at, is_known_slice } => {
                 self.check_erasure(asked_at, is_known_slice)?;
             }
@@ -189,6 +197,11 @@ impl KnownUser {
     /// Returns the user's part in merges.
     pub fn role(&self) -> UserRole {
         self.role
+    }
+
+    /// Returns the id under which a renamed one counts.
+    pub fn newest_id(&self) -> Option<UserKey> {
+        self.newest_id
     }
 
     /// Returns the log index of the last change of an answer.
@@ -418,6 +431,37 @@ impl KnownUser {
             order.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
         });
         own.asked_at = own.asked_at.max(own.find_last_answer());
+    }
+
+    /// The answers keep their times, so every later answer of the user wins.
+    fn withdraw_permissions(&mut self) {
+        // A move has ended the permissions already.
+        if self.has_left() {
+            return;
+        }
+        // An answer that opens a question again lifts a refusal too. An erasure only dates the question.
+        let opened_after = self.erased_at.unwrap_or(BEFORE_ANY_CHOICE);
+        let is_doubtful = |meaning, at| match meaning {
+            AnswerMeaning::Permits => true,
+            AnswerMeaning::Open => at > opened_after,
+            AnswerMeaning::Refuses => false,
+        };
+        let own = &mut self.choices;
+        if is_doubtful(own.consent.meaning(), own.answered_at.consent) {
+            own.consent = Consent::Withdrawn;
+        }
+        if is_doubtful(own.sensitive.meaning(), own.answered_at.sensitive) {
+            own.sensitive = SensitiveConsent::No;
+        }
+        if is_doubtful(own.toggle.meaning(), own.answered_at.toggle) {
+            own.toggle = PersonalizationToggle::Off;
+        }
+        for (purpose, switch) in own.purposes.iter() {
+            if is_doubtful(switch.toggle.meaning(), switch.at) {
+                own.purposes
+                    .set(purpose, DatedSwitch { toggle: PersonalizationToggle::Off, ..switch });
+            }
+        }
     }
 
     /// A withdrawal at the new home does not get here, so no permission may stay.

@@ -136,3 +136,19 @@ fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
     let taken_back = choose(&renamed, "none", 60).merge(UserClaim::Guest(&in_app)).unwrap();
     assert_eq!(taken_back.choices.consent, Consent::None);
 }
+
+#[test]
+fn a_false_link_withdraws_what_a_stranger_may_have_answered_until_the_next_answer() {
+    let withdraw = |known: &KnownUser| known.merge(UserClaim::FalseLink).unwrap();
+    let silent = KnownUser::default();
+    assert_eq!(withdraw(&silent), silent);
+    let refuser = choose(&silent, "refused", 5);
+    assert_eq!(withdraw(&refuser), refuser);
+    for answer in ["granted", "none"] {
+        let withdrawn = withdraw(&choose(&refuser, answer, 7));
+        assert_eq!(withdrawn.choices.consent, Consent::Withdrawn);
+        let imported = withdrawn.merge(UserClaim::Import(&state_age("18+", 0), Consent::Granted));
+        assert_eq!(imported.unwrap().choices.consent, Consent::Withdrawn);
+        assert_eq!(choose(&withdrawn, "granted", 8).choices.consent, Consent::Granted);
+    }
+}

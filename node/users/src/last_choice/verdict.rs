@@ -4,7 +4,7 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Consent, PersonalizationToggle as Toggle};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
-use super::{ChoicesInForce, KnownUser};
+use super::{BEFORE_ANY_CHOICE, ChoicesInForce, KnownUser};
 use crate::{AnswerMeaning, UserAnswer as _};
 
 /// Something about a user that is to be stored, linked or shown.
@@ -28,7 +28,7 @@ impl Datum {
 pub enum DatumSource {
     /// An app or a backend sends it.
     Request {
-        /// The time at which the edge got the request; 0 if unknown.
+        /// The time at which the edge got the request. It is unknown up to [`BEFORE_ANY_CHOICE`].
         asked_at: UnixMillis,
         /// The latest time at which its token can have been issued.
         issued_by: Option<UnixMillis>,
@@ -87,7 +87,7 @@ impl KnownUser {
         let fate = match source {
             DatumSource::Request { .. } if is_forgotten => DatumFate::Forgotten,
             DatumSource::Request { asked_at, issued_by, is_buffered } => {
-                let asked_at = if asked_at.0 == 0 { at } else { asked_at };
+                let asked_at = if asked_at <= BEFORE_ANY_CHOICE { at } else { asked_at };
                 return self.judge_request(at, asked_at, issued_by, is_buffered);
             }
             DatumSource::Import(stated) => {

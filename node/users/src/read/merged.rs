@@ -1,6 +1,8 @@
 //! Reads the links between an account and its guests.
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::MergedRow;
+use bailiwick_raft::types::LogVersion;
 
 use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
 use crate::RowCipher;
@@ -18,6 +20,10 @@ pub struct MergedUsers {
     pub first_guest: Option<UserKey>,
     /// True if an import has renamed this id to the account's. An app may still use it.
     pub is_renamed: bool,
+    /// The id under which a renamed one counts. A false link of release 0.6 has left only `account`, and that is void.
+    pub newest_id: Option<UserKey>,
+    /// The time at which an import last renamed an id to this one.
+    pub renamed_at: Option<UnixMillis>,
 }
 
 /// Reads with whom a user was merged.
@@ -31,12 +37,17 @@ pub fn read_merged_users(
         return Ok(MergedUsers::default());
     }
     let rows = UserRows::open(reader, cipher, user)?;
-    let row = rows.map(|rows| rows.read_row::<MergedRow>(UsersRowKind::Merged)).transpose()?;
-    let MergedRow { account, guests, first_guest, is_renamed, .. } =
-        row.flatten().unwrap_or_default();
+    let Some(rows) = rows else { return Ok(MergedUsers::default()) };
+    let MergedRow { account, guests, first_guest, is_renamed, renamed_ms, .. } =
+        rows.read_row(UsersRowKind::Merged)?.unwrap_or_default();
+    // Before log version 16, the record names no newest id.
+    let is_checked = reader.log_version() >= LogVersion::CHECKED_LINKS;
     let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
+    let account = account.and_then(to_key);
     Ok(MergedUsers {
-        account: account.and_then(to_key),
+        account,
+        newest_id: if is_checked { rows.record.newest_id } else { account.filter(|_| is_renamed) },
+        renamed_at: renamed_ms.map(UnixMillis),
         is_renamed,
         first_guest: first_guest.and_then(to_key),
         guests: guests.into_iter().filter_map(to_key).collect(),

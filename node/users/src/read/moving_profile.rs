@@ -1,5 +1,6 @@
 //! Reads a profile for its way to an account or a new home.
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::{Interaction, MovingProfile};
 
@@ -41,6 +42,20 @@ pub fn read_moving_profile(
         counted_items: Vec::new(),
     };
     Ok(Pinned::new(cipher.home().clone(), profile))
+}
+
+/// Returns whether a user has an event from before a time, or the entry that one has left in the profile.
+pub fn has_events_before(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+    time: UnixMillis,
+) -> Result<bool, UserReadError> {
+    let Some(UserRows { record, .. }) = UserRows::open(reader, cipher, user)? else {
+        return Ok(false);
+    };
+    let entries = record.entries().chain(&record.profile.follows).map(|entry| entry.at_ms);
+    Ok(entries.chain(record.oldest_ms).chain(record.older_ms).any(|at_ms| at_ms < time.0))
 }
 
 /// Reads the items whose counters hold the user. They stay in this domain.

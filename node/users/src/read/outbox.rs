@@ -51,6 +51,16 @@ pub fn read_sealed_name(
     Ok(of_merge.or(rows.read_row::<SlicesRow>(UsersRowKind::Slices)?.and_then(|row| row.name)))
 }
 
+/// Reads the notes about a user's slices and moves.
+pub fn read_move_notes(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<SlicesRow, UserReadError> {
+    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(SlicesRow::default()) };
+    Ok(rows.read_row(UsersRowKind::Slices)?.unwrap_or_default())
+}
+
 /// Reads the domain in which an erased user lived, or to which the user moved. Earlier releases did not note it.
 pub fn read_last_home(
     reader: &RowReader,

@@ -73,6 +73,7 @@ impl<'a> UserRows<'a> {
             consent: self.read_consent()?,
             facts,
             role: self.record.role,
+            newest_id: self.record.newest_id,
             created_at: UnixMillis(self.record.created_ms),
             restated_at: self.record.restated_ms.map(UnixMillis),
             profile: self.record.profile.try_into()?,

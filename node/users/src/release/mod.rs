@@ -16,17 +16,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::CountFloors;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{
     CountedItem, DailyCount, DomainLists, DomainOrders, EventTimeline, ItemNumbering, ItemTrends,
     OrderCounts, OrderPair, PopularItem, PopularList, Purchase, TimedHistory,
 };
+use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use self::item_sums::sum_items;
 use self::pair_sums::WitnessedOrders;
 pub use self::popular::{ItemPopularity, release_popular_items};
 pub use self::rewind::UnlinkedOrder;
-use crate::read::GroupCounts;
-use crate::training::{TrainingDataError, UserHistory};
+use crate::read::{GroupCount, GroupCounts};
+use crate::training::{TrainingDataError, UserHistory, count_takers, drop_unsupported_skips};
 
 /// An item of the catalog.
 pub struct ListedItem {
@@ -79,9 +81,11 @@ impl CountRelease {
             }
         }
         release.return_rate = average_returns(users, floors.k_min);
-        let histories_by_item = count_histories(numbering.len(), users);
+        let histories_by_item = count_takers(numbering.len(), users);
+        let renamed = count_renamed_ids(users, numbering);
+        drop_unsupported_skips(numbering.len(), users, floors.for_ordinary_items().item_min);
         release.withhold_sensitive_items(users, &histories_by_item);
-        release.add_counters(groups, numbering, &histories_by_item);
+        release.add_counters(groups, &renamed, numbering, &histories_by_item);
         let is_sensitive = &|item: &str| sensitive_ids.contains(item);
         release.add_orders(
             WitnessedOrders { groups, is_unconfirmed: false, is_sensitive },
@@ -99,24 +103,22 @@ impl CountRelease {
         };
         for user in users {
             user.purchases.retain(|line| !self.sensitive.contains(&line.item));
-            if user.items.iter().any(is_withheld) {
-                (user.items, user.times) =
-                    user.timed().events().filter(|(item, _)| !is_withheld(item)).unzip();
-            }
+            user.retain_items(|item| !is_withheld(&item));
         }
     }
 
     fn add_counters(
         &mut self,
         groups: &[GroupCounts],
+        renamed: &[(ItemId, GroupCount)],
         numbering: &ItemNumbering,
         histories_by_item: &[u32],
     ) {
         let k_min = self.floors.k_min;
-        let counters = groups.iter().flat_map(|group| &group.items);
+        let counters = groups.iter().flat_map(|group| &group.items).chain(renamed);
         let today = counters.clone().map(|(_, count)| count.day).max().unwrap_or_default();
         let all = sum_items(counters, numbering, today);
-        let confirmed = groups.iter().flat_map(|group| &group.confirmed_items);
+        let confirmed = groups.iter().flat_map(|group| &group.confirmed_items).chain(renamed);
         let confirmed = sum_items(confirmed, numbering, today);
         let mut popular = Vec::new();
         self.newest_day = all.iter().filter_map(|sum| Some(sum.find_daily()?.day)).max();
@@ -150,6 +152,11 @@ impl CountRelease {
         // Of equally popular items, neither the alphabet nor the date prefers one.
         let ids = numbering.item_ids();
         popular.sort_by_cached_key(|own| ids.get(own.item as usize).map(ItemId::stable_hash));
+        if is_planted(Mutant::ReorderTies) && !popular.is_empty() {
+            let people: u32 = histories_by_item.iter().sum();
+            let steps = people as usize % popular.len();
+            popular.rotate_left(steps);
+        }
         self.popular = PopularList::new(popular);
         self.by_item.item_users = self.items.iter().map(|item| item.users).collect();
     }
@@ -190,6 +197,16 @@ impl CountRelease {
         Ok(lists.with_orders(&DomainOrders { items, by_item, by_kind, customers }))
     }
 
+    /// Lets only those users count for a pair who have skipped neither item. The skips keep their weight.
+    pub fn discount_skips(&self, lists: &mut DomainLists, users: &[UserHistory]) {
+        if users.iter().all(|user| user.skipped.is_empty()) {
+            return;
+        }
+        let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
+        lists.recount_pairs(&taken.iter().map(|user| user.timed()).collect::<Vec<_>>());
+        lists.raise_pair_floor(&self.sensitive, self.floors.for_sensitive_items().pair_min);
+    }
+
     /// Sorts the events of these histories, for the trends of past moments.
     pub fn build_timeline(&self, histories: &[TimedHistory<'_>]) -> EventTimeline {
         let item_min = self.floors.for_ordinary_items().item_min;
@@ -210,12 +227,18 @@ fn average_returns(users: &[UserHistory], k_min: u32) -> Option<f32> {
     (shares.len() >= k_min as usize).then(|| shares.iter().sum::<f32>() / shares.len() as f32)
 }
 
-/// Returns the number of histories with each item.
-fn count_histories(item_count: usize, users: &[UserHistory]) -> Vec<u32> {
-    let mut counts = vec![0; item_count];
-    for item in users.iter().flat_map(|user| &user.items) {
-        if let Some(count) = counts.get_mut(*item as usize) {
-            *count += 1;
+/// Returns a count of one person for each item that a user has taken only under a renamed id.
+fn count_renamed_ids(
+    users: &[UserHistory],
+    numbering: &ItemNumbering,
+) -> Vec<(ItemId, GroupCount)> {
+    let person = GroupCount { users: 1, linked_users: 1, weight: 1.0, ..GroupCount::default() };
+    let mut counts = Vec::new();
+    for user in users.iter().filter(|user| !user.uncounted.is_empty()) {
+        for (item, at) in user.timed().events().filter(|(item, _)| user.uncounted.contains(item)) {
+            if let Some(id) = numbering.item_ids().get(item as usize) {
+                counts.push((id.clone(), GroupCount { day: at.0.div_euclid(DAY_MS), ..person }));
+            }
         }
     }
     counts

@@ -63,7 +63,7 @@ impl CountRelease {
         users: &[UserHistory],
         moment: UnixMillis,
     ) -> Vec<f64> {
-        let mut counts = super::count_histories(self.items.len(), users);
+        let mut counts = crate::training::count_takers(self.items.len(), users);
         let mut sales = vec![0.0; self.items.len()];
         let mut add_sale = |item: u32, at: UnixMillis| {
             if let Some(sum) = sales.get_mut(item as usize) {

@@ -18,6 +18,7 @@ use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::schema::FORMAT;
 use super::showings::expire_showings;
 use crate::UserAnswer as _;
+use crate::crypto::UserKey;
 
 const KIND_BITS: u64 = 0x0f;
 const IS_BOUGHT_AGAIN: u64 = 0x10;
@@ -58,6 +59,7 @@ pub(crate) struct StoredUserRecord {
     pub(crate) interests_ms: Option<i64>,
     pub(crate) undone_ms: Option<i64>,
     pub(crate) expired_undo_ms: Option<i64>,
+    pub(crate) newest_id: Option<UserKey>,
 }
 
 impl StoredUserRecord {
@@ -267,6 +269,7 @@ impl StoredUserRecord {
             interests_ms: self.interests_ms,
             undone_ms: self.undone_ms,
             expired_undo_ms: self.expired_undo_ms,
+            newest_id: self.newest_id.map(|key| key.as_bytes().into()),
         }
     }
 
@@ -316,6 +319,8 @@ impl StoredUserRecord {
     /// items.
     pub(crate) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
         let role = row.role();
+        let newest_id = row.newest_id.as_deref().map(<[u8; 32]>::try_from).transpose().ok()?;
+        let newest_id = newest_id.map(UserKey::from_bytes);
         let packed = row.profile.unwrap_or_default();
         let mut counted_days = BTreeMap::new();
         let items = &mut &packed.items[..];
@@ -407,6 +412,7 @@ impl StoredUserRecord {
             interests_ms,
             undone_ms,
             expired_undo_ms,
+            newest_id,
         })
     }
 }

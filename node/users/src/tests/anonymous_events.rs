@@ -4,6 +4,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_raft::types::LogVersion;
 
 use super::*;
+use crate::rows::schema::dedup_hash_key;
 
 pub(super) fn aggregate(
     replica: &mut UsersReplica,
@@ -56,6 +57,46 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     // No event is counted on a day that is over, because the deduplication hashes of that day are gone.
     let late = aggregate(&mut replica, "carol", &like, NOW).unwrap_err();
     assert_eq!(late.code, UsersRefusal::Salt);
+}
+
+/// Returns a replica with the deduplication hashes of a day of 10,000 events.
+fn fill_day(log_version: LogVersion) -> UsersReplica {
+    let mut replica = UsersReplica::new();
+    replica.group.log_version = log_version;
+    let keys = (0..20_000_u128).map(|hash| dedup_hash_key(20_000, &hash.to_be_bytes()));
+    replica.group.put_rows(keys);
+    replica
+}
+
+/// Returns the rows that an event of the next day visits.
+fn count_visits(replica: &mut UsersReplica, number: u32) -> u64 {
+    let view = [test_event(&number.to_string(), "318", "view")];
+    assert_eq!(aggregate(replica, "alice", &view, NOW.plus_ms(DAY_MS)).unwrap().accepted, 1);
+    replica.group.visited_rows
+}
+
+#[test]
+fn an_event_after_midnight_visits_only_a_few_of_yesterday_s_hashes() {
+    let mut replica = fill_day(LogVersion::NEWEST);
+    let most = (0..200).map(|number| count_visits(&mut replica, number)).max();
+    assert!(most < Some(40), "{most:?}");
+}
+
+#[test]
+fn under_the_rules_of_release_0_6_no_event_walks_over_the_deleted_hashes_again() {
+    let mut replica = fill_day(LogVersion::RELEASE_0_6);
+    let visits: Vec<_> = (0..8).map(|number| count_visits(&mut replica, number)).collect();
+    // Each command deletes as many as a replica of that release does, and passes those of the one before.
+    assert_eq!(visits[0], 4096);
+    assert!(visits.iter().all(|count| *count <= 2 * 4096 + 2), "{visits:?}");
+    assert_eq!(visits[6..], [2, 2]);
+    assert!(
+        replica
+            .reader()
+            .get(&dedup_hash_key(20_000, &19_999_u128.to_be_bytes()))
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[test]

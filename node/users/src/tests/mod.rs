@@ -35,6 +35,7 @@ mod popularity;
 mod properties;
 mod reasons;
 mod release;
+mod renames;
 mod retention;
 mod shop;
 mod training;

@@ -27,7 +27,7 @@ impl UsersReplica {
         self.apply(command.unwrap()).unwrap();
     }
 
-    fn record_at_age(&mut self, subject: &str, age: AgeBand, events: &[UserEvent]) {
+    pub(super) fn record_at_age(&mut self, subject: &str, age: AgeBand, events: &[UserEvent]) {
         let user = test_user_key(subject);
         let facts = state_age(age);
         let counted = CountingPolicy::Counted;
@@ -207,6 +207,38 @@ fn a_restore_to_an_earlier_time_keeps_only_what_an_import_forbids() {
         (child.known.choices.consent, child.known.facts.unwrap().age_band),
         (Consent::Refused, AgeBand::Twelve)
     );
+}
+
+#[test]
+fn a_restore_to_an_earlier_time_undoes_a_rename_also_of_release_0_6_and_keeps_a_login() {
+    let key = |name| test_user_key(name).as_bytes().to_vec();
+    let name = Some(Default::default());
+    let rename = MergedRow {
+        account: Some(key("new")),
+        is_renamed: true,
+        replaces_links: true,
+        ..Default::default()
+    };
+    let list =
+        MergedRow { guests: vec![key("former")], renamed_ms: Some(NOW.0), ..Default::default() };
+    let login = MergedRow { guests: vec![key("guest")], name, ..Default::default() };
+    let for_other_id = MergedRow { name: None, ..login.clone() };
+    for (link, origin, is_kept) in [
+        (rename.clone(), ChangeOrigin::Import, false),
+        (list, ChangeOrigin::Import, false),
+        (rename, ChangeOrigin::Request, false),
+        (for_other_id, ChangeOrigin::Request, false),
+        (login, ChangeOrigin::Request, true),
+    ] {
+        let mut replica = UsersReplica::new();
+        replica.group.log_version = LogVersion::RELEASE_0_6;
+        replica.restore_until(days_ago(1));
+        let builder = replica.builder.with_origin(origin);
+        let command =
+            builder.record_merge(&replica.reader(), &test_user_key("anna"), link, NOW.into());
+        replica.apply(command.unwrap()).unwrap();
+        assert_eq!(replica.read_user("anna").is_some(), is_kept);
+    }
 }
 
 #[test]

@@ -23,6 +23,8 @@ struct TentShop {
     floors: CountFloors,
     is_gas_sensitive: bool,
     histories: Vec<Vec<u32>>,
+    /// The number of histories, from the first, whose user has only skipped the gas.
+    skips: usize,
 }
 
 impl TentShop {
@@ -32,6 +34,7 @@ impl TentShop {
             floors: CountFloors::default(),
             is_gas_sensitive: false,
             histories: Vec::new(),
+            skips: 0,
         }
     }
 
@@ -62,12 +65,17 @@ impl TentShop {
                 return_share: None,
                 has_plays: false,
                 skipped: Default::default(),
+                uncounted: Default::default(),
                 home: "DE".parse().unwrap(),
                 items: items.clone(),
                 times: vec![NOW; items.len()],
                 purchases: items.iter().map(|&item| Purchase { at: NOW, item }).collect(),
             })
             .collect();
+        for user in &mut users[..self.skips] {
+            user.skipped.insert(GAS);
+            user.purchases.clear();
+        }
         let release = CountRelease::new(
             &catalog,
             &numbering,
@@ -77,10 +85,9 @@ impl TentShop {
         );
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
-        (
-            release.build_lists(&histories, &customers).unwrap(),
-            release.build_trends(&histories, NOW),
-        )
+        let mut lists = release.build_lists(&histories, &customers).unwrap();
+        release.discount_skips(&mut lists, &users);
+        (lists, release.build_trends(&histories, NOW))
     }
 
     /// Names the counts that tell of the gas.
@@ -113,6 +120,23 @@ impl TentShop {
             other.replica.popularity.top_items(20, 9)
         );
     }
+}
+
+#[test]
+fn a_skip_lifts_neither_an_item_nor_a_pair_over_its_threshold() {
+    let mut shop = TentShop::new();
+    shop.sell(0..1, Counted);
+    shop.histories = vec![vec![GAS, TENT]; 5];
+    assert!(shop.list_traces().starts_with("count"));
+    shop.skips = 4;
+    assert_eq!(shop.list_traces(), "");
+
+    // Both items have enough users now. Three of the five who have both have skipped one.
+    shop.histories.extend(vec![vec![GAS]; 5]);
+    shop.skips = 3;
+    assert!(!shop.list_traces().contains("neighbor"));
+    shop.skips = 2;
+    assert!(shop.list_traces().contains("neighbor"));
 }
 
 #[test]
