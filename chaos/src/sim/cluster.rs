@@ -55,7 +55,9 @@ fn list_nodes(
 ) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     let mut nodes = NODES.to_vec();
     match scenario {
-        Scenario::Twins => nodes.retain(|(name, domain, _)| *domain != "in" && name.ends_with('1')),
+        Scenario::Twins | Scenario::RankedTwins => {
+            nodes.retain(|(name, domain, _)| *domain != "in" && name.ends_with('1'))
+        }
         Scenario::DaysOfTwo | Scenario::LargeTwins => {
             nodes.retain(|(_, domain, _)| *domain != "in")
         }

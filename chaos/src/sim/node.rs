@@ -9,14 +9,16 @@ use std::time::Duration;
 use axum::Extension;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{NodeName, UnixMillis};
+use bailiwick_node::backup::{BackupSettings, restore_node_as};
 use bailiwick_node::environment::{Environment, LogDriver};
 use bailiwick_node::start::{NodeCore, StartError};
+use bailiwick_proto::edge::RestoreOrder;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::blocking::{BlockingExecutor, GroupOpenError};
 use bailiwick_raft::store::data_dir::DataDirError;
 use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::LogVersion;
-use bailiwick_raft::wal::LogError;
+use bailiwick_raft::wal::{FileSystem as _, LogError};
 use bailiwick_testkit::disk::SimDisk;
 use bailiwick_testnode::NodePlan;
 use parking_lot::Mutex;
@@ -28,7 +30,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 use super::SimError;
-use super::entropy::SeededEntropy;
+use super::entropy::{self, SeededEntropy};
 use super::wire::{Listener, SimLinks};
 
 /// The time when a simulation begins: 1 July 2026, seven seconds before midnight. So the day changes during the faults.
@@ -331,6 +333,41 @@ impl SimNode {
             DataLoss::Everything => remove_dir(folder)?,
         }
         Ok(())
+    }
+
+    /// Sets the place of its backup, from its next start on.
+    pub fn set_backup(&mut self, backup: Option<BackupSettings>) {
+        self.plan.config.storage.backup = backup;
+    }
+
+    /// Replaces all data of the stopped node by those of its backup.
+    ///
+    /// # Errors
+    /// [`SimError`] if the restore fails.
+    pub fn restore(&mut self, order: RestoreOrder) -> Result<(), SimError> {
+        let NodePlan { config, identity, .. } = self.plan.clone();
+        remove_dir(&config.data_dir)?;
+        let log_dir = config.data_dir.join("log");
+        let seed = self.rng_for(3).random();
+        // A restore waits for real threads, during which the simulated clock would run ahead.
+        let restoring = std::thread::spawn(move || {
+            entropy::seed_thread(seed);
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+            let restored = runtime.block_on(restore_node_as(&config, Some(identity), order));
+            restored.map_err(SimError::from_error)
+        });
+        restoring.join().map_err(|_| SimError::from_error("the restore panicked"))??;
+
+        self.disk = SimDisk::default();
+        self.disk.create_dir(&log_dir)?;
+        for entry in std::fs::read_dir(&log_dir)? {
+            let path = entry?.path();
+            let file = self.disk.create(&path)?;
+            file.write_at(&std::fs::read(&path)?, 0)?;
+            file.sync()?;
+            std::fs::remove_file(path)?;
+        }
+        Ok(self.disk.sync_dir(&log_dir)?)
     }
 
     /// Stops it in order.

@@ -120,13 +120,15 @@ pub enum Scenario {
     Twins,
     /// The same with three nodes and two users groups in each domain, so that leaders change.
     LargeTwins,
+    /// Twins whose person moves no released count, so that order and scores must be equal too. Both are restored once.
+    RankedTwins,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
     /// The scenarios that have steps of their own. They run only by their names.
-    pub const LONG: [Self; 7] = [
+    pub const LONG: [Self; 8] = [
         Self::LostQuorum,
         Self::Lasting,
         Self::DaysOfTwo,
@@ -134,6 +136,7 @@ impl Scenario {
         Self::HundredNodes,
         Self::Twins,
         Self::LargeTwins,
+        Self::RankedTwins,
     ];
 
     /// All other scenarios.
@@ -179,6 +182,7 @@ impl Scenario {
             Self::HundredNodes => "hundred-nodes",
             Self::Twins => "twins",
             Self::LargeTwins => "large-twins",
+            Self::RankedTwins => "ranked-twins",
             Self::Everything => "everything",
         }
     }
@@ -196,7 +200,7 @@ impl Scenario {
 
     /// Returns whether the scenario compares twin worlds.
     pub fn has_twins(self) -> bool {
-        matches!(self, Self::Twins | Self::LargeTwins)
+        matches!(self, Self::Twins | Self::LargeTwins | Self::RankedTwins)
     }
 
     /// Returns the log version with which every second node begins.
@@ -216,7 +220,8 @@ impl Scenario {
             | Self::DaysOfThree
             | Self::HundredNodes
             | Self::Twins
-            | Self::LargeTwins => &[],
+            | Self::LargeTwins
+            | Self::RankedTwins => &[],
             Self::Power => &[K::PowerCut, K::PowerCutAtCall, K::PowerCutOfAll, K::Restart],
             Self::Partitions => {
                 &[K::Isolate, K::OneWay, K::Deaf, K::LeaderAlone, K::SomeWays, K::DomainCut]

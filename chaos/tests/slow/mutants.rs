@@ -70,6 +70,9 @@ mutants! {
     a_child_s_guest_that_keeps_its_slice: "keep-child-slices",
     an_export_with_erased_decisions: "show-erased-decisions",
     a_token_that_outlives_an_erasure: "believe-old-token",
+    a_leak_that_only_reorders_a_result: "reorder-ties",
+    an_import_that_links_strangers: "link-strangers",
+    a_threshold_that_counts_ids: "count-ids",
 }
 
 #[test]

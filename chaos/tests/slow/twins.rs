@@ -6,8 +6,12 @@ use bailiwick_chaos::sim::run::SimOutcome;
 use bailiwick_proto::routes::Operation;
 
 fn check_seed(seed: &str) -> SimOutcome {
+    check_scenario("twins", seed)
+}
+
+fn check_scenario(scenario: &str, seed: &str) -> SimOutcome {
     let mut command = Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos"));
-    let done = command.args(["sim", "twins", "--here", "--seed", seed]).output().unwrap();
+    let done = command.args(["sim", scenario, "--here", "--seed", seed]).output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let outcome: SimOutcome = serde_json::from_slice(&done.stdout).unwrap();
     assert!(outcome.violations.is_empty(), "seed {seed}: {:#?}", outcome.violations);
@@ -22,6 +26,11 @@ fn a_texan_who_undoes_is_renamed_and_moves_keeps_each_promise() {
 #[test]
 fn a_traveling_child_who_is_erased_during_a_cut_keeps_each_promise() {
     check_seed("9");
+}
+
+#[test]
+fn no_order_and_no_score_tells_of_a_renamed_person_who_is_restored() {
+    check_scenario("ranked-twins", "1");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::calls::{ShopCaller, list_at, text_at};
 use super::{Shop, ShopHost, UserHome, pick_home, pick_name};
 
 /// A crowd of more users would seldom meet the same one twice.
-const USER_NAMES: [&str; 3] = ["eu", "k", "keu"];
+const USER_NAMES: [&str; 4] = ["eu", "keu", "k@eu", "K@eu"];
 const EVENT_KINDS: [&str; 9] =
     ["view", "cart", "like", "dislike", "purchase", "play", "follow", "block", "unblock"];
 

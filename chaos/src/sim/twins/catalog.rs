@@ -16,6 +16,16 @@ pub(super) const COMMON_ITEM: &str = "item-tea";
 const SENSITIVE_ITEM: &str = "item-gel";
 /// The rare items and the sensitive one. The person and the observers take them.
 pub(super) const SECRET_ITEMS: [&str; 3] = ["item-axe", "item-bow", SENSITIVE_ITEM];
+/// The item that only the second secret person takes.
+pub(super) const LOOKALIKE_ITEM: &str = "item-hat";
+/// Three people and the person take this item. So it stays one below `item_support_min`, unless ids count as people.
+pub(super) const NEARLY_POPULAR_ITEM: &str = "item-fig";
+/// Four people have viewed this one, and the person skips it.
+pub(super) const SKIPPED_ITEM: &str = "item-ivy";
+/// Equally popular items, whose order must not depend on the person.
+const TIED_ITEMS: [&str; 4] = ["item-jam", "item-kit", "item-log", "item-map"];
+/// The default of `item_support_min`.
+const SUPPORT_MIN: usize = 5;
 /// The buyers of the common item in each domain: more than `k_min`.
 const CROWD_COUNT: usize = 22;
 /// Those of them who also buy the sensitive item. One more reaches `item_support_min`, which must not suffice.
@@ -27,7 +37,8 @@ pub(super) fn name_souvenir(step: usize) -> String {
 }
 
 pub(super) fn list_items(step_count: usize) -> impl Iterator<Item = String> {
-    let shared = SECRET_ITEMS.into_iter().chain([COMMON_ITEM]).map(String::from);
+    let shared = [COMMON_ITEM, LOOKALIKE_ITEM, NEARLY_POPULAR_ITEM, SKIPPED_ITEM];
+    let shared = SECRET_ITEMS.into_iter().chain(shared).chain(TIED_ITEMS).map(String::from);
     shared.chain((0..step_count).map(name_souvenir))
 }
 
@@ -45,6 +56,34 @@ pub(super) fn event_to_line(event: &Value, person: &str, home: UserHome, consent
     line.into()
 }
 
+/// Turns an event into a line without consent, whose person an earlier import has called `former`.
+pub(super) fn rename_line(event: &Value, [former, new]: [&str; 2], home: UserHome) -> Value {
+    set_field(event_to_line(event, new, home, "none"), "former", json!({"person": former}))
+}
+
+pub(super) fn set_field(mut object: Value, field: &str, value: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields.insert(field.to_owned(), value);
+    }
+    object
+}
+
+/// Returns the purchases of the small crowds. Each of their people buys one item, so they make no pair.
+fn list_crowd_lines(home: UserHome, is_ranked: bool) -> Vec<Value> {
+    let mut crowds = vec![(NEARLY_POPULAR_ITEM, SUPPORT_MIN - 2), (SKIPPED_ITEM, SUPPORT_MIN - 1)];
+    if is_ranked {
+        crowds.extend(TIED_ITEMS.map(|item| (item, SUPPORT_MIN + 1)));
+    }
+    let mut lines = Vec::new();
+    for (item, size) in crowds {
+        let event = json!({"id": item, "item": item, "kind": "purchase"});
+        for number in 0..size {
+            lines.push(event_to_line(&event, &format!("fan-{number}-of-{item}"), home, "granted"));
+        }
+    }
+    lines
+}
+
 /// Uploads the items, and lets the other customers buy.
 pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<(), SimError> {
     let items = list_items(script.steps.len()).map(|item| {
@@ -55,7 +94,7 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
     world.demand(&world.staff(GERMANY)?, Route::PutItems, items.collect()).await?;
     world.wait_until_ready().await?;
     for home in HOMES {
-        let mut lines = Vec::new();
+        let mut lines = list_crowd_lines(home, world.is_ranked);
         for number in 0..CROWD_COUNT {
             let name = format!("customer-{number}");
             let is_neighbor = number < NEIGHBOR_COUNT;

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use super::catalog::COMMON_ITEM;
 use super::exceptions::{
-    EXCEPTIONS, LEASE_WARNING, LOG_AUDITS, RUN_ID_FIELD, STAFF_FIELDS, WAITING_TIME,
+    EXCEPTIONS, LEASE_WARNING, LOG_AUDITS, RUN_ID_FIELD, SCORE_TOLERANCE, STAFF_FIELDS,
+    WAITING_TIME,
 };
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
@@ -87,6 +88,43 @@ pub(super) fn compare_worlds(
     found
 }
 
+/// Returns the first result whose order or scores differ, for each observer and route.
+pub(super) fn compare_rankings(
+    without: &[ObservedAnswer],
+    with: &[ObservedAnswer],
+) -> Vec<PromiseViolation> {
+    let mut reported = BTreeSet::new();
+    let mut found = Vec::new();
+    for (one, other) in without.iter().zip(with) {
+        let ObservedAnswer { step, observer, source, .. } = *one;
+        let one = list_scores(&one.content);
+        let other = list_scores(&other.content);
+        let difference = one.iter().zip(&other).find(|((item, score), (twin, twin_score))| {
+            item != twin || (score - twin_score).abs() > SCORE_TOLERANCE * score.abs()
+        });
+        if let Some((one, other)) = difference
+            && reported.insert((observer, source))
+        {
+            let message =
+                format!("step {step}: {source} ranks {one:?} without the person, {other:?} with");
+            found.push((observer.promise(), message));
+        }
+    }
+    found
+}
+
+/// Lists the items and scores of all results in an answer, in their order.
+fn list_scores(answer: &Value) -> Vec<(&str, f64)> {
+    if let Some(score) = answer.get("score").and_then(Value::as_f64) {
+        return vec![(text_at(answer, "/item"), score)];
+    }
+    match answer {
+        Value::Object(fields) => fields.values().flat_map(list_scores).collect(),
+        Value::Array(values) => values.iter().flat_map(list_scores).collect(),
+        _ => Vec::new(),
+    }
+}
+
 struct DifferenceSearch {
     /// Both values, by the path of their field.
     differences: BTreeMap<String, String>,
@@ -104,9 +142,9 @@ fn index_items(list: &[Value]) -> Value {
 fn is_excepted(source: &str, field: &str) -> bool {
     EXCEPTIONS
         .iter()
-        .filter(|it| it.routes.is_empty() || it.routes.contains(&source))
+        .filter(|it| it.routes.iter().any(|route| route.name() == source))
         .flat_map(|it| it.fields)
-        .any(|name| name.strip_prefix('*').map_or(*name == field, |end| field.ends_with(end)))
+        .any(|name| *name == field)
 }
 
 /// Blanks the values of excepted fields, and keeps their presence. Sorts arrays, since times and random ids order them.
@@ -172,14 +210,12 @@ mod tests {
     use super::*;
 
     fn count_differences(without: Value, with: Value) -> usize {
+        count_route_differences("recommend", without, with)
+    }
+
+    fn count_route_differences(source: &'static str, without: Value, with: Value) -> usize {
         let observe = |content| {
-            [ObservedAnswer {
-                step: 0,
-                observer: Observer::Visitor,
-                source: "recommend",
-                status: 200,
-                content,
-            }]
+            [ObservedAnswer { step: 0, observer: Observer::Visitor, source, status: 200, content }]
         };
         compare_worlds(&observe(without), &observe(with)).len()
     }
@@ -208,8 +244,10 @@ mod tests {
     }
 
     #[test]
-    fn a_time_may_differ_but_not_be_missing() {
-        assert_eq!(count_differences(json!({"erased_at": 1}), json!({"erased_at": 2})), 0);
-        assert_eq!(count_differences(json!({}), json!({"erased_at": 2})), 1);
+    fn a_time_may_differ_on_its_routes_but_not_be_missing() {
+        let [early, late] = [1, 2].map(|at| json!({"erased_at": at}));
+        assert_eq!(count_route_differences("erase", early.clone(), late.clone()), 0);
+        assert_eq!(count_route_differences("erase", json!({}), late.clone()), 1);
+        assert_eq!(count_differences(early, late), 1);
     }
 }

@@ -1,57 +1,102 @@
 //! All that may differ between the worlds.
 
-use bailiwick_proto::routes::Operation as Route;
+use bailiwick_proto::routes::Operation::{self as Route, *};
 
 /// Fields whose values may differ.
 pub(super) struct FieldException {
-    /// The names of the routes. Empty for all routes.
-    pub(super) routes: &'static [&'static str],
-    /// The names of the fields, at any depth. A leading `*` stands for any text.
+    /// The routes in whose answers they may. So a new route, or a new field with such a name, is compared.
+    pub(super) routes: &'static [Route],
+    /// The names of the fields, at any depth.
     pub(super) fields: &'static [&'static str],
 }
 
-/// The exceptions, each under its reason. Beside them, a list is compared as a set, and without the common item: its
-/// count is released, and may move with one person. If only one of two lists has it, the other says that it has no data.
+const RESULTS: &[Route] = &[Recommend, RecommendBatch];
+const EXPORTS: &[Route] = &[Export, ExportLocal, ExportUser];
+const ERASURES: &[Route] = &[Erase, EraseUser, GetErasure, FindUser];
+const CASES: &[Route] = &[Complain, OpenCase, AnswerCase, ListCases, FindUser];
+const DRAFTS: &[Route] = &[
+    CreateDraft,
+    GetDraft,
+    SubmitDraft,
+    ApproveDraft,
+    ActivateDraft,
+    DiscardDraft,
+    Suspend,
+    LawLog,
+    LawStatus,
+];
+const REPORTS: &[Route] = &[AuditReport, SignReport];
+const LEARNING: &[Route] = &[LearningStatus, StartLearning];
+const CHOICES: &[Route] = &[GetConsent, PutConsent, Merge, MoveHome];
+
+/// The exceptions, each under its reason. Beside them, a result is compared as a set, and without the common item: its
+/// count is released, and may move with one person. If only one of two results has it, the other says that it has no
+/// data. In `ranked-twins` no released count moves, so order and scores are compared too.
 pub(super) const EXCEPTIONS: &[FieldException] = &[
     // Times. The person's requests take some, so the clocks of the worlds differ.
-    FieldException { routes: &[], fields: &["at", "*_at", "*_ms", "until", "review_due"] },
+    FieldException { routes: RESULTS, fields: &["expires_at", "took_ms"] },
+    FieldException { routes: EXPORTS, fields: &["at", "due_at", "answered_at"] },
+    FieldException {
+        routes: ERASURES,
+        fields: &["at", "asked_at", "due_at", "erased_at", "until"],
+    },
+    FieldException { routes: CASES, fields: &["at", "due_at", "answered_at", "received_at"] },
+    FieldException { routes: DRAFTS, fields: &["at", "starts_at", "review_due"] },
+    FieldException { routes: REPORTS, fields: &["at", "made_at", "checked_at"] },
+    FieldException { routes: LEARNING, fields: &["at", "lists_at", "started_at", "changed_at"] },
+    FieldException { routes: &[ClusterStatus], fields: &["round_trips_ms", "staleness_ms"] },
+    FieldException { routes: &[CreateToken], fields: &["expires_at"] },
+    FieldException {
+        routes: &[CreateServerKey, ListServerKeys, RevokeServerKey],
+        fields: &["created_at"],
+    },
     // Random ids, and texts that derive from one or a time.
-    FieldException {
-        routes: &[],
-        fields: &[
-            "id",
-            "log_id",
-            "receipt",
-            "signature",
-            "token",
-            "secret",
-            "data_page",
-            "marker",
-            "probe",
-            "digest",
-            "file",
-            "lists_run",
-        ],
-    },
+    FieldException { routes: RESULTS, fields: &["log_id", "receipt"] },
+    FieldException { routes: EXPORTS, fields: &["id", "log_id", "receipt"] },
+    FieldException { routes: ERASURES, fields: &["id", "signature"] },
+    FieldException { routes: CASES, fields: &["id"] },
+    FieldException { routes: DRAFTS, fields: &["id"] },
+    FieldException { routes: CHOICES, fields: &["receipt"] },
+    FieldException { routes: REPORTS, fields: &["id", "file", "signature"] },
+    FieldException { routes: &LOG_AUDITS, fields: &["digest", "signature"] },
+    FieldException { routes: LEARNING, fields: &["lists_run"] },
+    FieldException { routes: &[CreateToken], fields: &["token", "data_page"] },
+    FieldException { routes: &[CreateProbe], fields: &["token", "marker", "probe"] },
+    FieldException { routes: &[CreateServerKey], fields: &["secret"] },
     // Revisions and serving nodes. A group's log grows with the writes of all its users.
+    FieldException { routes: RESULTS, fields: &["served_by"] },
+    FieldException { routes: EXPORTS, fields: &["revision", "node"] },
+    FieldException { routes: ERASURES, fields: &["revision", "node"] },
+    FieldException { routes: CHOICES, fields: &["revision"] },
+    FieldException { routes: &[RecordEvents, PutInterests, Reset], fields: &["revision"] },
     FieldException {
-        routes: &[],
-        fields: &["revision", "applied", "last_index", "served_by", "checked_by", "node"],
+        routes: &[PutItems, PatchItems, PatchItem, DeleteItem, ResizeVectors, PutRow, DeleteRow],
+        fields: &["revision"],
     },
+    FieldException { routes: &[ClusterStatus], fields: &["applied", "last_index", "node"] },
+    FieldException { routes: &[LawStatus, LearningStatus, StartLearning], fields: &["node"] },
+    FieldException { routes: &LOG_AUDITS, fields: &["checked_by"] },
     // The moment at which a router hears a far domain again, which lost packets decide, and the seconds since its last call.
-    FieldException { routes: &["list_edges", "cluster_status"], fields: &["is_down", "routers"] },
+    FieldException { routes: &[ListEdges, ClusterStatus], fields: &["is_down", "routers"] },
     // Lost packets also decide whether a far leader confirms a read of the catalog in time.
-    FieldException { routes: &[], fields: &["is_unconfirmed"] },
+    FieldException {
+        routes: &[GetItem, ListItems, GetRow, ListRows, GetShop],
+        fields: &["is_unconfirmed"],
+    },
     // A new run races with the answer. The next question sees its end.
-    FieldException { routes: &["start_learning"], fields: &["run"] },
+    FieldException { routes: &[StartLearning], fields: &["run"] },
     // Learned weights, which rest on released counts.
-    FieldException { routes: &[], fields: &["score", "main_parameters", "weights"] },
+    FieldException { routes: RESULTS, fields: &["score", "main_parameters"] },
+    FieldException { routes: LEARNING, fields: &["weights"] },
     // The regulator's sums: over many people, a random sample of lists, and the desk's work. Its cells must be the same.
     FieldException {
-        routes: &["audit_report", "sign_report"],
+        routes: REPORTS,
         fields: &["count", "values", "histories", "mean", "low", "high", "requests"],
     },
 ];
+
+/// The share by which two scores of `ranked-twins` may differ. Counts fade with time, and the clocks are seconds apart.
+pub(super) const SCORE_TOLERANCE: f64 = 1e-3;
 
 /// The routes that list the files of a decision log. Each serving node writes its own, and their sizes depend on times.
 /// So all files of one day and retention count as one. The number of records must be the same.

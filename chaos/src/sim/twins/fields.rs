@@ -110,7 +110,10 @@ mod tests {
         ("reason reason_item", "only an impression has them, and no model links one to a fate"),
         ("revision receipt", "they only make a replica catch up, or stand in for home"),
         ("page", "it is sealed for one user, and holds only that user's earlier pages"),
-        ("to", "the person moves with a provider's token, which needs no release"),
+        (
+            "to new_id join_existing",
+            "the person moves with a provider's token, which needs no release",
+        ),
         ("creators languages", "they are stored with `categories`, in one row"),
     ];
 

@@ -4,10 +4,11 @@ use bailiwick_proto::routes::Operation as Route;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::catalog::{COMMON_ITEM, name_souvenir};
+use super::catalog::{event_to_line, name_souvenir, set_field};
 use super::model::{STAYS_FORGOTTEN, SouvenirFate as Fate, SouvenirRecord};
 use super::person::{
-    OUTBOX_DELAY, PERSON_ID, SecretPerson, TOKEN_TICK, answer_to_fate, build_events, choice_to_body,
+    OUTBOX_DELAY, PERSON_ID, SecretPerson, TOKEN_TICK, answer_to_fate, build_events,
+    choice_to_body, choose_any_item,
 };
 use super::script::{GuestVisit, PersonChoice, find_other_home};
 use super::world::TwinWorld;
@@ -62,24 +63,40 @@ impl SecretPerson {
         }
         let waiting = match answer {
             Some(_) => None,
+            None if visit.is_imported => None,
             None => world.hold_back_events(&name, home, self.model.state_age(), &events)?,
         };
         // The law may treat this kind of event differently. A traveler has nothing at home.
         if !visit.is_abroad {
-            let like = json!({"events": [{"id": "like", "item": COMMON_ITEM, "kind": "like"}]});
+            let like =
+                json!({"events": [{"id": "like", "item": choose_any_item(world), "kind": "like"}]});
             world.demand(&guest, Route::RecordEvents, like).await?;
         }
         self.log_in_guest(world, &guest, visit).await?;
+        let is_linked = visit.choice == Some(PersonChoice::PermitAll) && self.model.is_linked();
+        let late_fate = if is_linked { Fate::InAccount } else { Fate::Optional };
         let sent_fate = match (answer, &waiting) {
             (Some(answer), _) => answer_to_fate(&answer, home),
+            (None, None) if visit.is_imported => {
+                let mut lines = Vec::new();
+                for event in &events {
+                    let line = event_to_line(event, &name, home, "none");
+                    lines.push(set_field(
+                        line,
+                        "age_band",
+                        self.model.state_age().to_string().into(),
+                    ));
+                }
+                world.demand(&world.staff(home)?, Route::ImportEvents, lines.into()).await?;
+                late_fate
+            }
             (None, None) => {
                 answer_to_fate(&world.demand(&guest, Route::RecordEvents, body).await?, home)
             }
             (None, Some(waiting)) => {
                 world.return_events(waiting)?;
                 sleep(OUTBOX_DELAY).await;
-                let is_linked = visit.choice == Some(PersonChoice::PermitAll);
-                if is_linked && self.model.is_linked() { Fate::InAccount } else { Fate::Optional }
+                late_fate
             }
         };
         let souvenir = name_souvenir(world.step);
@@ -97,9 +114,7 @@ impl SecretPerson {
             Fate::InAccount if self.model.is_renamed && visit.is_late => Fate::Somewhere,
             fate => fate,
         };
-        let record =
-            SouvenirRecord { fate, kind: visit.taken.kind, event_count: number + 1, age_days: 0 };
-        self.model.souvenirs.insert(souvenir, record);
+        self.model.souvenirs.insert(souvenir, SouvenirRecord::new(fate, &visit.taken, number + 1));
         // Only an order is the same under another id.
         if visit.taken.kind == "purchase" && !visit.is_abroad && waiting.is_none() {
             self.sent_events.extend(events);

@@ -14,11 +14,13 @@ mod comparison;
 mod exceptions;
 mod fields;
 mod guests;
+mod lookalike;
 mod model;
 mod observers;
 mod person;
 mod private_attributes;
 mod questions;
+mod restore;
 mod script;
 mod statements;
 mod thief;
@@ -32,8 +34,9 @@ use cpu_time::ProcessTime;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use self::comparison::{ObservedAnswer, compare_worlds};
+use self::comparison::{ObservedAnswer, compare_rankings, compare_worlds};
 use self::exceptions::EXPECTED_FAILURES;
+pub use self::lookalike::PEOPLE_STAY_APART;
 pub use self::model::{ENDS_UNAIDED, LAST_CHOICE_HOLDS, NOTHING_IS_LOST, STAYS_FORGOTTEN};
 pub use self::observers::Observer;
 use self::observers::ObserverTeam;
@@ -67,6 +70,9 @@ pub(super) fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String),
     let without = play(false)?;
     let with = play(true)?;
     let mut found = compare_worlds(&without.observations, &with.observations);
+    if scenario == Scenario::RankedTwins {
+        found.extend(compare_rankings(&without.observations, &with.observations));
+    }
     found.extend(without.violations.into_iter().chain(with.violations));
     found.retain(|(_, message)| !EXPECTED_FAILURES.iter().any(|known| message.contains(known)));
     let mut statuses = BTreeMap::<String, BTreeSet<u16>>::new();
@@ -78,7 +84,7 @@ pub(super) fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String),
     let outcome = SimOutcome {
         scenario: scenario.name().to_owned(),
         seed,
-        faults: TwinScript::from_seed(seed).steps.iter().filter(is_fault).count() as u64,
+        faults: TwinScript::from_seed(scenario, seed).steps.iter().filter(is_fault).count() as u64,
         operations: with.observations.len() as u64,
         statuses,
         violations: found.into_iter().map(|(name, message)| (name.to_owned(), message)).collect(),
@@ -99,9 +105,10 @@ async fn play_script(
     root: &Path,
 ) -> Result<WorldRecord, SimError> {
     let mut world = TwinWorld::start(scenario, seed, root).await?;
-    let script = TwinScript::from_seed(seed);
+    let script = TwinScript::from_seed(scenario, seed);
     let mut observers = ObserverTeam::new(&script, seed);
-    let person = has_person.then(|| SecretPerson::new(script.first_home));
+    let person =
+        has_person.then(|| SecretPerson::new(script.first_home, script.does_lookalike_refuse));
     if let Err(error) = play_steps(&script, &mut world, &mut observers, person).await {
         world.record_violation("comes to its end", &error.to_string());
     }
@@ -125,6 +132,9 @@ async fn play_steps(
     catalog::open_shop(world, script).await?;
     private_attributes::store_private_attributes(world, person.is_some()).await?;
     observers.take_positions(world).await?;
+    if let Some(person) = &person {
+        person.lookalike.settle(world).await?;
+    }
     for (number, step) in script.steps.iter().enumerate() {
         world.step = number;
         world.cluster.trace.add_line(format_args!("STEP {number} {step:?}"));
@@ -147,6 +157,16 @@ async fn play_steps(
             }
             TwinStep::Heal => world.heal_links().await?,
             TwinStep::Restart(home) => world.restart_leader(*home).await?,
+            TwinStep::Restore => {
+                let moment = world.begin_backup().await?;
+                if let Some(person) = &mut person {
+                    person.import_wrong_file(world).await?;
+                }
+                world.restore_until(moment).await?;
+                if let Some(person) = &person {
+                    person.check_undone_link(world).await?;
+                }
+            }
             TwinStep::NarrowPack => {
                 statements::narrow_texan_pack(world).await?;
                 if let Some(person) = &mut person {

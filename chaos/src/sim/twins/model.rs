@@ -4,9 +4,10 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::policy::AgeBand;
+use bailiwick_proto::validate::PlayOutcome;
 use serde_json::Value;
 
-use super::script::PersonChoice;
+use super::script::{ItemChoice, PersonChoice};
 use crate::sim::observe::PromiseViolation;
 use crate::sim::shop::UserHome;
 use crate::sim::shop::calls::{list_at, text_at};
@@ -47,6 +48,8 @@ pub(super) enum SouvenirFate {
 pub(super) struct SouvenirRecord {
     pub(super) fate: SouvenirFate,
     pub(super) kind: &'static str,
+    /// True for an impression and a skipped play. No entry of the profile outlasts their events.
+    pub(super) ends_with_event: bool,
     /// The number of events that the person has sent about it.
     pub(super) event_count: usize,
     pub(super) age_days: u32,
@@ -128,9 +131,8 @@ impl PersonModel {
         }
     }
 
-    /// An impression enters no profile, so it ends with its event.
     pub(super) fn pass_days(&mut self, days: u32) {
-        for souvenir in self.souvenirs.values_mut().filter(|it| it.kind == "impression") {
+        for souvenir in self.souvenirs.values_mut().filter(|it| it.ends_with_event) {
             souvenir.age_days += days;
             if matches!(souvenir.fate, SouvenirFate::InAccount | SouvenirFate::Somewhere) {
                 match souvenir.age_days.cmp(&EVENTS_DAYS) {
@@ -213,6 +215,13 @@ impl PersonModel {
 }
 
 impl SouvenirRecord {
+    pub(super) fn new(fate: SouvenirFate, taken: &ItemChoice, event_count: usize) -> Self {
+        let progress = taken.fields.event.get("progress").and_then(Value::as_f64);
+        let is_skip = progress.map(PlayOutcome::from_progress) == Some(PlayOutcome::Skipped);
+        let ends_with_event = is_skip || taken.kind == "impression";
+        Self { fate, kind: taken.kind, ends_with_event, event_count, age_days: 0 }
+    }
+
     fn check_exports(
         &self,
         item: &str,

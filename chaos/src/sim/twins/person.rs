@@ -9,9 +9,13 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::catalog::{COMMON_ITEM, event_to_line, name_order, name_souvenir};
+use super::catalog::{
+    COMMON_ITEM, NEARLY_POPULAR_ITEM, SKIPPED_ITEM, event_to_line, name_order, name_souvenir,
+    rename_line, set_field,
+};
 use super::fields::{DrawnFields, VisitFields, add_fields};
 use super::guests::TravelingGuest;
+use super::lookalike::{Lookalike, PEOPLE_STAY_APART};
 use super::model::{
     ENDS_UNAIDED, LAST_CHOICE_HOLDS, PersonExports, PersonModel, STAYS_FORGOTTEN,
     SouvenirFate as Fate, SouvenirRecord,
@@ -20,14 +24,17 @@ use super::script::{ActChannel, ItemChoice, PersonAct, PersonChoice, find_other_
 use super::world::TwinWorld;
 use crate::sim::SimError;
 use crate::sim::observe::PromiseViolation;
-use crate::sim::shop::calls::{ShopCaller, text_at};
+use crate::sim::shop::calls::{ShopCaller, list_at, text_at};
 use crate::sim::shop::{TEXAS, UserHome};
 use crate::sim::tap::CANARY_PREFIX;
 
 /// The id of the account. The ids of its guests begin with it.
-pub(super) const PERSON_ID: &str = "secret-person";
-/// The same id, as an import spells it.
-const RENAMED_ID: &str = "secret-person@shop";
+pub(super) const PERSON_ID: &str = "secret-person@shop";
+/// The same id, as imports spell it.
+const RENAMED_ID: &str = "Secret-person@shop";
+const WRONG_FILE_ID: &str = "secret-person@SHOP";
+/// The part that all secret ids have.
+pub(super) const ID_STEM: &str = "ecret-person";
 /// A token states its time in whole seconds.
 pub(super) const TOKEN_TICK: Duration = Duration::from_millis(1100);
 /// After this time the leader has delivered late events.
@@ -39,6 +46,7 @@ const DELIVERY_PAUSE: Duration = Duration::from_secs(5);
 /// The person, with all that their devices remember.
 pub(super) struct SecretPerson {
     pub(super) model: PersonModel,
+    pub(super) lookalike: Lookalike,
     /// The guests that have logged in at this home since the last erasure.
     pub(super) guests: Vec<String>,
     pub(super) last_guest: Option<(String, UserHome)>,
@@ -78,7 +86,8 @@ pub(super) fn answer_to_fate(answer: &Value, home: UserHome) -> Fate {
 pub(super) fn build_events(world: &TwinWorld, taken: &ItemChoice, visit: usize) -> Vec<Value> {
     let souvenir = name_souvenir(world.step);
     let order = (taken.kind == "purchase").then(|| name_order(world.step + 100 * visit));
-    let items = taken.items.iter().copied().chain([souvenir.as_str()]).enumerate();
+    let items = taken.items.iter().copied().filter(|item| !world.is_ranked || *item != COMMON_ITEM);
+    let items = items.chain([souvenir.as_str()]).enumerate();
     items.map(|(line, item)| {
         let id = format!("{CANARY_PREFIX}{}-{visit}-{line}", world.step);
         let event = json!({"id": id, "item": item, "kind": taken.kind, "order": order, "at": world.now().0.to_string()});
@@ -86,9 +95,21 @@ pub(super) fn build_events(world: &TwinWorld, taken: &ItemChoice, visit: usize) 
     }).collect()
 }
 
+/// Returns an item for an event whose item is of no account. Where rankings are compared, it has no released count.
+pub(super) fn choose_any_item(world: &TwinWorld) -> &'static str {
+    if world.is_ranked { NEARLY_POPULAR_ITEM } else { COMMON_ITEM }
+}
+
+/// Builds an event of this step, under an id of its own.
+fn build_event(world: &TwinWorld, name: &str, kind: &str, item: &str) -> Value {
+    let id = format!("{CANARY_PREFIX}{}-{name}", world.step);
+    json!({"id": id, "item": item, "kind": kind, "at": world.now().0.to_string()})
+}
+
 impl SecretPerson {
-    pub(super) fn new(home: UserHome) -> Self {
+    pub(super) fn new(home: UserHome, does_lookalike_refuse: bool) -> Self {
         Self {
+            lookalike: Lookalike { home, refuses: does_lookalike_refuse },
             model: PersonModel::new(home),
             guests: Vec::new(),
             last_guest: None,
@@ -158,6 +179,7 @@ impl SecretPerson {
                 }
             }
             PersonAct::Rename { is_back, taken } => self.rename_id(world, *is_back, taken).await?,
+            PersonAct::ImportToolIds => self.import_tool_ids(world).await?,
             PersonAct::DeclareInterests(channel) => {
                 let caller = self.open_channel(world, *channel).await?;
                 let stored =
@@ -265,7 +287,7 @@ impl SecretPerson {
         if fate != Fate::Optional && self.model.has_refused(taken.kind) {
             world.record_violation(LAST_CHOICE_HOLDS, "an event is linked after a refusal");
         }
-        let souvenir = SouvenirRecord { fate, kind: taken.kind, event_count: 1, age_days: 0 };
+        let souvenir = SouvenirRecord::new(fate, taken, 1);
         self.model.souvenirs.insert(name_souvenir(world.step), souvenir);
     }
 
@@ -280,6 +302,14 @@ impl SecretPerson {
         let browser = self.open_browser(world)?;
         let choices = world.demand(&browser, Route::GetConsent, Value::Null).await?;
         world.demand(&browser, Route::PutConsent, json!({"toggle": choices.get("toggle")})).await?;
+        // Under each of the two ids, the person would lift an item to its threshold. So would a skip.
+        let view = build_event(world, "near", "view", NEARLY_POPULAR_ITEM);
+        let play = build_event(world, "skip", "play", SKIPPED_ITEM);
+        let skip = set_field(play, "progress", json!(0.02));
+        world.offer(&browser, Route::RecordEvents, json!({"events": [view, skip]})).await;
+        let view = build_event(world, "near-again", "view", NEARLY_POPULAR_ITEM);
+        let line = rename_line(&view, [PERSON_ID, RENAMED_ID], self.model.home);
+
         let mut lines = Vec::new();
         for event in build_events(world, taken, 0) {
             let mut line = add_fields(
@@ -296,6 +326,41 @@ impl SecretPerson {
         self.model.is_renamed = true;
         let is_linked = self.import_lines(world, lines).await?;
         self.note_souvenir(world, taken, if is_linked { Fate::Somewhere } else { Fate::Optional });
+        self.import_lines(world, vec![line]).await.map(drop)
+    }
+
+    async fn import_tool_ids(&mut self, world: &TwinWorld) -> Result<(), SimError> {
+        // Texas links an opinion also after a refusal, so it must not go to the refuser.
+        let like = build_event(world, "tool", "like", &name_souvenir(world.step));
+        let lines = self.lookalike.list_crossed_lines(&like, self.model.home);
+        self.import_lines(world, lines).await.map(drop)
+    }
+
+    /// Imports an event under a further spelling of the id. A restore is going to undo that.
+    pub(super) async fn import_wrong_file(&mut self, world: &TwinWorld) -> Result<(), SimError> {
+        let item = name_souvenir(world.step);
+        let like = build_event(world, "wrong", "like", &item);
+        let line = rename_line(&like, [PERSON_ID, WRONG_FILE_ID], self.model.home);
+        self.import_lines(world, vec![line]).await?;
+        self.model.souvenirs.insert(
+            item,
+            SouvenirRecord {
+                fate: Fate::Erased,
+                kind: "like",
+                ends_with_event: false,
+                event_count: 1,
+                age_days: 0,
+            },
+        );
+        Ok(())
+    }
+
+    pub(super) async fn check_undone_link(&self, world: &TwinWorld) -> Result<(), SimError> {
+        let browser = world.log_in_with_age(WRONG_FILE_ID, self.model.home, AgeBand::Unknown)?;
+        let export = world.demand(&browser, Route::Export, Value::Null).await?;
+        if !list_at(&export, "/guests").is_empty() {
+            world.record_violation(PEOPLE_STAY_APART, "a restore has kept the link of an import");
+        }
         Ok(())
     }
 
@@ -318,7 +383,8 @@ impl SecretPerson {
     async fn turn_out_child(&mut self, world: &TwinWorld) -> Result<(), SimError> {
         let age = "12".parse().map_err(SimError::from_error)?;
         let child = world.log_in_with_age(PERSON_ID, self.model.home, age)?;
-        let view = json!({"id": name_order(world.step), "item": COMMON_ITEM, "kind": "view"});
+        let view =
+            json!({"id": name_order(world.step), "item": choose_any_item(world), "kind": "view"});
         world.demand(&child, Route::RecordEvents, json!({"events": [view]})).await?;
         self.model.is_child = true;
         self.model.change_fates(|fate| match fate {
@@ -453,7 +519,10 @@ impl SecretPerson {
     pub(super) async fn check_exports(&mut self, world: &TwinWorld) -> Result<(), SimError> {
         let mut found = Vec::new();
         for _ in 0..DELIVERY_LOOKS_MAX {
-            found = self.model.check_exports(&self.read_exports(world).await?, world.is_cut);
+            let exports = self.read_exports(world).await?;
+            found = self.model.check_exports(&exports, world.is_cut);
+            let mixing = self.lookalike.find_mixing(world, &exports.home).await?;
+            found.extend(mixing.into_iter().map(|it| (PEOPLE_STAY_APART, it.to_owned())));
             found.retain(|violation| !self.reported.contains(violation));
             if !found.iter().any(|(promise, _)| [LAST_CHOICE_HOLDS, ENDS_UNAIDED].contains(promise))
             {

@@ -6,6 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::catalog::{COMMON_ITEM, SECRET_ITEMS};
 use super::fields::VisitFields;
+use crate::sim::scenario::Scenario;
 use crate::sim::shop::{GERMANY, TEXAS, UserHome};
 
 /// The number of the person's acts after the first two, without those that follow an erasure or a child's age.
@@ -29,6 +30,8 @@ pub(super) enum TwinStep {
     PassDays(u32),
     /// The staff of `us` let no data of Texans leave any more.
     NarrowPack,
+    /// Both domains go back to a moment before a wrong import.
+    Restore,
 }
 
 /// One act of the person.
@@ -41,6 +44,8 @@ pub(super) enum PersonAct {
         is_back: bool,
         taken: ItemChoice,
     },
+    /// The shop imports a file in which a tool's id of the person is the lookalike's own id, and the other way round.
+    ImportToolIds,
     Say(ActChannel, PersonChoice),
     /// One token states a child's age. Later ones state no age.
     TurnOutChild,
@@ -74,6 +79,8 @@ pub(super) struct GuestVisit {
     pub(super) is_abroad: bool,
     /// Whether their events arrive only after the login.
     pub(super) is_late: bool,
+    /// Whether an import brings those late events, and not the app.
+    pub(super) is_imported: bool,
     /// The account's way to log in.
     pub(super) login: ActChannel,
 }
@@ -127,6 +134,7 @@ pub(super) struct TwinScript {
     pub(super) first_home: UserHome,
     /// Whether the other buyers of the sensitive item have consented.
     pub(super) do_neighbors_consent: bool,
+    pub(super) does_lookalike_refuse: bool,
     pub(super) steps: Vec<TwinStep>,
     /// Whether the domain in which the person does not live closes after the last step.
     pub(super) closes_other_domain: bool,
@@ -138,7 +146,7 @@ pub(super) fn find_other_home(home: UserHome) -> UserHome {
 }
 
 impl TwinScript {
-    pub(super) fn from_seed(seed: u64) -> Self {
+    pub(super) fn from_seed(scenario: Scenario, seed: u64) -> Self {
         let dice = ChaCha8Rng::seed_from_u64(seed ^ 0x7477_696e);
         let mut writer = ScriptWriter { dice, steps: Vec::new(), days: 0, has_child: false };
         let first_home = writer.pick([GERMANY, TEXAS]);
@@ -163,7 +171,24 @@ impl TwinScript {
         writer.steps.push(TwinStep::PassDays(1));
         let do_neighbors_consent = writer.dice.random();
         let closes_other_domain = writer.dice.random_ratio(1, 3);
-        Self { first_home, do_neighbors_consent, steps: writer.steps, closes_other_domain }
+        // These are drawn last, so the kept seeds still tell their stories.
+        for step in &mut writer.steps {
+            if let TwinStep::Person(PersonAct::VisitAsGuests(visit)) = step {
+                visit.is_imported = visit.is_late && writer.dice.random();
+            }
+        }
+        writer.insert_step(TwinStep::Person(PersonAct::ImportToolIds));
+        let does_lookalike_refuse = writer.dice.random();
+        if scenario == Scenario::RankedTwins {
+            writer.insert_step(TwinStep::Restore);
+        }
+        Self {
+            first_home,
+            do_neighbors_consent,
+            does_lookalike_refuse,
+            steps: writer.steps,
+            closes_other_domain,
+        }
     }
 
     /// Returns whether the person's pack bars `us` from the first step to the last.
@@ -214,6 +239,7 @@ impl ScriptWriter {
             is_erased_first: self.dice.random_ratio(1, 3),
             is_abroad,
             is_late: !is_abroad && self.dice.random(),
+            is_imported: false,
             login: self.pick([ActChannel::Browser, ActChannel::OldToken]),
         })
     }
@@ -287,6 +313,25 @@ impl ScriptWriter {
                 self.steps.extend([TwinStep::PassDays(1), TwinStep::NarrowPack]);
             }
             _ => {}
+        }
+    }
+
+    /// Inserts a step at a random place at which the domains are not cut off.
+    fn insert_step(&mut self, step: TwinStep) {
+        let mut places = Vec::new();
+        let mut is_cut = false;
+        for (place, next) in self.steps.iter().enumerate() {
+            if !is_cut {
+                places.push(place);
+            }
+            match next {
+                TwinStep::Cut => is_cut = true,
+                TwinStep::Heal => is_cut = false,
+                _ => {}
+            }
+        }
+        if let Some(&place) = places.choose(&mut self.dice) {
+            self.steps.insert(place, step);
         }
     }
 

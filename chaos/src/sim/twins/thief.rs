@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use memchr::memmem;
 
 use super::catalog::{COMMON_ITEM, ITEM_PREFIX, SECRET_ITEMS, SOUVENIR_PREFIX};
-use super::person::PERSON_ID;
+use super::person::ID_STEM;
 use crate::sim::checks::pinned::read_files;
 use crate::sim::cluster::SimCluster;
 use crate::sim::tap::CANARY_PREFIX;
@@ -36,7 +36,7 @@ pub(super) fn search_disks(cluster: &SimCluster) -> BTreeSet<String> {
 fn search_file(bytes: &[u8]) -> Vec<&'static str> {
     let has_text = |text: &str| memmem::find(bytes, text.as_bytes()).is_some();
     let mut found = Vec::new();
-    found.extend(has_text(PERSON_ID).then_some("an id of the person"));
+    found.extend(has_text(ID_STEM).then_some("an id of the person"));
     found.extend(has_text(CANARY_PREFIX).then_some("a text of the person"));
     found.extend(has_pair(bytes).then_some(ITEM_PAIR));
     found

@@ -59,6 +59,8 @@ pub(super) struct TwinWorld {
     /// The number of the current step.
     pub(super) step: usize,
     pub(super) is_cut: bool,
+    /// Whether the person leaves all released counts as they are.
+    pub(super) is_ranked: bool,
     /// The time of the last jump of the clock. It is the same in both worlds.
     pub(super) morning: UnixMillis,
 }
@@ -76,8 +78,15 @@ impl TwinWorld {
         for name in cluster.nodes.keys().cloned().collect::<Vec<_>>() {
             cluster.start_node(&name, &groups).await?;
         }
-        let mut world =
-            Self { cluster, groups, server_keys: BTreeMap::new(), step: 0, is_cut: false, morning };
+        let mut world = Self {
+            cluster,
+            groups,
+            server_keys: BTreeMap::new(),
+            step: 0,
+            is_cut: false,
+            is_ranked: scenario == Scenario::RankedTwins,
+            morning,
+        };
         world.wait_until_ready().await?;
         for home in HOMES {
             world.create_key(home).await?;
@@ -103,7 +112,7 @@ impl TwinWorld {
         self.give_order(self.find_leader(home)?, Action::AddServerKey(key)).await
     }
 
-    async fn give_order(&self, node: &SimNode, action: Action) -> Result<(), SimError> {
+    pub(super) async fn give_order(&self, node: &SimNode, action: Action) -> Result<(), SimError> {
         let core = node.core().ok_or_else(|| SimError::from_error("a node is down"))?;
         core.services().operator.apply_action(action).await.map(drop).map_err(SimError::from_error)
     }
@@ -250,6 +259,15 @@ impl TwinWorld {
         }
         self.cluster.start_node(&name, &self.groups).await?;
         sleep(DEAD_LINK_DELAY).await;
+        self.wait_until_ready().await
+    }
+
+    /// Starts the nodes after all have stopped.
+    pub(super) async fn start_all(&mut self) -> Result<(), SimError> {
+        for name in self.cluster.nodes.keys().cloned().collect::<Vec<_>>() {
+            self.cluster.start_node(&name, &self.groups).await?;
+        }
+        sleep(RENEWAL_DELAY).await;
         self.wait_until_ready().await
     }
 
