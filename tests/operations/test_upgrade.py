@@ -13,7 +13,10 @@ import time
 import tomllib
 import unittest
 from collections import Counter
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
+from unittest import mock
 
 from harness import (
     PROGRAM,
@@ -34,10 +37,11 @@ RELEASED = os.environ.get("RELEASED")
 # The last log versions of those releases.
 RELEASE_0_3 = 11
 RELEASE_0_5 = 14
+RELEASE_0_6 = 15
 # The first log version with `new-keys`.
 NEW_KEYS = 13
 # The log version of this build.
-NEWEST = 15
+NEWEST = 16
 # The seconds from the start of a step to its kill, for each node of `eu`.
 KILL_DELAYS = (0.05, 0.3, 0.8)
 
@@ -267,6 +271,44 @@ class Upgrade(unittest.TestCase):
         eventually(lambda: count_events(tokens["guest"]) + count_events(tokens["account"]) == 0)
         self.assertEqual(count_events(tokens["visitor"]), 1)
         eventually(self.check_replicas)
+
+    def test_replicas_with_different_snapshots_stay_equal_after_midnight(self):
+        if self.released_version < RELEASE_0_6:
+            self.skipTest("the newest release stands for the earlier ones")
+        edge = "http://127.0.0.1:8080"
+        put_items(edge, self.token("shop", "items:write"))
+        # One node drops its tombstones all the time, one jumps over them, and one reads them all.
+        eager, lazy, _released = [name for name in self.nodes if name.startswith("eu")]
+        settings = re.sub(r"(?m)^snapshot_every.*$", "", self.files[eager].read_text())
+        self.files[eager].write_text(f"snapshot_every = 10\n{settings}")
+        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+        for day in (0, 1, 8):
+            clock = {"LD_PRELOAD": str(library), "FAKETIME": f"+{day}d", "DONT_FAKE_MONOTONIC": "1"}
+            with mock.patch.dict(os.environ, clock):
+                for process in self.processes.values():
+                    process.kill()
+                for name in self.files:
+                    self.start(name, PROGRAM if name in (eager, lazy) else RELEASED)
+                self.wait_until_ready()
+                token = self.token("shop", "import")
+            at = datetime.now(UTC) + timedelta(days=day)
+            view = {"age_band": "18+", "home": "DE", "kind": "view", "at": at.isoformat()}
+            for part in range(30):
+                lines = [
+                    view | {"person": f"p{part}", "id": f"{day}-{n}", "item": f"i{n % 20}"}
+                    for n in range(1000)
+                ]
+                body = "\n".join(map(json.dumps, lines)).encode()
+                send = partial(require, f"{edge}/v1/import/events", "POST", body, token)
+                answer = eventually(send)
+                self.assertEqual(answer["counted"] + answer["duplicates"], len(lines), answer)
+                self.assertEqual(eventually(send)["duplicates"], len(lines))
+            eventually(self.check_replicas)
+        snapshots = [
+            {file.name for file in self.files[name].parent.glob("data/snapshots/users-*/*")}
+            for name in (eager, lazy)
+        ]
+        self.assertNotEqual(*snapshots)
 
     def import_orders(self, program):
         """Imports 30 lines, and returns the numbers of linked and of repeated ones."""

@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from checks.cluster import check_backup, check_state
 from checks.command_line import check_commands, check_settings
 from checks.configs import check_configs
+from checks.false_links import check_false_links, check_restored_false_links
 from checks.faults import Faults, label_faults
 from checks.packs import check_packs
 from checks.serve import check_serve
@@ -30,6 +31,8 @@ FOLDER_CHECKS: dict[str, Callable[[Program, Release, Path], Faults]] = {
     "state": check_state,
     "backup": check_backup,
     "serve": check_serve,
+    "false links": check_false_links,
+    "false links of a backup": check_restored_false_links,
 }
 
 

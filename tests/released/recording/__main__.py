@@ -8,8 +8,10 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from recording.false_links import record_false_links
 from recording.formats import record_command_line, record_packs
 from recording.stores import record_cluster, record_serve
+from support import false_links
 from support.program import Program, ProgramError
 from support.release import NAME_PATTERN, RELEASES_DIR, Release
 
@@ -18,7 +20,10 @@ def record_release(program: Program, release: Release) -> None:
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=RELEASES_DIR)
     (release.folder / "commit").write_bytes(commit)
     record_command_line(program, release)
-    for record in (record_packs, record_cluster, record_serve):
+    records = [record_packs, record_cluster, record_serve]
+    if program.run("--version").split()[1].startswith(f"{false_links.RELEASE}."):
+        records.append(record_false_links)
+    for record in records:
         with TemporaryDirectory() as folder:
             record(program, release, Path(folder))
 

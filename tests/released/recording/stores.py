@@ -5,14 +5,12 @@ from pathlib import Path
 from typing import Any
 
 from recording import people, shop
-from support.ports import is_free
-from support.program import Program, ProgramError
+from support.ports import find_serve_port
+from support.program import Program
 from support.release import Release
 from support.servers import DOMAINS, DevCluster, start_dev, start_serve
 
 DEV_FLAGS = ["--data", "events:events.csv"]
-# The distances of the console's and the node's ports from the `--port` of `serve`.
-SERVE_PORT_OFFSETS = (0, 1000, 2000, 2100, 2200)
 
 
 def fill_cluster(cluster: DevCluster) -> dict[str, Any]:
@@ -51,13 +49,6 @@ def record_cluster(program: Program, release: Release, folder: Path) -> None:
     release.write_archive("backup", folder, "backup")
     release.write_file("events.csv", ratings.encode())
     release.write_json("dev-args.json", DEV_FLAGS)
-
-
-def find_serve_port() -> int:
-    for port in range(15_001, 15_050):
-        if all(is_free(port + offset) for offset in SERVE_PORT_OFFSETS):
-            return port
-    raise ProgramError("no ports are free for `serve`")
 
 
 def record_serve(program: Program, release: Release, folder: Path) -> None:

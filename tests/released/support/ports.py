@@ -10,6 +10,8 @@ from support.program import ProgramError
 
 BLOCK_PORTS = 50
 FIRST_PORTS = range(10_000, 20_000, BLOCK_PORTS)
+# The distances of the console's and the node's ports from the `--port` of `serve`.
+SERVE_PORT_OFFSETS = (0, 1000, 2000, 2100, 2200)
 LOCAL_PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=localhost:))\d+")
 
 
@@ -21,6 +23,13 @@ def is_free(port: int) -> bool:
             except OSError:
                 return False
     return True
+
+
+def find_serve_port() -> int:
+    for port in range(15_001, 15_050):
+        if all(is_free(port + offset) for offset in SERVE_PORT_OFFSETS):
+            return port
+    raise ProgramError("no ports are free for `serve`")
 
 
 @contextmanager
