@@ -151,6 +151,32 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickEventsBuffered, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickEventsStopped
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_router_build_info{instance="stopped", domain="stopped"}', values: 1x1600}
+      - series: 'bailiwick_router_requests_total{instance="stopped", operation="record_events", outcome="ok"}'
+        values: 0+10x1500 15000x100
+      - {series: 'bailiwick_router_build_info{instance="restarted", domain="restarted"}', values: 1x1600}
+      - series: 'bailiwick_router_requests_total{instance="restarted", operation="record_events", outcome="ok"}'
+        values: 0+10x1500 stale
+      - {series: 'bailiwick_router_build_info{instance="steady", domain="steady"}', values: 1x1600}
+      - series: 'bailiwick_router_requests_total{instance="steady", operation="record_events", outcome="ok"}'
+        values: 0+10x1600
+      - {series: 'bailiwick_router_build_info{instance="small", domain="small"}', values: 1x1600}
+      - series: 'bailiwick_router_requests_total{instance="small", operation="record_events", outcome="ok"}'
+        values: 0+1x1500 1500x100
+      - {series: 'bailiwick_router_build_info{instance="asleep", domain="asleep"}', values: 1x1600}
+      - series: 'bailiwick_router_requests_total{instance="asleep", operation="record_events", outcome="ok"}'
+        values: 0+10x60 600x540 600+10x900 9600x100
+    promql_expr_test:
+      - expr: count by (domain) (ALERTS{alertname="BailiwickEventsStopped", alertstate="firing"})
+        eval_time: 1560m
+        exp_samples:
+          - {labels: '{domain="stopped"}', value: 1}
+          - {labels: '{domain="restarted"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickEventsStopped, eval_time: 1535m, exp_alerts: []}
   - name: BailiwickDiskLow
     interval: 1m
     input_series:

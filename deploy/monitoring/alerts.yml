@@ -348,6 +348,27 @@ groups:
         annotations:
           summary: "Over 1 % of the requests to {{ $labels.instance }} fail"
           runbook: docs/runbook.md#bailiwickrequestsfailing
+      - record: bailiwick:event_requests:increase30m
+        expr: |
+          sum by (domain) (
+            increase(bailiwick_router_requests_total{operation=~"record_events|import_events", outcome="ok"}[30m])
+            * on (job, instance) group_left (domain) bailiwick_router_build_info
+          )
+          # A router that has restarted has no counter before its first event.
+          or 0 * group by (domain) (bailiwick_router_build_info)
+      # The same hour of last week allows for nights and weekends. In the first week, yesterday stands in.
+      - alert: BailiwickEventsStopped
+        expr: |
+          bailiwick:event_requests:increase30m
+          < (
+            (bailiwick:event_requests:increase30m offset 1w or bailiwick:event_requests:increase30m offset 1d) >= 100
+          ) / 20
+          unless on (domain) ALERTS{alertname="BailiwickGroupWithoutLeader", alertstate="firing"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Domain {{ $labels.domain }} gets under 5 % of its usual events"
+          runbook: docs/runbook.md#bailiwickeventsstopped
       - alert: BailiwickAnswersDegraded
         expr: |
           sum by (instance, kind) (rate(bailiwick_degraded_answers_total[5m])) > 0.1
