@@ -98,6 +98,42 @@ async fn a_first_move_onto_an_id_with_a_history_needs_a_key_s_confirmation() {
 }
 
 #[tokio::test]
+async fn a_namesake_s_erasure_spares_a_user_who_is_only_released() {
+    let us = ShopBackend::open("spared", "us", "US-TX").await;
+    let india = ShopBackend::open("spared", "in", "IN").await;
+    let texan = us.settle("spared-77", "boots").await;
+    let indian = india.settle("spared-77", "sari").await;
+    expect(&texan.0, MOVE, json!({"to": "IN"})).await;
+    expect_refusal(&indian.0, MOVE, json!({"from": "US-TX"}), 403, "join_existing").await;
+
+    let receipt = expect(&indian.0, "DELETE /v1/me", Value::Null).await;
+    assert_eq!(receipt["not_asked"].as_array().unwrap().iter().find(|it| *it == "us"), None);
+    assert_eq!([texan.list_items().await, indian.list_items().await], ["boots", ""]);
+}
+
+#[tokio::test]
+async fn a_way_through_a_third_domain_is_a_return_and_a_namesake_s_visit_is_none() {
+    let eu = ShopBackend::open("third", "eu", "DE").await;
+    let us = ShopBackend::open("third", "us", "US-CA").await;
+    let india = ShopBackend::open("third", "in", "IN").await;
+    let german = eu.settle("third-1", "beer").await;
+    expect(&german.0, MOVE, json!({"to": "IN"})).await;
+    expect(&india.name("third-1").0, MOVE, json!({"from": "DE"})).await;
+
+    let namesake = us.settle("third-1", "boots").await;
+    namesake.like_in_germany("wine").await;
+    expect(&namesake.0, MOVE, json!({"to": "DE"})).await;
+    expect_refusal(&german.0, MOVE, json!({"from": "US-CA"}), 403, "join_existing").await;
+
+    expect(&india.name("third-1").0, MOVE, json!({"to": "US-CA", "new_id": "third-2"})).await;
+    expect(&us.name("third-2").0, MOVE, json!({"from": "IN"})).await;
+    expect(&namesake.0, "DELETE /v1/me", Value::Null).await;
+    expect(&us.name("third-2").0, MOVE, json!({"to": "DE", "new_id": "third-1"})).await;
+    expect(&german.0, MOVE, json!({"from": "US-CA"})).await;
+    assert_eq!(german.list_items().await, "beer");
+}
+
+#[tokio::test]
 async fn events_since_the_release_a_repeat_and_a_return_refuse_no_move() {
     let eu = ShopBackend::open("back", "eu", "DE").await;
     let us = ShopBackend::open("back", "us", "US-TX").await;

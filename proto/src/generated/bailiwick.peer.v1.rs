@@ -450,6 +450,9 @@ pub struct Handover {
     /// The user's id at the former home, if the release has named another for the new one.
     #[prost(string, optional, tag = "20")]
     pub former_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in bailiwick.store.v1.SlicesRow.
+    #[prost(bytes = "vec", repeated, tag = "21")]
+    pub former_selves: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChildAge {

@@ -1776,11 +1776,11 @@ pub struct SliceNote {
     /// From log version 15 on, for the SlicesRow.
     #[prost(message, optional, tag = "3")]
     pub name: ::core::option::Option<Sealed>,
-    /// This field and the next exist from log version 16 on, for the SlicesRow. With `arrival`, the domain is no slice.
+    /// This field and the next exist from log version 16 on, for the SlicesRow. With `former_selves`, the domain is no slice.
     #[prost(int64, optional, tag = "4")]
     pub released_ms: ::core::option::Option<i64>,
-    #[prost(bytes = "vec", optional, tag = "5")]
-    pub arrival: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub former_selves: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// Events that are counted without a link to a user. Their marks are keyed with a salt that is destroyed when its day
 /// ends.
@@ -2505,9 +2505,9 @@ pub struct SlicesRow {
     /// This field and the next exist from log version 16 on. The time at which the user was released for `new_home`.
     #[prost(int64, optional, tag = "5")]
     pub released_ms: ::core::option::Option<i64>,
-    /// The key that stands for the former id and home of the last move by API keys that has begun to arrive here.
-    #[prost(bytes = "vec", optional, tag = "6")]
-    pub arrival: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// A hash of each id and home that the user had before a move by API keys.
+    #[prost(bytes = "vec", repeated, tag = "6")]
+    pub former_selves: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Interaction {

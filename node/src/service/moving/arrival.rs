@@ -61,8 +61,7 @@ impl UserMove<'_> {
             subject: &self.read_former_id(migration)?,
             domain,
         };
-        let arrival = Some(users.derive_foreign_key(former).as_bytes().to_vec());
-        if users.read_move_notes(&self.user).await?.arrival == arrival {
+        if users.read_move_notes(&self.user).await?.former_selves.contains(&former.compute_hash()) {
             return Ok(());
         }
         if !self.is_return(former, migration).await?
@@ -74,7 +73,9 @@ impl UserMove<'_> {
             }
             require_key(token, "join_existing")?;
         }
-        let note = SliceNote { domain: domain.to_string(), arrival, ..SliceNote::default() };
+        let mut former_selves = migration.former_selves.clone();
+        former_selves.push(former.compute_hash());
+        let note = SliceNote { domain: domain.to_string(), former_selves, ..SliceNote::default() };
         users.store_move_note(&self.user, note).await
     }
 
@@ -88,11 +89,11 @@ impl UserMove<'_> {
         if !users.read_known(&self.user)?.has_left() {
             return Ok(false);
         }
-        if users.read_new_home(&self.user)?.as_ref() == Some(former.domain) {
-            return users.is_released_as(&self.user, former).await;
-        }
-        // The person comes by way of a third domain, which has passed on where rows were left.
-        Ok(migration.slices.contains(&self.service.context.domain().to_string()))
+        let here =
+            ForeignPerson::from_token(self.caller.require_token()?, self.service.context.domain());
+        // Only the first covers a way through a third domain, and only the second a move of release 0.6.
+        Ok(migration.former_selves.contains(&here.compute_hash())
+            || users.is_released_as(&self.user, former).await?)
     }
 
     async fn has_events_before(&self, time: UnixMillis) -> Result<bool, Failure> {

@@ -103,6 +103,7 @@ impl UserService {
         // Release 0.6 noted no time. If such a user has not left yet, this is the first move.
         let is_first = notes.new_home.is_some() && !self.users.read_known(&user)?.has_left();
         migration.released_ms = notes.released_ms.or(is_first.then(|| self.context.now().0));
+        migration.former_selves = notes.former_selves;
         if let Some(name) = self.users.seal_name_of(&token, &user)? {
             let subject = self.users.open_name(&name)?.subject;
             migration.former_id =

@@ -284,7 +284,7 @@ impl UserAccess {
         token: &str,
     ) -> Result<Option<LocalUser>, Failure> {
         let caller = self.verify_home_peer(from, token, None)?;
-        self.locate_former(caller.require_token()?).await
+        self.locate_released(caller.require_token()?).await
     }
 
     /// Returns all rows of a token's user from another domain, as their leaders have them.
@@ -299,11 +299,20 @@ impl UserAccess {
     }
 
     /// Returns the resident's rows, if the token of another home is the same person's. An identity provider says so by the
-    /// id. The keys of that home need the stored link of a move.
+    /// id. The keys of that home need a move that has begun: until then, the id may be a stranger's there.
     pub(in crate::service) async fn locate_former(
         &self,
         token: &VerifiedToken,
     ) -> Result<Option<LocalUser>, Failure> {
+        let Some(user) = self.locate_released(token).await? else { return Ok(None) };
+        let is_only_released = token.server_key.is_some()
+            && self.read_new_home(&user)?.is_some()
+            && !self.read_known(&user)?.has_left();
+        Ok((!is_only_released).then_some(user))
+    }
+
+    /// Does the same for the calls of a move, which need only the release.
+    async fn locate_released(&self, token: &VerifiedToken) -> Result<Option<LocalUser>, Failure> {
         let home = self.find_owner(&token.home);
         let person = ForeignPerson::from_token(token, &home);
         if let Some(user) = Box::pin(self.find_released_under_new_id(person)).await? {

@@ -6,6 +6,7 @@
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Issuer, Subject, UnixMillis};
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{has_rows, read_forwarding, read_move_notes};
@@ -33,6 +34,12 @@ impl<'a> ForeignPerson<'a> {
     /// Returns the person who has the id of a token's user in `domain`.
     pub(in crate::service) fn from_token(token: &'a VerifiedToken, domain: &'a DomainId) -> Self {
         Self { issuer: &token.issuer, subject: token.user_subject(), domain }
+    }
+
+    /// Returns a hash that all domains compute alike. It is stored only in the person's sealed rows.
+    pub(in crate::service) fn compute_hash(self) -> Vec<u8> {
+        let parts = [self.issuer.as_str(), self.subject.as_str(), self.domain.as_str()];
+        sha256_of(&parts.map(|part| sha256_of(part.as_bytes())).concat()).into()
     }
 }
 
@@ -163,7 +170,7 @@ impl UserAccess {
             is_new_home: true,
             name,
             released_ms: released_at.map(|at| at.0),
-            arrival: None,
+            former_selves: Vec::new(),
         };
         self.store_move_note(user, note).await
     }

@@ -19,6 +19,8 @@ use crate::rows::tombstone::tombstone_key;
 
 /// The most domains that may hold a slice of one user.
 const SLICES_MAX: usize = 256;
+/// The most former ids and homes that a user keeps.
+const FORMER_SELVES_MAX: usize = 64;
 /// An account with this many guests must drop one for each new one.
 pub const GUESTS_MAX: usize = 1000;
 /// Merges at the same moment drop the same guest, so the row has room for more.
@@ -38,8 +40,10 @@ pub(super) fn record_slice(
     let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     row.format = FORMAT;
     if batch.log_version() >= LogVersion::CHECKED_MOVES {
-        if note.arrival.is_some() {
-            row.arrival.clone_from(&note.arrival);
+        if !note.former_selves.is_empty() {
+            row.former_selves.retain(|hash| !note.former_selves.contains(hash));
+            row.former_selves.extend_from_slice(&note.former_selves);
+            row.former_selves.drain(..row.former_selves.len().saturating_sub(FORMER_SELVES_MAX));
             return batch.put_sealed(&writer.key, at, &row);
         }
         if note.is_new_home
