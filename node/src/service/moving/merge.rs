@@ -149,7 +149,7 @@ impl UserService {
         {
             // Otherwise the erasure of one account would reach another through a shared device.
             MERGED_ELSEWHERE
-        } else if guest.is_account && other.account.is_none() {
+        } else if other.is_renamed || guest.is_account && other.account.is_none() {
             "it is that of an account, with imported rows or guests of its own; send the token from before the login"
         } else {
             return Ok(other.account.is_some());

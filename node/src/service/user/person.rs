@@ -257,7 +257,11 @@ impl UserAccess {
     ) -> Result<Option<(LocalUser, [KnownUser; 2])>, Failure> {
         let guest = self.locate_key(key).await?;
         let Some(account) = self.read_links(&guest).await?.account else { return Ok(None) };
-        let pair = [self.read_known(&guest)?, self.read_known(&self.locate_key(account).await?)?];
+        let account = self.locate_key(account).await?;
+        if !self.read_links(&account).await?.guests.contains(&key) {
+            return Ok(None);
+        }
+        let pair = [self.read_known(&guest)?, self.read_known(&account)?];
         Ok(Some((guest, pair)))
     }
 
