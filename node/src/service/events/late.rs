@@ -423,7 +423,13 @@ impl EventService {
         delivery.answer.unlinked = list_ids(pending.events.iter().filter(|event| {
             !event.meant_kind().is_instruction() && !self.is_linked_here(&decision, event)
         }));
-        let stored = self.store_once(&pending.into_transfer(), &decision).await;
+        // A restore to an earlier time undoes an import, but keeps a transfer.
+        let pending = if pending.sender == EventSender::Import {
+            PendingEvents { shard: pending.shard.with_origin(ChangeOrigin::Import), ..pending }
+        } else {
+            pending.into_transfer()
+        };
+        let stored = self.store_once(&pending, &decision).await;
         let mut total = stored.map_err(error_to_failure)?.total();
         add_outcome(&mut total, &(delivery.outcome, 0));
         Ok(LateDelivery { outcome: total.0, answer: delivery.answer })
