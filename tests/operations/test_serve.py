@@ -1,5 +1,6 @@
 """`bailiwick serve`, as docs/one-machine.md tells it. FirstDay needs no root."""
 
+import json
 import os
 import re
 import shutil
@@ -11,6 +12,7 @@ import tomllib
 import unittest
 import urllib.request
 from contextlib import ExitStack, suppress
+from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
@@ -112,8 +114,10 @@ class FirstDay(ServeStory):
         self.flags = ["--location", "DE", "--bind", "127.0.0.1", "--port", self.port]
 
     def test_four_commands_give_a_list_and_the_folder_keeps_all(self):
-        serve = self.start_serve(*self.flags, "--host-places", "UK,CH")
+        serve = self.start_serve(*self.flags, "--host-places", "UK,CH", "--groups", 5)
         self.open_shop()
+        groups = json.loads(self.run_command("cluster", "status", "--json"))["groups"]
+        self.assertEqual(sum(group["group"].startswith("users") for group in groups), 5)
         self.assertTrue(ask_list(self.edge, self.key)["items"])
         made = run_to_end([PROGRAM, "key", "create", "vod", "--client", "vod"], cwd=self.shop)
         self.assertIn("the key's service is `general`", made.stderr)
@@ -132,6 +136,7 @@ class FirstDay(ServeStory):
 
         self.assert_refused("serves EU-DE", "--location", "US-CA")
         self.assert_refused("only at the first start", "--host-places", "JP")
+        self.assert_refused("has 5 groups.*More groups", "--groups", 12)
         for name, words in (("data", "data is empty.*--restore"), ("keys", "not its keys/")):
             (self.shop / name).rename(self.root / name)
             self.assert_refused(words, *self.flags)
@@ -145,6 +150,31 @@ class FirstDay(ServeStory):
         self.assertTrue(ask_list(self.edge, self.key)["items"])
         self.visit_console()
         serve.stop()
+
+    def test_until_undoes_an_imported_order_that_has_followed_a_login(self):
+        flags = ["--location", "US-TX", *self.flags[2:], "--backup", "../backup"]
+        serve = self.start_serve(*flags)
+        self.open_shop()
+        account, guest = (self.mint_token(name, "US-TX") for name in ("ann", "g4711"))
+        like = {"id": "1", "item": "kept", "kind": "like"}
+        require(f"{self.edge}/v1/events", "POST", {"events": [like]}, guest)
+        ordered = datetime.now(UTC).isoformat()
+        require(f"{self.edge}/v1/me/merge", "POST", {"token": guest}, account)
+        self.run_command("backup", "now")
+        until = datetime.now(UTC).isoformat()
+        (self.root / "wrong.csv").write_text(f"user,item,order,time\ng4711,wrong,7,{ordered}\n")
+        self.run_command("import", "events", "../wrong.csv", "--home", "US-TX", "--age", "18+")
+
+        def list_items():
+            export = require(f"{self.edge}/v1/me/export", token=account)
+            return {event["item"] for event in export["events"]}
+
+        self.assertEqual(list_items(), {"kept", "wrong"})
+        self.run_command("backup", "now")
+        serve.stop()
+        shutil.rmtree(self.shop / "data")
+        self.start_serve("--restore", "--until", until)
+        self.assertEqual(eventually(list_items), {"kept"})
 
     def test_the_page_on_feeds_prints_what_it_promises(self):
         if not (shutil.which("curl") and shutil.which("jq")):

@@ -73,15 +73,21 @@ pub(crate) struct RestoreOptions {
     /// Restore without the objects that are missing or damaged, and say what is lost.
     #[arg(long)]
     skip_damaged: bool,
-    /// Divide the users into this many groups: a multiple of the number in the backup. It also sets `users_groups`.
+    /// Divide the users into this many groups, and set `users_groups`. A restore needs a multiple of the backup's number.
+    /// `serve` also takes it at its first start.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
-    pub(super) groups: Option<u16>,
+    pub(crate) groups: Option<u16>,
     /// Only `serve` has this flag: a trial needs a folder with its own copy of pki/.
     #[arg(skip)]
     pub(crate) is_trial: bool,
 }
 
 impl RestoreOptions {
+    /// Returns whether a flag is set that a new domain has no use for.
+    pub(crate) fn needs_restore(&self) -> bool {
+        self.until.is_some() || self.whole_cluster || self.skip_damaged
+    }
+
     pub(super) fn to_order(&self, lost_ms: Option<i64>) -> RestoreOrder {
         RestoreOrder {
             lost_ms: lost_ms.filter(|_| !self.is_trial),

@@ -75,14 +75,18 @@ impl LocalOperator {
             && OperatorFolder::open(&self.to_access())?.read_roster(&self.domain)?.is_founded)
     }
 
-    pub(crate) fn create_domain(&self, cluster: &ClusterName) -> Result<(), OperationError> {
+    pub(crate) fn create_domain(
+        &self,
+        cluster: &ClusterName,
+        groups: Option<u16>,
+    ) -> Result<(), OperationError> {
         let args = InitArgs {
             cluster: cluster.clone(),
             issuer: None,
             jwks: None,
             scopes: Vec::new(),
             edge: None,
-            groups: NEW_DOMAIN_GROUPS,
+            groups: groups.unwrap_or(NEW_DOMAIN_GROUPS),
             host_places: Vec::new(),
             backup: None,
             region: None,

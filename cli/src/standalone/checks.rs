@@ -16,7 +16,6 @@ use bailiwick_router::config::RawTls;
 use super::plan::{ProcessSettings, ServePlan, is_own_host};
 use super::ports::{ListenAddress, PortKind};
 use super::settings_file::SettingsFile;
-use crate::cluster::RestoreOptions;
 use crate::setup::OperationError;
 use crate::setup::places::read_owners;
 use crate::setup::settings::{TRUST_DIR, advertised_addresses, check_settings};
@@ -99,8 +98,8 @@ impl ServePlan {
 
     fn check_flags(&self) -> CheckResult {
         let args = &self.args;
-        if !args.restore && args.restore_options != RestoreOptions::default() {
-            return refuse("--until, --whole-cluster, --skip-damaged and --groups need --restore");
+        if !args.restore && args.restore_options.needs_restore() {
+            return refuse("--until, --whole-cluster and --skip-damaged need --restore");
         }
         if let (Some(certificate), Some(key)) = (args.tls_certificate.clone(), args.tls_key.clone())
             && let Err(error) = (RawTls { certificate, key }).check_files()
@@ -135,6 +134,17 @@ impl ServePlan {
             ));
         }
         let shared = SettingsFile::read(self.operator.settings_file())?;
+        let founded = [&stored.node, &shared]
+            .into_iter()
+            .find_map(|file| file.table.get("users_groups")?.as_integer());
+        if let Some((asked, founded)) = self.args.restore_options.groups.zip(founded)
+            && !self.args.restore
+            && i64::from(asked) != founded
+        {
+            return refuse(format!(
+                "this domain has {founded} groups: leave --groups out, or see `More groups` in docs/backup.md"
+            ));
+        }
         let (settings, trust) = if self.has_data() && self.folder.node_config().exists() {
             (&stored.node, self.folder.node_dir().join(TRUST_DIR))
         } else if self.args.restore && self.operator.has_domain() {

@@ -67,7 +67,7 @@ impl ServePlan {
     async fn join_node(&self) -> Result<(), OperationError> {
         let Self { args, folder, operator, .. } = self;
         if !operator.has_domain() {
-            operator.create_domain(&args.cluster)?;
+            operator.create_domain(&args.cluster, args.restore_options.groups)?;
         }
         if !args.restore {
             write_hosted_packs(&operator.trust_dir(), &self.domain, &self.hosted)?;
