@@ -1,6 +1,6 @@
 //! The items that users take now, and those that are new.
 //!
-//! "Now" is the time of the domain's newest event. So a history that is imported or replayed has trends too.
+//! "Now" is the time of the newest event that counts. So a history that is imported or replayed has trends too.
 
 use std::collections::BTreeMap;
 
@@ -148,9 +148,10 @@ impl EventTimeline {
         Self { events, first_times, user_counts, dates, users_min }
     }
 
-    /// Returns the time of the newest event.
+    /// Returns the time of the newest event of an item with enough users. Any other would show in all scores.
     pub fn newest_time(&self) -> Option<UnixMillis> {
-        self.events.last().map(|(at, _)| *at)
+        let is_released = |item: u32| self.user_counts.get(item as usize) > Some(&0);
+        self.events.iter().rfind(|(_, item)| is_released(*item)).map(|(at, _)| *at)
     }
 
     /// Returns whether an item's first event came after `moment`, so that it may not have existed yet.

@@ -121,7 +121,6 @@ impl CountRelease {
         let confirmed = groups.iter().flat_map(|group| &group.confirmed_items).chain(renamed);
         let confirmed = sum_items(confirmed, numbering, today);
         let mut popular = Vec::new();
-        self.newest_day = all.iter().filter_map(|sum| Some(sum.find_daily()?.day)).max();
         for (item, (all, confirmed)) in (0..).zip(all.iter().zip(&confirmed)) {
             let full_daily = all.find_daily().filter(|daily| daily.users >= k_min);
             let users = all.count_people(0).max(confirmed.count_people(0));
@@ -149,13 +148,17 @@ impl CountRelease {
                 }
             }
         }
+        let item_min = self.floors.for_ordinary_items().item_min;
+        let released = self.daily.iter().filter(|daily| daily.users >= item_min);
+        self.newest_day = released.map(|daily| daily.day).max();
         // Of equally popular items, neither the alphabet nor the date prefers one.
         let ids = numbering.item_ids();
         popular.sort_by_cached_key(|own| ids.get(own.item as usize).map(ItemId::stable_hash));
-        if is_planted(Mutant::ReorderTies) && !popular.is_empty() {
+        if is_planted(Mutant::ReorderTies) {
             let people: u32 = histories_by_item.iter().sum();
-            let steps = people as usize % popular.len();
-            popular.rotate_left(steps);
+            for (place, own) in (people..).zip(&mut popular) {
+                own.weight *= 1.0 + 2e-4 * f64::from(place % 4);
+            }
         }
         self.popular = PopularList::new(popular);
         self.by_item.item_users = self.items.iter().map(|item| item.users).collect();

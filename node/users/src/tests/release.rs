@@ -23,6 +23,8 @@ struct TentShop {
     floors: CountFloors,
     is_gas_sensitive: bool,
     histories: Vec<Vec<u32>>,
+    /// The histories whose events came an hour later.
+    late_histories: Vec<Vec<u32>>,
     /// The number of histories, from the first, whose user has only skipped the gas.
     skips: usize,
 }
@@ -34,6 +36,7 @@ impl TentShop {
             floors: CountFloors::default(),
             is_gas_sensitive: false,
             histories: Vec::new(),
+            late_histories: Vec::new(),
             skips: 0,
         }
     }
@@ -57,10 +60,13 @@ impl TentShop {
             is_sensitive: item == GAS && self.is_gas_sensitive,
         });
         let numbering = ItemNumbering::new(catalog.iter().map(|item| item.id.clone()).collect());
+        let late = self.late_histories.iter().map(|items| (items, NOW.plus_ms(3_600_000)));
         let mut users: Vec<_> = self
             .histories
             .iter()
-            .map(|items| UserHistory {
+            .map(|items| (items, NOW))
+            .chain(late)
+            .map(|(items, at)| UserHistory {
                 tag: 0,
                 return_share: None,
                 has_plays: false,
@@ -68,8 +74,8 @@ impl TentShop {
                 uncounted: Default::default(),
                 home: "DE".parse().unwrap(),
                 items: items.clone(),
-                times: vec![NOW; items.len()],
-                purchases: items.iter().map(|&item| Purchase { at: NOW, item }).collect(),
+                times: vec![at; items.len()],
+                purchases: items.iter().map(|&item| Purchase { at, item }).collect(),
             })
             .collect();
         for user in &mut users[..self.skips] {
@@ -248,4 +254,14 @@ fn five_guests_of_one_account_pass_no_floor_even_if_an_earlier_release_merged_th
         assert_eq!(shop.list_traces(), "");
         assert_eq!(shop.replica.popularity.top_items(1, 9), []);
     }
+}
+
+#[test]
+fn an_event_of_a_rare_item_does_not_age_the_trends() {
+    let mut shop = TentShop::new();
+    shop.histories = vec![vec![TENT]; 5];
+    let (_, before) = shop.release();
+    assert!(before.find(TENT).is_some());
+    shop.late_histories = vec![vec![GAS]];
+    assert_eq!(shop.release().1, before);
 }
