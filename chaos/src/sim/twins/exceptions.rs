@@ -115,6 +115,18 @@ pub(super) const STAFF_FIELDS: [&str; 2] = ["attributes", "private_attributes"];
 pub(super) const CATALOG_READS: [Route; 4] =
     [Route::GetItem, Route::ListItems, Route::GetRow, Route::ListRows];
 
+/// Returns whether a status tells of a node that has answered too late, or whose peers' hellos were so late that its clock
+/// seems wrong. The observer then asks once more, and the second answer is compared.
+pub(super) fn shows_lost_packets(route: Route, body: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(body);
+    match route {
+        // Each node that has answered names a run, if only an empty one.
+        LearningStatus => text.matches(r#""node":"#).count() > text.matches("lists_run").count(),
+        ClusterStatus => text.contains("ms off its peers'"),
+        _ => false,
+    }
+}
+
 /// The warning that a lease has ended. During a cut, it tells only the time.
 pub(super) const LEASE_WARNING: &str = "does not confirm its law";
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::calls::{SHOP_SCOPES, STAFF_SCOPES, token_to_caller};
 use super::catalog::{COMMON_ITEM, list_items};
 use super::comparison::ObservedAnswer;
-use super::exceptions::CATALOG_READS;
+use super::exceptions::{CATALOG_READS, shows_lost_packets};
 use super::person::PERSON_ID;
 use super::private_attributes::list_attribute_requests;
 use super::questions::{ObserverClues, is_shared_write, list_open_routes, list_row_requests};
@@ -276,14 +276,12 @@ impl ObserverTeam {
             if matches!(route, Route::ClusterStatus | Route::FindUser) {
                 world.run_upkeep().await;
             }
-            let answer = world
-                .call(
-                    caller,
-                    route,
-                    clues.fill_path(route),
-                    &clues.build_body(route, world.morning),
-                )
-                .await;
+            let body = clues.build_body(route, world.morning);
+            let mut answer = world.call(caller, route, clues.fill_path(route), &body).await;
+            if !world.is_cut && shows_lost_packets(route, &answer.body) {
+                world.wait_for_hellos().await;
+                answer = world.call(caller, route, clues.fill_path(route), &body).await;
+            }
             let observation = ObservedAnswer::from_answer(world.step, observer, route, &answer);
             clues.note_answer(route, &observation.content);
             // The erasure's report would race with the next build.

@@ -45,6 +45,8 @@ const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
 const HANDOVER_DELAY: Duration = Duration::from_secs(30);
 /// After this time each node has renewed its leases.
 const RENEWAL_DELAY: Duration = Duration::from_secs(15);
+/// After this time each peer has said hello again.
+const HELLO_DELAY: Duration = Duration::from_secs(7);
 const CLOSING_ATTEMPTS_MAX: usize = 5;
 const OUTBOX_ROUNDS: usize = 3;
 const LINK_LOOKS_MAX: usize = 150;
@@ -201,6 +203,10 @@ impl TwinWorld {
 
     pub(super) async fn wait_for_lists(&self) {
         sleep(LISTS_DELAY).await;
+    }
+
+    pub(super) async fn wait_for_hellos(&self) {
+        sleep(HELLO_DELAY).await;
     }
 
     pub(super) async fn wait_for_runs(&self) {
