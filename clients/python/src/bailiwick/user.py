@@ -141,7 +141,9 @@ class User:
             self._note_write(answer.consent.revision, answer.consent.receipt)
         return answer
 
-    def move_from(self, former: "User", *, erase_rest: bool = False, join_existing: bool = False) -> MoveResponse:
+    def move_from(
+        self, former: "User", *, erase_rest: bool = False, join_existing: bool = False
+    ) -> MoveResponse:
         """Moves the user here. `former` is the user at the former home, by that domain's key.
 
         The two ids may differ. If this one has a history, `join_existing` must confirm that it is
