@@ -154,6 +154,10 @@ impl NodeCore {
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
         let users = Arc::clone(&services.users);
         tasks.spawn_cancellable("heads", async move { users.decisions.maintain_heads().await });
+        let users = Arc::clone(&services.users);
+        tasks.spawn_cancellable("decision indexes", async move {
+            users.decisions.maintain_indexes().await
+        });
         let access = Arc::clone(&parts.users);
         tasks.spawn_cancellable("shop", async move { access.shards().follow_shop().await });
         tasks.spawn_cancellable("bounds", Arc::clone(&services.audit).watch_bounds());

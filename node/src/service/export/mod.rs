@@ -2,6 +2,7 @@
 
 mod decisions;
 mod guests;
+mod indexing;
 mod log_copy;
 mod scan_queue;
 mod sealing;

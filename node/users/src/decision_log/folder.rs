@@ -15,8 +15,9 @@ use jiff::civil::Date;
 pub const DECISIONS_DIR: &str = "decisions";
 const MEMBERS_FILE: &str = "members";
 const ENDING: &str = "batches";
+pub(super) const INDEX_EXTENSION: &str = "index";
 
-/// The name of a file of records, or of the torn end of one.
+/// The name of a file of records, of its torn end or of its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogFileName {
     /// The days that its records are kept. Releases 0.1 and 0.2 named none.
@@ -37,7 +38,7 @@ impl LogFileName {
         Some(Self { log_days, began: midnight.plus_ms(log_days.map_or(0, |_| number)) })
     }
 
-    /// Does the same for a file of records, and returns `None` for a torn end.
+    /// Does the same for a file of records, and returns `None` for a torn end or an index.
     pub fn parse_records(path: &str) -> Option<Self> {
         if path.ends_with(ENDING) || path.ends_with(".log") { Self::parse(path) } else { None }
     }
@@ -75,8 +76,15 @@ impl LogExpiry {
     }
 }
 
-/// Lists the files of a folder by their names, without the folders in it.
+/// Lists the files of a folder by their names, without the folders in it. Indexes are left out, also half-written
+/// ones: a backup and a handover copy only files that never change but by growing.
 pub fn list_files(dir: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
+    let mut files = list_files_and_indexes(dir)?;
+    files.retain(|name, _| !name.split('.').any(|part| part == INDEX_EXTENSION));
+    Ok(files)
+}
+
+fn list_files_and_indexes(dir: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
     let paths =
         fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     let files = paths.into_iter().filter(|path| path.is_file());
@@ -136,10 +144,10 @@ pub fn add_member(dir: &Path, name: &NodeName, raft_id: RaftId) -> io::Result<()
     durable::replace_file(&dir.join(MEMBERS_FILE), FileAccess::Public, lines.as_bytes())
 }
 
-/// Deletes the files that have expired.
+/// Deletes the files that have expired, and their indexes.
 pub fn remove_expired(dir: &Path, expiry: LogExpiry) -> io::Result<()> {
     for log in list_logs(dir)?.values() {
-        let files = list_files(log)?;
+        let files = list_files_and_indexes(log)?;
         files
             .iter()
             .filter(|(name, _)| expiry.has_expired(name))

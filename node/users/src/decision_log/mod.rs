@@ -4,6 +4,7 @@
 //! decisions/<UTC day>.<ms of the day>.<log_days>.batches   "bailiwick decisions 2\n", the previous hash, then frames
 //! frame                length u32 LE | DecisionBatch | 16 bytes of SHA-256(previous hash, length, batch)
 //! length               bytes of the batch; the highest bit: everything before it was synced
+//! decisions/<file>.index  a filter of the file's users, which can be rebuilt
 //! decisions/members    the members whose decisions these are, a line each
 //! decisions/<member>/  the log that another node has handed over
 //! ```
@@ -25,6 +26,7 @@ mod batch;
 pub mod chain;
 pub mod folder;
 mod heads;
+mod index;
 mod log_id;
 mod replay;
 mod search;
@@ -44,6 +46,7 @@ use self::chain::ChainError;
 
 pub use self::batch::{LoggedRecord, read_records, visit_records};
 pub use self::heads::{check_file, count_sealed, extend_digest, read_unsealed};
+pub use self::index::{list_unindexed_files, write_index};
 pub use self::replay::record_to_input;
 pub use self::search::{FOUND_RECORDS_MAX, find_decisions};
 pub use self::writer::{DecisionLogWriter, PendingRecord};

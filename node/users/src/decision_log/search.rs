@@ -7,6 +7,7 @@ use bailiwick_proto::store::FoundDecisions;
 
 use super::chain::ChainError;
 use super::folder::{LogFileName, list_logs, list_record_files, read_member_ids};
+use super::index::can_skip_file;
 use super::visit_records;
 
 /// The most records of one search.
@@ -51,6 +52,13 @@ fn search_series(
             break;
         }
         if name.began.0 > before_ms.saturating_add(DISORDER_MS_MAX) {
+            continue;
+        }
+        if can_skip_file(path, subjects) {
+            // The names of releases 0.1 and 0.2 don't tell the time of the first record.
+            if name.log_days.is_some() {
+                reached_ms = name.began.0.saturating_add(1).min(reached_ms);
+            }
             continue;
         }
         visit_records(path, |record| {
