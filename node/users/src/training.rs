@@ -1,5 +1,7 @@
 //! Chooses the users that a domain trains on, and reads their items.
 
+mod sample;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +17,12 @@ use bailiwick_learning::{
 use bailiwick_proto::store::{ErasedLearning, UserRole};
 use bailiwick_proto::validate::PlayOutcome;
 
+pub use self::sample::{HistorySampler, INTERACTIONS_MAX, UserSample};
 use crate::crypto::UserKey;
 use crate::read::{ErasureCounts, EventReader, RowReader, ScannedUser, UserReadError, UserScan};
 use crate::{EventKind, RowCipher, TrainingProfile, UserProfile, read};
 
-/// The most interactions that lists and training hold in memory. A larger domain learns from a sample of its users.
-const INTERACTIONS_MAX: usize = 4_000_000;
-/// The number of users whose events are read, since a profile does not tell a second view.
+/// The number of users of a sample whose events are read, since a profile does not tell a second view.
 const RETURN_SAMPLE_USERS: usize = 480;
 /// An event returns to an item if one of this many events before it has that item.
 const RETURN_EVENTS_MAX: usize = 10;
@@ -173,6 +174,11 @@ impl UserHistory {
         Cow::Owned(Self { items, times, ..self.clone() })
     }
 
+    /// Returns the number of interactions that the history counts as in memory.
+    fn measure_size(&self) -> usize {
+        self.items.len().max(self.purchases.len()).max(1)
+    }
+
     /// Keeps the items that `is_kept` accepts.
     pub(crate) fn retain_items(&mut self, is_kept: impl Fn(u32) -> bool) {
         if !self.items.iter().all(|item| is_kept(*item)) {
@@ -239,6 +245,10 @@ pub struct GroupRows<'a> {
     pub cipher: &'a RowCipher,
     /// The number of groups that share the bound on interactions.
     pub group_count: usize,
+    /// The bound on the interactions of all groups.
+    pub interactions_max: usize,
+    /// The last user of the part before.
+    pub after: Option<UserKey>,
 }
 
 /// The users of some groups who may be learned from, and the number of those who have gone since the served model.
@@ -248,16 +258,18 @@ pub struct DomainHistories {
     /// The histories of renamed ids, each with the tag of its newest id.
     renamed: Vec<UserHistory>,
     gone: ErasureCounts,
+    /// The user after whom the group's next part begins. `None` at the end of the group.
+    pub next_after: Option<UserKey>,
 }
 
 impl DomainHistories {
-    /// Reads the users of one of `group_count` groups, with their items as numbers of the run. Only users that `permits`
-    /// accepts are included, with the items that `permits_item` accepts. Blocks on the disk.
+    /// Reads the next users of a group, up to its share of the bound, with their items as numbers of the run. Only users
+    /// that `permits` accepts are included, with the items that `permits_item` accepts. Blocks on the disk.
     ///
     /// # Errors
     /// [`TrainingDataError`]. A user who can't be read is left out; the daily scan reports that.
     pub fn read_group(
-        GroupRows { reader, cipher, group_count }: GroupRows<'_>,
+        GroupRows { reader, cipher, group_count, interactions_max, after }: GroupRows<'_>,
         local_domain: &LocalDomain,
         numbering: &ItemNumbering,
         permits: &dyn Fn(&TrainingProfile) -> TrainingPermission,
@@ -265,14 +277,15 @@ impl DomainHistories {
         departed: Option<DepartedUsers<'_>>,
     ) -> Result<Self, TrainingDataError> {
         let mut found = Self::default();
-        if let Some(since) = departed.and_then(|departed| departed.model_learned_at) {
+        if after.is_none()
+            && let Some(since) = departed.and_then(|departed| departed.model_learned_at)
+        {
             found.gone = read::count_departures(reader, since)?;
         }
-        let mut scan = UserScan::new(reader, cipher, None);
+        let mut scan = UserScan::new(reader, cipher, after);
         let mut interactions = 0;
-        while interactions < INTERACTIONS_MAX / group_count
-            && let Some((key, person)) =
-                scan.read_next(ScannedUser::into_training_profile).map_err(UserReadError::from)?
+        while let Some((key, person)) =
+            scan.read_next(ScannedUser::into_training_profile).map_err(UserReadError::from)?
         {
             let Some(person) = &person else { continue };
             let person = person.get_local(local_domain)?;
@@ -285,11 +298,8 @@ impl DomainHistories {
                 let (times, items): (_, Vec<_>) =
                     liked_items(&person.profile, user_tag(&key), find_number).into_iter().unzip();
                 let purchases = list_purchases(&person.profile, find_number);
-                interactions += items.len().max(purchases.len()).max(1);
                 let is_sampled = found.kept.len() * group_count < RETURN_SAMPLE_USERS;
-                let list =
-                    if person.newest_id.is_some() { &mut found.renamed } else { &mut found.kept };
-                list.push(UserHistory {
+                let history = UserHistory {
                     return_share: if is_sampled {
                         read_return_share(reader, cipher, &key, local_domain)?
                     } else {
@@ -307,7 +317,15 @@ impl DomainHistories {
                     home: person.facts.home.clone(),
                     items,
                     times,
-                });
+                };
+                interactions += history.measure_size();
+                let list =
+                    if person.newest_id.is_some() { &mut found.renamed } else { &mut found.kept };
+                list.push(history);
+                if interactions >= interactions_max / group_count {
+                    found.next_after = Some(key);
+                    break;
+                }
             } else if let Some(departed) = departed {
                 found.gone.count_user(departed.weigh_user(person, permission));
             }
@@ -315,8 +333,8 @@ impl DomainHistories {
         Ok(found)
     }
 
-    /// Adds the users of another group.
-    pub fn add_group(&mut self, other: Self) {
+    /// Adds the users of another part.
+    fn add_part(&mut self, other: Self) {
         self.kept.extend(other.kept);
         self.renamed.extend(other.renamed);
         let ErasureCounts { trained_on, maybe_trained_on } = &mut self.gone;
@@ -343,7 +361,7 @@ impl DomainHistories {
     }
 
     /// Returns one history for each person, without those who must be missing beside the departed ones.
-    pub fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
+    pub(crate) fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
         self.join_renamed();
         if let Some(departed) = departed {
             let others = departed.count_to_exclude(self.gone);

@@ -735,6 +735,9 @@ pub struct StoredModelCard {
     /// Random bytes. All domains read the card's hash, and could otherwise try figures until it fits.
     #[prost(bytes = "vec", tag = "5")]
     pub salt: ::prost::alloc::vec::Vec<u8>,
+    /// The share of the domain's users in its sample, in whole percent. Absent if it reads them all.
+    #[prost(uint32, optional, tag = "6")]
+    pub sampled_percent: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredGroupFigures {

@@ -9,7 +9,7 @@ use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_learning::{ItemNumbering, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
-use bailiwick_node_users::read::{GroupCounts, RowReader, read_counts};
+use bailiwick_node_users::read::{GroupCounts, RowReader};
 use bailiwick_node_users::training::UserHistory;
 use bailiwick_node_users::{CountRelease, ListedItem};
 use bailiwick_proto::failure::Failure;
@@ -47,10 +47,13 @@ impl FederatedLearning {
         shards: &[UserShard],
     ) -> Result<Vec<GroupCounts>, Failure> {
         let mut all = Vec::new();
+        let lines_max = GroupCounts::BASKET_LINES_MAX / self.shards.parts.len();
         for UserShard { group, cipher, .. } in shards {
             let read = |rows: RowReader| {
                 let cipher = Arc::clone(cipher);
-                self.run_blocking(move |node| Ok(read_counts(&rows, &cipher, node.play_weighting)?))
+                self.run_blocking(move |node| {
+                    Ok(GroupCounts::read(&rows, &cipher, node.play_weighting, lines_max)?)
+                })
             };
             all.push(group.scan(read).await?);
         }
@@ -71,7 +74,7 @@ impl FederatedLearning {
         };
         let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
         let counts = self.collect_counts(&shards).await?;
-        let users = self.collect_histories(shards, &numbering, None).await?;
+        let users = self.collect_histories(shards, &numbering, None).await?.users;
         let sources = ListSources { items, blends, numbering, users, counts };
         self.run_blocking(move |learning| learning.build_lists(sources, floors, stamp)).await
     }

@@ -12,12 +12,12 @@ use bailiwick_learning::{
     CircleTerms, InteractionMatrix, ItemNumbering, ProbeSampler, TasteGroups, TextIndex,
     TrainingOptions, count_test_items,
 };
-use bailiwick_node_users::read::RowReader;
+use bailiwick_node_users::TrainingProfile;
 use bailiwick_node_users::training::{
-    DepartedUsers, DomainHistories, GroupRows, TrainingDataError, TrainingPermission, UserHistory,
-    build_matrix, drop_unsupported_skips, may_train_on,
+    DepartedUsers, DomainHistories, GroupRows, HistorySampler, INTERACTIONS_MAX, TrainingDataError,
+    TrainingPermission, UserHistory, UserSample, build_matrix, drop_unsupported_skips,
+    may_train_on,
 };
-use bailiwick_node_users::{RowCipher, TrainingProfile};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 
@@ -138,7 +138,7 @@ impl FederatedLearning {
         let shards = self.confirm_users().await?;
         let options = training_options(&session.run);
         let audience = self.describe_audience(&session.run, &options);
-        let mut users = self.collect_histories(shards, &numbering, Some(audience)).await?;
+        let mut users = self.collect_histories(shards, &numbering, Some(audience)).await?.users;
         let users = self
             .run_blocking(move |learning| {
                 // Under noise, no user's part may depend on the others.
@@ -223,36 +223,56 @@ impl FederatedLearning {
     }
 
     /// Reads the users who may be learned from now: by a run, or else at home without noise. The rows that were fetched
-    /// of one group are freed before the next.
+    /// for one part of a group are freed before the next.
     pub(crate) async fn collect_histories(
         self: &Arc<Self>,
         shards: Vec<UserShard>,
         numbering: &Arc<ItemNumbering>,
         audience: Option<RunAudience>,
-    ) -> Result<Vec<UserHistory>, Failure> {
-        let mut all = DomainHistories::default();
+    ) -> Result<UserSample, Failure> {
+        let mut sampler = HistorySampler::new(INTERACTIONS_MAX, (self.clock)());
         let audience = Arc::new(audience);
         for UserShard { group, cipher, .. } in shards {
-            let read = |rows| {
-                let cipher = Arc::clone(&cipher);
-                let numbering = Arc::clone(numbering);
-                let audience = Arc::clone(&audience);
-                self.run_blocking(move |learning| {
-                    Ok(learning.read_histories(&rows, &cipher, &numbering, (*audience).as_ref())?)
-                })
-            };
-            all.add_group(group.scan(read).await?);
+            let mut after = None;
+            loop {
+                let read = |reader| {
+                    let cipher = Arc::clone(&cipher);
+                    let numbering = Arc::clone(numbering);
+                    let audience = Arc::clone(&audience);
+                    self.run_blocking(move |learning| {
+                        let rows = GroupRows {
+                            reader: &reader,
+                            cipher: &cipher,
+                            group_count: learning.shards.parts.len(),
+                            interactions_max: INTERACTIONS_MAX,
+                            after,
+                        };
+                        Ok(learning.read_histories(rows, &numbering, (*audience).as_ref())?)
+                    })
+                };
+                let part = group.scan(read).await?;
+                after = part.next_after;
+                let add_part = move |_: &Self| {
+                    sampler.add_part(part);
+                    Ok(sampler)
+                };
+                sampler = self.run_blocking(add_part).await?;
+                if after.is_none() {
+                    break;
+                }
+                // A barrier replaces the fetched rows.
+                group.read_barrier(CALL_TIMEOUT).await?;
+            }
         }
         self.run_in_background(move || {
-            Ok(all.into_users((*audience).as_ref().map(RunAudience::departed)))
+            Ok(sampler.into_sample((*audience).as_ref().map(RunAudience::departed)))
         })
         .await
     }
 
     fn read_histories(
         &self,
-        rows: &RowReader,
-        cipher: &RowCipher,
+        rows: GroupRows<'_>,
         numbering: &ItemNumbering,
         audience: Option<&RunAudience>,
     ) -> Result<DomainHistories, TrainingDataError> {
@@ -270,7 +290,7 @@ impl FederatedLearning {
             .map(|(_, item)| item.id.clone())
             .collect();
         DomainHistories::read_group(
-            GroupRows { reader: rows, cipher, group_count: self.shards.parts.len() },
+            rows,
             &self.local_domain,
             numbering,
             &|person| judge.find_permission(person),

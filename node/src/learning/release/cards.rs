@@ -12,6 +12,7 @@ use bailiwick_proto::store::{ModelManifest, StoredGroupFigures, StoredModelCard}
 use prost::Message as _;
 use tokio::time::timeout;
 
+use super::evaluation::ModelComparison;
 use crate::learning::learner::{FORMAT, FederatedLearning, draw_random_id};
 
 /// A status waits this long for a card from another node.
@@ -40,7 +41,7 @@ impl FederatedLearning {
         self: &Arc<Self>,
         model: &ModelManifest,
         served: Option<&ModelManifest>,
-        groups: Vec<GroupComparison>,
+        ModelComparison { groups, sampled_percent }: ModelComparison,
     ) -> Result<BlobId, Failure> {
         let salt = draw_random_id()?.to_vec();
         let compared_with = served.map(|served| served.sha256.clone()).unwrap_or_default();
@@ -48,8 +49,15 @@ impl FederatedLearning {
         let groups = groups.into_iter().map(group_to_proto).collect();
         self.run_blocking(move |learning| {
             let blend = learning.models.read_origin(&model.sha256).and_then(|origin| origin.blend);
-            let bytes = StoredModelCard { format: FORMAT, blend, groups, compared_with, salt }
-                .encode_to_vec();
+            let bytes = StoredModelCard {
+                format: FORMAT,
+                blend,
+                groups,
+                compared_with,
+                salt,
+                sampled_percent,
+            }
+            .encode_to_vec();
             let card = BlobId { sha256: sha256_of(&bytes), length: bytes.len() as u64 };
             learning.models.expect_file(&model.run, &card.sha256);
             let mut writer =

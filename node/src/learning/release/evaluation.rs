@@ -29,6 +29,14 @@ pub(super) enum TestItems {
     Since(UnixMillis),
 }
 
+/// The result of a test on the domain's users.
+pub(super) struct ModelComparison {
+    /// The figures of all users and of each group. They are empty if too few users can be tested.
+    pub(super) groups: Vec<GroupComparison>,
+    /// The share of the users that the domain reads, unless it reads all.
+    pub(super) sampled_percent: Option<u32>,
+}
+
 fn split_histories(
     users: &[UserHistory],
     numbering: &ItemNumbering,
@@ -66,13 +74,13 @@ fn renumber_items(items: &[u32], numbers: &[Option<u32>]) -> impl Iterator<Item 
 }
 
 impl FederatedLearning {
-    /// Returns the figures of all users and of each group. They are empty if too few users can be tested.
+    /// Tests a model, and the one that it would replace.
     pub(super) async fn compare_models(
         self: &Arc<Self>,
         new: &ModelManifest,
         old: Option<&ModelManifest>,
         test: TestItems,
-    ) -> Result<Vec<GroupComparison>, Failure> {
+    ) -> Result<ModelComparison, Failure> {
         let shards = self.confirm_users().await?;
         let new = self.load_model(new).await?;
         let old = match old {
@@ -81,9 +89,10 @@ impl FederatedLearning {
             None => None,
         };
         let numbering = Arc::new(ItemNumbering::new(new.numbering().item_ids().to_vec()));
-        let users = self.collect_histories(shards, &numbering, None).await?;
+        let sample = self.collect_histories(shards, &numbering, None).await?;
         self.run_blocking(move |learning| {
-            learning.compare_on_users(&users, &new, old.as_deref(), test)
+            let groups = learning.compare_on_users(&sample.users, &new, old.as_deref(), test)?;
+            Ok(ModelComparison { groups, sampled_percent: sample.sampled_percent })
         })
         .await
     }

@@ -102,9 +102,11 @@ impl ModelSupervisor {
             .lawful_models(learning.domain())
             .active
             .filter(|model| model.terms.is_some());
-        let groups = learning.compare_models(candidate, served.as_ref(), TestItems::Probes).await?;
-        let waits = groups.iter().any(|group| group.clear_loss > learning.settings.loss_max);
-        let card = learning.write_card(candidate, served.as_ref(), groups).await?;
+        let comparison =
+            learning.compare_models(candidate, served.as_ref(), TestItems::Probes).await?;
+        let waits =
+            comparison.groups.iter().any(|group| group.clear_loss > learning.settings.loss_max);
+        let card = learning.write_card(candidate, served.as_ref(), comparison).await?;
         if waits {
             tracing::warn!(
                 "a new model is worse than the served one and waits; see `bailiwick learn status`"
@@ -137,7 +139,8 @@ impl ModelSupervisor {
             return Ok(());
         }
         let since = UnixMillis(active.learned_ms.max(before.learned_ms));
-        let groups = learning.compare_models(active, Some(before), TestItems::Since(since)).await?;
+        let groups =
+            learning.compare_models(active, Some(before), TestItems::Since(since)).await?.groups;
         // A person who released a worse model has accepted that much.
         let card = learning.load_card(active).await.unwrap_or_default();
         let accepted = if active.released_by.is_empty() {

@@ -72,8 +72,12 @@ fn list_limits(model: &ModelManifest, stored: Option<&StoredModelCard>) -> Vec<S
         Some(_) => "Children, and groups of fewer than 20 tested people, have no figures.",
     };
     let lacks_domain = model.terms.as_ref().is_some_and(|terms| terms.domains != model.domains);
+    let sample = stored.and_then(|card| card.sampled_percent).map(|percent| {
+        format!("This domain learns from a sample of about {percent} % of its users, which prefers those who were active lately.")
+    });
     let limits = [
         Some(figures),
+        sample.as_deref(),
         Some("It knows no newer items, and keeps what it learned from people who have left since."),
         lacks_domain
             .then_some("A domain of the circle could not be reached at the end of the run."),
@@ -85,4 +89,19 @@ fn group_to_proto(figures: StoredGroupFigures) -> v1::GroupFigures {
     let StoredGroupFigures { group, people, ndcg, recall, served_ndcg, served_recall, clear_loss } =
         figures;
     v1::GroupFigures { group, people, ndcg, recall, served_ndcg, served_recall, loss: clear_loss }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_card_gives_the_share_only_of_a_sample() {
+        let list = |sampled_percent| {
+            let stored = StoredModelCard { sampled_percent, ..StoredModelCard::default() };
+            model_with_card(&ModelManifest::default(), Some(stored)).card.unwrap().limits.concat()
+        };
+        assert!(list(Some(4)).contains("a sample of about 4 % of its users"));
+        assert!(!list(None).contains("sample"));
+    }
 }

@@ -1,16 +1,25 @@
-//! Opens the baskets of a group.
+//! Opens the newest baskets of a group, up to a bound.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use bailiwick_proto::store::{BasketKeyRow, BasketLine, BasketRow, JointBuyers};
+use bailiwick_raft::store::machine::KeyValue;
+use bytes::Bytes;
 
-use super::{GroupCount, GroupCounts, RowReader, UserReadError, read_lineage, scan_all};
+use super::{
+    GroupCount, GroupCounts, ROWS_PER_PAGE, RowReader, UserReadError, prefix_to_end, read_lineage,
+    scan_all,
+};
+use crate::crypto::DataKey;
 use crate::rows::counters::set_users_aside;
 use crate::rows::row_cipher::{RowCipher, decode_row};
 use crate::rows::schema::UsersRowKind;
 
 /// The bytes of the hash in a basket's key.
 const HASH_BYTES: usize = 16;
+/// Each scan goes back this many times as far as the one before. A node without the group fetches once for each.
+const SCAN_GROWTH: usize = 4;
 
 /// One aggregate order.
 #[derive(PartialEq)]
@@ -36,15 +45,35 @@ pub(crate) enum BasketBuyer {
     Unproven,
 }
 
-/// Adds the baskets and the joint buyers of a group to its counts. A damaged row is left out, which only lowers counts.
-pub(super) fn read_baskets(
+/// The rows with the highest keys, which are those of the last days. Within a day, keys are in a random order.
+#[derive(Default)]
+struct NewestBaskets {
+    rows: BTreeMap<Bytes, BasketRow>,
+    line_count: usize,
+    is_full: bool,
+}
+
+impl NewestBaskets {
+    fn add_row(&mut self, at: Bytes, row: BasketRow, lines_max: usize) {
+        self.line_count += count_lines(&row);
+        self.rows.insert(at, row);
+        while self.line_count > lines_max
+            && let Some((_, oldest)) = self.rows.pop_first()
+        {
+            self.line_count -= count_lines(&oldest);
+            self.is_full = true;
+        }
+    }
+}
+
+fn count_lines(row: &BasketRow) -> usize {
+    row.lines.len() + row.joint_buyers.len() + row.counters.len()
+}
+
+fn read_basket_keys(
     reader: &RowReader,
     cipher: &RowCipher,
-    counts: &mut GroupCounts,
-) -> Result<(), UserReadError> {
-    let divisions = read_lineage(reader)?.map_or(0, |row| row.former_groups.len() as u32);
-    // One scan for all days lets a node without the group fetch ahead.
-    let rows = scan_all(reader, &UsersRowKind::Basket.prefix())?;
+) -> Result<BTreeMap<u32, DataKey>, UserReadError> {
     let mut keys = BTreeMap::new();
     for (at, value) in scan_all(reader, &UsersRowKind::BasketKey.prefix())? {
         let Some((day, _)) = UsersRowKind::BasketKey.read_day_part(&at) else { continue };
@@ -55,13 +84,65 @@ pub(super) fn read_baskets(
             Err(error) => tracing::warn!(%error, "the lists lack one day's aggregate orders"),
         }
     }
-    for (at, value) in rows {
-        let Some((counted_day, name)) = UsersRowKind::Basket.read_day_part(&at) else { continue };
-        let key_day = name.get(HASH_BYTES..).and_then(|rest| rest.try_into().ok());
-        let Some(key) = keys.get(&key_day.map_or(counted_day, u32::from_be_bytes)) else {
-            continue;
-        };
-        let Ok(row) = cipher.open_row::<BasketRow>(key, &at, &value) else { continue };
+    Ok(keys)
+}
+
+fn open_basket(
+    cipher: &RowCipher,
+    keys: &BTreeMap<u32, DataKey>,
+    KeyValue { key: at, value }: &KeyValue,
+) -> Option<BasketRow> {
+    let (counted_day, name) = UsersRowKind::Basket.read_day_part(at)?;
+    let key_day = name.get(HASH_BYTES..).and_then(|rest| rest.try_into().ok());
+    let key = keys.get(&key_day.map_or(counted_day, u32::from_be_bytes))?;
+    cipher.open_row(key, at, value).ok()
+}
+
+/// Goes back in time until the shop's baskets have `lines_max` lines. Those of browsers have a bound of their own, so
+/// that no visitor can displace an order of the shop.
+fn read_newest_baskets(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    lines_max: usize,
+) -> Result<impl Iterator<Item = (Bytes, BasketRow)>, UserReadError> {
+    let keys = read_basket_keys(reader, cipher)?;
+    let prefix = UsersRowKind::Basket.prefix();
+    let mut of_shop = NewestBaskets::default();
+    let mut of_browsers = NewestBaskets::default();
+    let mut end = prefix_to_end(&prefix);
+    let mut days_back = 1;
+    while end != prefix && !of_shop.is_full {
+        let first_day = keys.keys().nth_back(days_back);
+        let start = first_day.map_or(prefix.clone(), |day| UsersRowKind::Basket.day_key(*day, &[]));
+        // No row has the key of a whole day.
+        let mut after = Some(Bytes::from(start.clone()));
+        while let Some(from) = after {
+            let range = (Bound::Excluded(&*from), Bound::Excluded(&*end));
+            let page = reader.scan_range(range, ROWS_PER_PAGE)?;
+            after = page.get(ROWS_PER_PAGE - 1).map(|last| last.key.clone());
+            for sealed in page {
+                let Some(row) = open_basket(cipher, &keys, &sealed) else { continue };
+                let newest = if row.is_unconfirmed { &mut of_browsers } else { &mut of_shop };
+                newest.add_row(sealed.key, row, lines_max);
+            }
+        }
+        end = start;
+        days_back *= SCAN_GROWTH;
+    }
+    Ok(of_shop.rows.into_iter().chain(of_browsers.rows))
+}
+
+/// Adds the newest baskets and joint buyers of a group to its counts. An older or damaged row is left out, which only
+/// lowers counts.
+pub(super) fn read_baskets(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    lines_max: usize,
+    counts: &mut GroupCounts,
+) -> Result<(), UserReadError> {
+    let divisions = read_lineage(reader)?.map_or(0, |row| row.former_groups.len() as u32);
+    for (at, row) in read_newest_baskets(reader, cipher, lines_max)? {
+        let Some((counted_day, _)) = UsersRowKind::Basket.read_day_part(&at) else { continue };
         for JointBuyers { key, people } in &row.joint_buyers {
             let count = GroupCount { joint_users: *people, ..GroupCount::default() };
             counts.add_order_counter(key, count);

@@ -36,7 +36,7 @@ pub struct GroupCount {
     pub recent_day: UnixMillis,
 }
 
-/// All counters and baskets of one group.
+/// All counters of one group, and its newest baskets.
 #[derive(PartialEq, Default)]
 pub struct GroupCounts {
     /// The counters of items.
@@ -47,7 +47,8 @@ pub struct GroupCounts {
     pub(crate) pairs: Vec<([ItemId; 2], GroupCount)>,
     /// The same for kinds and pairs of kinds.
     pub(crate) kinds: Vec<(Vec<u64>, GroupCount)>,
-    /// The aggregate orders, by the day of their counting. Rankings read only their sums.
+    /// The aggregate orders of the shop and then of browsers, each by the day of their counting. Rankings read only
+    /// their sums.
     pub(crate) baskets: Vec<CountedBasket>,
 }
 
@@ -69,6 +70,43 @@ impl GroupCount {
 }
 
 impl GroupCounts {
+    /// The most lines of aggregate orders that a domain's lists learn from. Browsers may state as many again.
+    pub const BASKET_LINES_MAX: usize = 1_000_000;
+
+    /// Reads all counters of a group, and its newest baskets. Blocks on the disk.
+    pub fn read(
+        reader: &RowReader,
+        cipher: &RowCipher,
+        weighting: PlayWeighting,
+        basket_lines_max: usize,
+    ) -> Result<Self, UserReadError> {
+        let mut counts = Self::default();
+        // Sealed rows come first, so that a counter which is sealed meanwhile does not count twice.
+        read_baskets(reader, cipher, basket_lines_max, &mut counts)?;
+        for kind in [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter] {
+            for (key, value) in scan_all(reader, &kind.prefix())? {
+                let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
+                let weigh = |row: &CounterRow| GroupCount {
+                    weight: weighting.weigh_counter(row) as f32,
+                    unplayed: (row.weight - weighting.weigh_counter(row)) as f32,
+                    ..GroupCount::from_row(row)
+                };
+                let count = weigh(&row);
+                if let Some(item) = cipher.open_counter_key(&key) {
+                    let confirmed = row.confirmed.as_deref().map_or(count, weigh);
+                    counts.confirmed_items.push((
+                        item.clone(),
+                        GroupCount { joint_users: count.joint_users, ..confirmed },
+                    ));
+                    counts.items.push((item, count));
+                } else {
+                    counts.add_order_counter(&key, count);
+                }
+            }
+        }
+        Ok(counts)
+    }
+
     /// Adds the counter of a pair or of kinds.
     pub(super) fn add_order_counter(&mut self, key: &[u8], count: GroupCount) {
         self.pairs.extend(pair_key_to_items(key).map(|items| (items, count)));
@@ -76,37 +114,13 @@ impl GroupCounts {
     }
 }
 
-/// Reads all counters of a group. Blocks on the disk.
+/// Reads the counts of a group that shares the bound on baskets with no other. Blocks on the disk.
 pub fn read_counts(
     reader: &RowReader,
     cipher: &RowCipher,
     weighting: PlayWeighting,
 ) -> Result<GroupCounts, UserReadError> {
-    let mut counts = GroupCounts::default();
-    // Sealed rows come first, so that a counter which is sealed meanwhile does not count twice.
-    read_baskets(reader, cipher, &mut counts)?;
-    for kind in [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter] {
-        for (key, value) in scan_all(reader, &kind.prefix())? {
-            let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
-            let weigh = |row: &CounterRow| GroupCount {
-                weight: weighting.weigh_counter(row) as f32,
-                unplayed: (row.weight - weighting.weigh_counter(row)) as f32,
-                ..GroupCount::from_row(row)
-            };
-            let count = weigh(&row);
-            if let Some(item) = cipher.open_counter_key(&key) {
-                let confirmed = row.confirmed.as_deref().map_or(count, weigh);
-                counts.confirmed_items.push((
-                    item.clone(),
-                    GroupCount { joint_users: count.joint_users, ..confirmed },
-                ));
-                counts.items.push((item, count));
-            } else {
-                counts.add_order_counter(&key, count);
-            }
-        }
-    }
-    Ok(counts)
+    GroupCounts::read(reader, cipher, weighting, GroupCounts::BASKET_LINES_MAX)
 }
 
 /// Lists the next keys of counters that name their items or kinds in plain text. The list is empty at the end.

@@ -234,3 +234,51 @@ proptest! {
         prop_assert_eq!(counters, baskets);
     }
 }
+
+#[test]
+fn above_the_bound_the_newest_orders_count_and_browsers_displace_none_of_the_shop() {
+    let mut replica = UsersReplica::new();
+    let mut buy = |day: i64, buyer: u32, counting| {
+        let lines = order(&format!("{day}-{buyer}"), &["gas", "tent"]);
+        let user = test_user_key(&buyer.to_string());
+        let now = NOW.plus_ms(day * DAY_MS);
+        let command = replica.builder.record_anonymous_events(
+            &replica.reader(),
+            &user,
+            &lines,
+            counting,
+            now,
+        );
+        replica.apply(command.unwrap()).unwrap();
+    };
+    for day in 0..20 {
+        buy(day, 0, CountingPolicy::Counted);
+    }
+    for buyer in 1..=30 {
+        buy(19, buyer, CountingPolicy::Unconfirmed);
+    }
+
+    for (lines_max, first_day, browser_count) in [(60, 0, 30), (40, 0, 20), (15, 13, 7), (2, 19, 1)]
+    {
+        let counts = read::GroupCounts::read(
+            &replica.reader(),
+            &replica.cipher,
+            Default::default(),
+            lines_max,
+        );
+        let (of_browsers, of_shop): (Vec<_>, Vec<_>) =
+            counts.unwrap().baskets.into_iter().partition(|basket| basket.is_unconfirmed);
+        let days: Vec<_> = of_shop.iter().map(|basket| basket.counted_day - 20_000).collect();
+        assert_eq!((days, of_browsers.len()), ((first_day..20).collect(), browser_count));
+    }
+}
+
+#[test]
+fn a_day_of_several_pages_is_read_whole() {
+    let mut replica = UsersReplica::new();
+    for buyer in 0..11 {
+        let orders = (0..100).flat_map(|number| order(&format!("{buyer}-{number}"), &["gas"]));
+        aggregate(&mut replica, &buyer.to_string(), &orders.collect::<Vec<_>>(), NOW).unwrap();
+    }
+    assert_eq!(read_group(&replica).baskets.len(), 1100);
+}

@@ -6,8 +6,9 @@ use bailiwick_learning::ItemNumbering;
 use bailiwick_proto::store::MergedRow;
 
 use super::baskets::read_group;
+use super::training::whole_group;
 use super::*;
-use crate::training::{DomainHistories, GroupRows, TrainingPermission};
+use crate::training::{DomainHistories, TrainingPermission};
 
 const ITEM: &str = "tent";
 
@@ -42,7 +43,7 @@ fn rename_buyers(count: u32) -> UsersReplica {
 fn release_item(replica: &UsersReplica, is_sensitive: bool) -> (usize, Option<(u32, f64)>) {
     let numbering = ItemNumbering::new(vec![ITEM.parse().unwrap()]);
     let histories = DomainHistories::read_group(
-        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
+        whole_group(&replica.reader(), &replica.cipher),
         &LocalDomain::from_certificate("eu".parse().unwrap()),
         &numbering,
         &|_| TrainingPermission::Granted,

@@ -13,11 +13,13 @@ use bailiwick_learning::{
 };
 use bailiwick_proto::store::{Expire, ExpireUser};
 
+use crate::read::RowReader;
 use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use crate::training::{
-    DepartedUsers, DomainHistories, GroupRows, TrainingPermission, build_matrix, may_train_on,
+    DepartedUsers, DomainHistories, GroupRows, HistorySampler, INTERACTIONS_MAX,
+    TrainingPermission, build_matrix, may_train_on,
 };
-use crate::{ConsentPatch, CountingPolicy, StoredRequestFacts, UserErasure, UserEvent};
+use crate::{ConsentPatch, CountingPolicy, RowCipher, StoredRequestFacts, UserErasure, UserEvent};
 
 const PACKS: [&str; 4] = [
     include_str!("../../../../deploy/policies/EU.toml"),
@@ -84,6 +86,10 @@ fn adults() -> UsersReplica {
     replica
 }
 
+pub(super) fn whole_group<'a>(reader: &'a RowReader, cipher: &'a RowCipher) -> GroupRows<'a> {
+    GroupRows { reader, cipher, group_count: 1, interactions_max: INTERACTIONS_MAX, after: None }
+}
+
 fn read(replica: &UsersReplica) -> InteractionMatrix {
     read_by(replica, packs(), None, None)
 }
@@ -118,7 +124,7 @@ fn read_by(
         }
     };
     let people = DomainHistories::read_group(
-        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
+        whole_group(&replica.reader(), &replica.cipher),
         &local_domain,
         &numbering,
         &permits,
@@ -470,7 +476,7 @@ fn a_second_view_of_an_item_is_a_return_and_a_play_after_a_view_is_none() {
     );
     replica.apply(command.unwrap()).unwrap();
     let users = DomainHistories::read_group(
-        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
+        whole_group(&replica.reader(), &replica.cipher),
         &LocalDomain::from_certificate("eu".parse().unwrap()),
         &ItemNumbering::default(),
         &|_| TrainingPermission::Granted,
@@ -497,7 +503,7 @@ fn a_skip_is_in_a_user_s_pairs_and_in_no_trend() {
     );
     replica.apply(command.unwrap()).unwrap();
     let users = DomainHistories::read_group(
-        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
+        whole_group(&replica.reader(), &replica.cipher),
         &LocalDomain::from_certificate("eu".parse().unwrap()),
         &ItemNumbering::new(["a", "b", "c"].map(|id| id.parse().unwrap()).into()),
         &|_| TrainingPermission::Granted,
@@ -507,4 +513,38 @@ fn a_skip_is_in_a_user_s_pairs_and_in_no_trend() {
     let anna = users.unwrap().into_users(None).remove(0);
     assert_eq!((anna.items.len(), anna.drop_skips().items.len()), (3, 2));
     assert_eq!(anna.skipped, [1].into());
+}
+
+#[test]
+fn a_group_above_the_bound_is_read_in_parts_and_its_active_users_are_found() {
+    let mut replica = UsersReplica::new();
+    for number in 0..100 {
+        let (item, idle_days) = if number < 10 { ("new", 0) } else { ("old", 170) };
+        let at = NOW.plus_ms(-idle_days * bailiwick_core::time::DAY_MS);
+        let like = UserEvent { at, ..test_event("1", item, "like") };
+        replica.record_at_age(&number.to_string(), AgeBand::Adult, &[like]);
+    }
+    let numbering = ItemNumbering::new(["new", "old"].map(|id| id.parse().unwrap()).into());
+    let reader = replica.reader();
+    let mut sampler = HistorySampler::new(30, NOW);
+    let mut after = None;
+    for is_last in [false, false, false, true] {
+        let part = DomainHistories::read_group(
+            GroupRows { interactions_max: 30, after, ..whole_group(&reader, &replica.cipher) },
+            &LocalDomain::from_certificate("eu".parse().unwrap()),
+            &numbering,
+            &|_| TrainingPermission::Granted,
+            &|_, _| true,
+            None,
+        )
+        .unwrap();
+        after = part.next_after;
+        assert_eq!(after.is_none(), is_last);
+        sampler.add_part(part);
+    }
+
+    let sample = sampler.into_sample(None);
+    let new = numbering.number_of(&"new".parse().unwrap()).unwrap();
+    let active_count = sample.users.iter().filter(|user| user.items == [new]).count();
+    assert_eq!((sample.users.len(), active_count, sample.sampled_percent), (30, 10, Some(30)));
 }
