@@ -11,7 +11,15 @@ import pytest
 import bailiwick
 from bailiwick import Client, Token
 from bailiwick.generated.api.items import get_item
-from bailiwick.models import BatchRequestEntry, Event, Item, PurposeSwitches, RecommendRequest
+from bailiwick.models import (
+    BatchRequestEntry,
+    Event,
+    EventsBatchEntry,
+    Item,
+    PurposeSwitches,
+    RecommendRequest,
+    RecordEventsRequest,
+)
 
 KEY = "bwk_eu_secret"
 EDGES = [{"domain": name, "region": name, "url": f"http://{name}"} for name in ("us", "eu", "in")]
@@ -64,6 +72,23 @@ def redirect(host):
 
 def make_views(count=1):
     return [Event(item="tent", kind="view") for _ in range(count)]
+
+
+def make_entry(user, item="tent"):
+    return {"user": user, "home": "DE", "request": {"events": [{"item": item, "kind": "view"}]}}
+
+
+def answer_entries(*kinds):
+    """Fails the first entries of a batch with these kinds. `None` and the others are stored."""
+
+    def answer(request):
+        answers = [STORED] * len(json.loads(request.content)["requests"])
+        for index, kind in enumerate(kinds):
+            if kind:
+                answers[index] = STORED | {"error": {"kind": kind, "message": kind}}
+        return {"answers": answers}
+
+    return answer
 
 
 @pytest.fixture(autouse=True)
@@ -265,6 +290,59 @@ def test_many_lists_are_split_by_the_limits(asked, sizes):
     entries = [BatchRequestEntry(user=str(number), request=asked) for number in range(1001)]
     assert [entry for entry, _ in cluster.connect().recommend_many(entries)] == entries
     assert [len(body["requests"]) for body in cluster.bodies] == sizes
+
+
+@pytest.mark.parametrize(
+    ("count", "item", "sizes"),
+    [(0, "", []), (2001, "a", [1000, 1000, 1]), (5, "ä" * 80_000, [2, 2, 1])],
+    ids=["none", "count", "bytes"],
+)
+def test_many_users_events_are_split_in_their_order(count, item, sizes):
+    cluster = FakeCluster(answer_entries())
+    entries = [make_entry(f"user-{number % 7}", item) for number in range(count)]
+    answered = cluster.connect().record_events_many(iter(entries))
+    assert [len(body["requests"]) for body in cluster.bodies] == sizes
+    assert [entry for body in cluster.bodies for entry in body["requests"]] == entries
+    assert [entry.to_dict() for entry, _ in answered] == entries
+
+
+@pytest.mark.parametrize("kind", ["overloaded", "unavailable", "uncertain"])
+def test_a_failed_entry_goes_again_with_the_later_ones_of_its_user(kind, sleeps):
+    cluster = FakeCluster(answer_entries(None, kind, "refused"), answer_entries())
+    entries = [make_entry(user) for user in ("ann", "ann", "bob", "ann", "cem")]
+    answers = [answer for _, answer in cluster.connect().record_events_many(entries)]
+    assert cluster.bodies[1:] == [{"requests": [entries[1], entries[3]]}]
+    assert [bool(answer.error) for answer in answers] == [False, False, True, False, False]
+    assert len(sleeps) == 1
+
+
+def test_no_batch_overtakes_an_entry_that_keeps_failing():
+    cluster = FakeCluster(answer_entries("uncertain"))
+    with pytest.raises(bailiwick.UncertainError):
+        cluster.connect().record_events_many(make_entry(str(number)) for number in range(1001))
+    assert [len(body["requests"]) for body in cluster.bodies] == [1000, 1, 1]
+
+
+def test_entries_keep_their_event_ids_for_the_next_call():
+    model = EventsBatchEntry(user="ann", request=RecordEventsRequest(events=make_views()))
+    entries = [model, {"user": "bob", "request": {"events": make_views()}}, make_entry("cem")]
+    cluster = FakeCluster(answer_entries())
+    for _ in range(2):
+        cluster.connect().record_events_many(entries)
+    first, second = cluster.bodies
+    assert first == second
+    assert len({entry["request"]["events"][0]["id"] for entry in first["requests"]}) == 3
+
+
+def test_entries_over_the_rate_limit_go_in_halves():
+    cluster = FakeCluster(fail(400, "invalid", field="requests"), answer_entries())
+    assert len(cluster.connect().record_events_many(map(make_entry, "abcde"))) == 5
+    assert [len(body["requests"]) for body in cluster.bodies] == [5, 2, 3]
+
+
+def test_a_body_that_came_too_slowly_is_no_final_answer():
+    with pytest.raises(bailiwick.InvalidError):
+        FakeCluster(fail(408, "invalid")).connect().record_events_many([make_entry("ann")])
 
 
 def test_dicts_stand_for_messages():

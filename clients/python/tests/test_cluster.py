@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import json
 import multiprocessing
 import os
 import re
@@ -11,11 +12,12 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 
 import httpx
 import pytest
-from harness import start_dev
+from harness import eventually, start_dev
 
 from bailiwick import BailiwickError, Client, InvalidError, RefusedError, UnauthenticatedError
 from bailiwick.generated.api.person import export
@@ -83,6 +85,75 @@ def test_the_example_runs_again_and_again(cluster, key):
         assert re.search(f"stored: {STORED_IN_EU}", output), output
         for line in ("at login: 1", "\nmail to anna", "no mail to carl"):
             assert line in output, output
+
+
+def make_entry(user, *events, home="DE"):
+    return {"user": user, "home": home, "age_band": "18+", "request": {"events": list(events)}}
+
+
+def make_view(event_id):
+    return {"id": event_id, "item": "a", "kind": "view", "at": datetime.now(UTC).isoformat()}
+
+
+def list_event_ids(user):
+    return sorted(event.id for event in export.sync(client=user.api).events)
+
+
+def test_a_killed_consumer_loses_nothing_and_counts_nothing_twice(cluster, key, client, tmp_path):
+    users = {
+        f"queued-{n}": client.for_user(f"queued-{n}", home="DE", age_band="18+") for n in range(50)
+    }
+    for user in users.values():
+        user.put_consent("granted")
+    ids = [f"q-{number:02}" for number in range(50)]
+    lines = [json.dumps(make_entry(name, make_view(own))) for own in ids for name in users]
+    lines[7:7] = [
+        "no JSON",
+        "[]",
+        json.dumps(make_entry("queued-0", {"item": "a", "kind": "view"})),
+    ]
+    queue, offset = tmp_path / "queue", tmp_path / "queue.offset"
+    queue.write_text("\n".join([*lines, '{"user": "half a li']))
+
+    words = [REPOSITORY / "examples/backend/consumer.py", queue]
+    env = os.environ | {"BAILIWICK_URL": cluster.eu, "BAILIWICK_KEY": key}
+    with subprocess.Popen([sys.executable, *words], env=env) as consumer:
+        eventually(offset.exists, 60)
+        consumer.kill()
+    # This is the worst moment of a crash: the cluster has the events, but the commit is lost.
+    offset.unlink()
+    run_python(cluster, key, *words)
+
+    assert int(offset.read_text()) == sum(len(line) + 1 for line in lines)
+    eventually(lambda: all(list_event_ids(user) == ids for user in users.values()), 60)
+
+
+def test_each_entry_of_many_gets_its_own_answer(client):
+    entries = [
+        make_entry("kai", make_view("k-1"), {"item": "a", "kind": "stare"}),
+        make_entry("lou", make_view("l-1"), home="US-CA"),
+        make_entry("max", make_view("m-1") | {"item": "a" * 1_100_000}),
+        make_entry("ned", "no event"),
+        {"user": "ole", "home": "DE"},
+        make_entry("half an emoji \ud83d", make_view("h-1")),
+        make_entry("quin", make_view("q-1") | {"value": float("nan")}),
+        make_entry("kai", make_view("k-1")),
+    ]
+    first, *bad, repeat = (answer for _, answer in client.record_events_many(entries))
+    assert (first.accepted, first.errors[0].field) == (1, "events[1].kind")
+    assert [answer.error.kind for answer in bad] == ["refused"] + ["invalid"] * 5
+    assert repeat.duplicates == 1 or repeat.stored == "buffer@eu"
+
+
+def test_an_erasure_covers_events_that_waited_in_a_queue(client):
+    user = client.for_user("pia", home="DE", age_band="18+")
+    user.put_consent("granted")
+    queued = make_entry("pia", make_view("p-1"))
+    user.erase()
+    user.put_consent("granted")
+    [(_, answer)] = client.record_events_many([queued])
+    assert answer.past == 1 or answer.stored == "buffer@eu"
+    assert list_event_ids(user) == []
 
 
 def test_a_key_finds_its_domain_from_another_address_of_a_foreign_edge(cluster, key):

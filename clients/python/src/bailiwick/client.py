@@ -8,10 +8,10 @@ from uuid import UUID
 
 import httpx
 
-from .batches import count_asked_items, split_into_batches
+from .batches import count_asked_items, send_or_halve, split_into_batches
 from .connections import Connections
 from .edges import EdgePool
-from .errors import InvalidError
+from .events import deliver_batch, parse_entry
 from .generated.api.backends import get_report, recommend_batch
 from .generated.api.items import delete_row, get_shop, patch_items, put_items, put_row, put_shop
 from .generated.types import UNSET
@@ -20,12 +20,14 @@ from .models import (
     BatchRequestEntry,
     ChangeRowResponse,
     ErrorBody,
+    EventsBatchEntry,
     Item,
     LineError,
     PatchItemRequest,
     PutItemsResponse,
     RecommendBatchRequest,
     RecommendResponse,
+    RecordEventsResponse,
     Report,
     Row,
     Shop,
@@ -142,22 +144,27 @@ class Client:
         """Yields each entry with its list, a batch at a time. A failed one has `error`."""
         parsed = (parse_message(BatchRequestEntry, entry) for entry in entries)
         for batch in split_into_batches(parsed, count_asked_items):
-            yield from self._recommend_batch(batch)
+            yield from send_or_halve(batch, self._recommend_batch)
 
-    def _recommend_batch(
-        self, batch: list[BatchRequestEntry]
-    ) -> Iterator[tuple[BatchRequestEntry, RecommendResponse]]:
+    def _recommend_batch(self, batch: list[BatchRequestEntry]) -> list[RecommendResponse]:
         body = RecommendBatchRequest(requests=batch)
-        try:
-            answers = unwrap(recommend_batch.sync(client=self.api, body=body)).answers
-        except InvalidError as error:
-            if error.field != "requests" or len(batch) == 1:
-                raise
-            # Only the cluster knows how many bytes the answers have.
-            yield from self._recommend_batch(batch[: len(batch) // 2])
-            yield from self._recommend_batch(batch[len(batch) // 2 :])
-        else:
-            yield from zip(batch, answers, strict=True)
+        return unwrap(recommend_batch.sync(client=self.api, body=body)).answers
+
+    def record_events_many(
+        self, entries: Iterable[EventsBatchEntry | Json]
+    ) -> list[tuple[EventsBatchEntry, RecordEventsResponse]]:
+        """Records the events of any number of users, and returns each entry with its answer.
+
+        Every answer is final: sending an entry with `error` again does not help. An entry that
+        may succeed later is retried before the next batch goes out, so each user's entries keep
+        their order. If it still fails, the call raises its error. Then send the same objects
+        again, since an event without an `id` has got one in place.
+        """
+        parsed = [parse_entry(entry) for entry in entries]
+        answers = []
+        for batch in split_into_batches(parsed):
+            answers += deliver_batch(self.api, batch, self._transport.retries)
+        return list(zip(parsed, answers, strict=True))
 
     def get_report(self, *, days: int = 30, row: str | None = None) -> Report:
         return unwrap(get_report.sync(client=self.api, days=days, row=row or UNSET))

@@ -57,12 +57,24 @@ _BY_KIND = {
 # The failures of a proxy have only a status.
 _BY_STATUS = {429: OverloadedError, 502: UncertainError, 503: UnavailableError, 504: UncertainError}
 
+# The failures after which the same request may succeed.
+TRANSIENT_ERRORS = (OverloadedError, UnavailableError, UncertainError)
+
+
+def kind_to_class(kind: str) -> type[BailiwickError]:
+    return _BY_KIND.get(kind, BailiwickError)
+
+
+def pick_failure(failures: list[BailiwickError]) -> BailiwickError:
+    """Returns the failure of a whole call. One unknown outcome makes that of the call unknown."""
+    return next((error for error in failures if isinstance(error, UncertainError)), failures[-1])
+
 
 def response_to_error(response: httpx.Response) -> BailiwickError:
     try:
         error = response.json()["error"]
         retry_after_s = (error.get("retry_after_ms") or 0) / 1000
-        kind = _BY_KIND.get(error["kind"], BailiwickError)
+        kind = kind_to_class(error["kind"])
         return kind(error["message"], error.get("field"), retry_after_s)
     except (ValueError, LookupError, TypeError, AttributeError):
         kind = _BY_STATUS.get(response.status_code, BailiwickError)

@@ -25,7 +25,7 @@ def parse_message(kind: type[Message], message: Message | Json) -> Message:
         raise TypeError(f"expected {kind.__name__} or a dict, not {type(message).__name__}")
     if isinstance(message, kind) and not _find_dicts(message):
         return message
-    return kind.from_dict(_value_to_json(message))
+    return kind.from_dict(value_to_json(message))
 
 
 class _JsonField(dict[str, Any]):
@@ -40,14 +40,14 @@ def _find_dicts(model: Any) -> dict[str, Json]:
     return {name: value for name, value in fields.items() if isinstance(value, Mapping)}
 
 
-def _value_to_json(value: Any) -> Any:
+def value_to_json(value: Any) -> Any:
     if isinstance(value, Mapping):
-        return {name: _value_to_json(part) for name, part in value.items()}
+        return {name: value_to_json(part) for name, part in value.items()}
     if isinstance(value, list | tuple):
-        return [_value_to_json(part) for part in value]
+        return [value_to_json(part) for part in value]
     if not attrs.has(type(value)):
         return value
     model = copy(value)
     for name, part in _find_dicts(value).items():
-        setattr(model, name, _JsonField(_value_to_json(part)))
+        setattr(model, name, _JsonField(value_to_json(part)))
     return model.to_dict()

@@ -14,10 +14,12 @@ import httpx
 
 from .edges import EdgePool
 from .errors import (
+    TRANSIENT_ERRORS,
     BailiwickError,
     OverloadedError,
     UnavailableError,
     UncertainError,
+    pick_failure,
     response_to_error,
 )
 from .generated import AuthenticatedClient
@@ -49,6 +51,10 @@ def is_repeatable(request: httpx.Request) -> bool:
     if request.method == "POST":
         return bool(REPEATABLE_POSTS.match(request.url.path))
     return (request.method, request.url.path) != ("DELETE", "/v1/me")
+
+
+def choose_backoff_s(attempt: int) -> float:
+    return BACKOFF_S * 2.0**attempt * random.uniform(0.5, 1)
 
 
 def unwrap(answer: T | ErrorBody | None) -> T:
@@ -109,13 +115,12 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
                 return response
             if attempt == self.retries or failures[-1].retry_after_s > timeout_s:
                 break
-            time.sleep(failures[-1].retry_after_s + BACKOFF_S * 2**attempt * random.uniform(0.5, 1))
+            time.sleep(failures[-1].retry_after_s + choose_backoff_s(attempt))
             if attempt == 0 and not isinstance(failures[-1], OverloadedError):
                 # The domain may have a new router.
                 with suppress(UnavailableError, OverloadedError):
                     self.pool.refresh()
-        # One unknown outcome makes that of the whole call unknown.
-        raise next((error for error in failures if isinstance(error, UncertainError)), failures[-1])
+        raise pick_failure(failures)
 
     def _ask_edges(
         self, request: httpx.Request, failures: list[BailiwickError], is_redirected: bool = False
@@ -126,7 +131,7 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
             for url in self._choose_edges(is_redirected or request.url.path.startswith(HOME_PATHS)):
                 try:
                     response = self._ask_edge(url, request)
-                except (OverloadedError, UnavailableError, UncertainError) as error:
+                except TRANSIENT_ERRORS as error:
                     self.pool.penalize(url, is_only_for_home=request.url.path != LIST_PATH)
                     if isinstance(error, UncertainError) and not is_repeatable(request):
                         raise

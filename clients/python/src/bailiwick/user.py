@@ -2,8 +2,7 @@
 
 import re
 import threading
-import uuid
-from collections.abc import Callable, Iterable, MutableMapping
+from collections.abc import Callable, Iterable
 from copy import copy
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
@@ -11,6 +10,7 @@ from urllib.parse import unquote
 
 from .batches import split_into_batches
 from .errors import InvalidError, StaleError
+from .events import parse_event
 from .generated.api.backends import create_token
 from .generated.api.person import erase, get_consent, get_erasure, merge, move_home, put_consent
 from .generated.api.recommendations import recommend, record_events
@@ -86,7 +86,7 @@ class User:
 
         An event without an `id` gets one in place. So after an exception, send the same objects.
         """
-        parsed = [_parse_event(event) for event in events]
+        parsed = [parse_event(event) for event in events]
         total = RecordEventsResponse(
             accepted=0, duplicates=0, past=0, undone=0, errors=[], stored="none"
         )
@@ -194,16 +194,6 @@ class User:
     def _note_write(self, revision: str | Unset, receipt: str | Unset = UNSET) -> None:
         with self._lock:
             self.receipt, self.revision = receipt or self.receipt, revision or self.revision
-
-
-def _parse_event(event: Event | dict[str, Any]) -> Event:
-    parsed = parse_message(Event, event)
-    parsed.id = parsed.id or uuid.uuid4().hex
-    if isinstance(event, MutableMapping):
-        event["id"] = parsed.id
-    else:
-        event.id = parsed.id
-    return parsed
 
 
 def _add_answer(total: RecordEventsResponse, answer: RecordEventsResponse, offset: int) -> None:
