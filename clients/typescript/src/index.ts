@@ -1,3 +1,4 @@
+export { BackendClient, type BackendOptions, type EventsEntry } from "./backend.js";
 export { Bailiwick } from "./client.js";
 export { BailiwickError } from "./error.js";
 export type { components, paths } from "./schema.js";

@@ -112,6 +112,6 @@ export class Outbox {
 }
 
 /** `crypto.randomUUID` is missing on pages without TLS. */
-function createId(): string {
+export function createId(): string {
   return crypto.getRandomValues(new BigUint64Array(2)).reduce((id, part) => id + part.toString(36), "");
 }

@@ -4,7 +4,7 @@ import { BailiwickError, hasKind, isTransient } from "./error.js";
 import type { ClientOptions } from "./types.js";
 
 /** A call with more edges than this has one try for each. */
-const TRIES = 4;
+export const TRIES = 4;
 const BACKOFF_MS = 100;
 /** If the cluster asks for a longer wait, the caller gets the error. */
 const WAIT_MS_MAX = 5000;
@@ -142,6 +142,6 @@ function isRepeatable(method: string | undefined, path: string): boolean {
 }
 
 /** The jitter keeps clients that failed together from coming back together. */
-function chooseWaitMs(error: BailiwickError, tries: number): number {
+export function chooseWaitMs(error: BailiwickError, tries: number): number {
   return (error.retryAfterMs ?? 0) + BACKOFF_MS * 2 ** (Math.min(tries, TRIES) - 1) * Math.random();
 }

@@ -76,10 +76,11 @@ export class FakeCluster {
     this.calls.push({ ...init, edge, path, body, ms: Date.now() });
     const scripted = await this.script.shift();
     if (scripted instanceof Error) throw scripted;
-    return scripted ?? Response.json(this.#answer(path));
+    return scripted ?? Response.json(this.#answer(path, body));
   };
 
-  #answer(path) {
+  #answer(path, body) {
+    if (path === "/v1/events/batch") return { answers: body.requests.map(({ user }) => ({ revision: `of ${user}` })) };
     if (path === "/v1/events") return { errors: [], stored: "linked@eu", revision: "of events" };
     if (path !== "/v1/recommendations") return { receipt: "of consent", revision: "of consent" };
     return {

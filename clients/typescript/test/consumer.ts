@@ -1,6 +1,6 @@
 // An app that uses the packed package. `check` compiles and runs it outside the checkout.
 
-import { Bailiwick, type List } from "bailiwick";
+import { BackendClient, Bailiwick, type List } from "bailiwick";
 // A server that renders a page loads this module too.
 import "bailiwick/row";
 import type { BailiwickRow } from "bailiwick/row";
@@ -21,4 +21,13 @@ export async function checkTypes(row: BailiwickRow): Promise<number | undefined>
   await row.client.api.GET("/v1/nothing");
   const { data } = await row.client.api.GET("/v1/report", { params: { query: { days: 7 } } });
   return data?.rows[0]?.clicks;
+}
+
+export async function checkBackend(): Promise<string | undefined> {
+  const backend = new BackendClient({ edges: ["https://eu.test"], key: "key" });
+  // @ts-expect-error An event needs a kind.
+  await backend.recordEventsMany([{ user: "anna", request: { events: [{ item: "tent" }] } }]);
+  const events = [{ item: "tent", kind: "view" }];
+  const [answer] = await backend.recordEventsMany([{ user: "anna", home: "DE", request: { events } }]);
+  return answer?.error?.kind;
 }
