@@ -351,7 +351,9 @@ groups:
       - record: bailiwick:event_requests:increase30m
         expr: |
           sum by (domain) (
-            increase(bailiwick_router_requests_total{operation=~"record_events|import_events", outcome="ok"}[30m])
+            increase(
+              bailiwick_router_requests_total{operation=~"record_events|record_events_batch|import_events", outcome="ok"}[30m]
+            )
             * on (job, instance) group_left (domain) bailiwick_router_build_info
           )
           # A router that has restarted has no counter before its first event.
