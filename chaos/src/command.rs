@@ -9,7 +9,7 @@ use crate::load::{flood, overload};
 use crate::netns::NetworkNamespaces;
 use crate::sim::command as sim;
 use crate::{
-    ChaosError, domain_outage, mutants, netns, power_loss, process_faults, report, short_run,
+    ChaosError, domain_outage, mutants, netns, power_loss, process_faults, report, short_run, soak,
 };
 
 /// Attack a cluster on this machine, and report which promises held.
@@ -36,6 +36,8 @@ enum ChaosCommand {
     Overload(overload::OverloadArgs),
     /// Let one caller open, stall and flood as much as the limits allow, beside an ordinary user.
     Flood(flood::FloodArgs),
+    /// Send days of traffic to a process with a shifted clock, and watch what grows. Needs `faketime`.
+    Soak(soak::SoakArgs),
     /// Simulate whole clusters by seed, each in one thread and with its own clock.
     Sim(sim::SimArgs),
     /// Run each seed twice and compare the traces byte for byte.
@@ -64,7 +66,7 @@ impl ChaosCommand {
 /// Runs the command that the arguments of this process name.
 pub fn main() -> ExitCode {
     // This binary also contains the product: `bailiwick-chaos dev` is `bailiwick dev`.
-    let product = ["dev", "node", "router", "key", "backup", "cluster"];
+    let product = ["dev", "node", "router", "key", "backup", "cluster", "join"];
     if std::env::args().nth(1).is_some_and(|first| product.contains(&first.as_str())) {
         return bailiwick::command::main();
     }
@@ -118,6 +120,7 @@ async fn run_command(
         }
         ChaosCommand::Overload(args) => report::Report::new(vec![overload::run(&args).await?]),
         ChaosCommand::Flood(args) => report::Report::new(vec![flood::run(&args).await?]),
+        ChaosCommand::Soak(args) => report::Report::new(vec![soak::run(&args).await?]),
         ChaosCommand::Sim(args) => report::Report::new(sim::run(&args)?),
         ChaosCommand::Meta(args) => report::Report::new(sim::determinism(&args)?),
         ChaosCommand::Mutants(args) => report::Report::new(mutants::run(&args).await?),

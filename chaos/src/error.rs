@@ -1,5 +1,8 @@
 //! The error of an attack that could not run. A broken promise is not an error but a finding.
 
+use bailiwick_cli_client::ClientError;
+use bailiwick_cli_client::learning::LearnError;
+
 /// An attack could not run.
 #[derive(Debug, thiserror::Error)]
 pub enum ChaosError {
@@ -20,6 +23,18 @@ pub enum ChaosError {
     /// The fault needs links between domains, but all domains share one loopback interface.
     #[error("link faults need network namespaces: run as root and without `--loopback`")]
     NeedsNamespaces,
+    /// The clock of a process can't be shifted.
+    #[error("install `faketime`, which shifts the clock: {0}")]
+    NoFaketime(Box<ChaosError>),
+    /// A request failed, and repeating it did not help.
+    #[error("a request failed: {0}")]
+    Request(#[from] ClientError),
+    /// A request succeeded, but the run can't go on with its answer.
+    #[error("a wrong answer: {0}")]
+    WrongAnswer(String),
+    /// A training run failed.
+    #[error("no model was trained: {0}")]
+    Training(#[from] LearnError),
     /// A file or process operation failed.
     #[error("the system refused: {0}")]
     Io(#[from] std::io::Error),

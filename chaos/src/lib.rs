@@ -14,6 +14,7 @@
 //! | `sim::twins` | two worlds that differ in one person, and the `observers` who must not tell them apart |
 //! | `fault`, `disk`, `netns`, `proxy` | faults of real processes, disks and links |
 //! | `domain_outage`, `load` | a whole domain that is gone; overload and floods |
+//! | `soak` | days of traffic on a process with a shifted clock |
 //! | `mutants` | the search for each planted bug |
 #![cfg(target_os = "linux")]
 
@@ -32,6 +33,7 @@ pub mod proxy;
 pub mod report;
 pub mod short_run;
 pub mod sim;
+pub mod soak;
 mod system;
 pub mod workload;
 pub mod write_history;
