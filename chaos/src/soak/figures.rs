@@ -14,13 +14,14 @@ pub(super) const SETTLED_DAY: u32 = 3;
 /// The bound on an event's CPU time against day 1, the only day that no midnight and no expiry precede.
 const CPU_RATIO_MAX: f64 = 1.5;
 /// The bounds against the settled day. What never expires has grown by a factor of 1.67 on day 5.
-const BYTES_RATIO_MAX: f64 = 1.3;
-const RECORDS_RATIO_MAX: f64 = 1.1;
-/// Small amounts vary by chance, so they may grow by this much beyond their ratio.
-const BYTES_SLACK: u64 = 1 << 20;
-const RECORDS_SLACK: u64 = 100;
+const BYTES_BOUND: GrowthBound = GrowthBound { ratio_max: 1.3, slack: 1 << 20 };
+const RECORDS_BOUND: GrowthBound = GrowthBound { ratio_max: 1.1, slack: 100 };
 /// The decision log is kept for 180 days, and no policy pack can shorten that.
 const LASTING_FOLDERS: [&str; 2] = ["data/decisions", "backup/eu/decisions"];
+/// A node keeps the served model, two earlier ones, and perhaps one that waits after its review. So these folders
+/// grow in large steps, and their bound is a multiple of day 1, which has one model.
+const MODEL_FOLDERS: [&str; 2] = ["data/models", "backup/eu/models"];
+const MODELS_BOUND: GrowthBound = GrowthBound { ratio_max: 4.5, slack: 0 };
 /// The hashes of orders stay for a week, and the other kinds at least as long as the decision log.
 const LASTING_RECORDS: [UsersRowKind; 5] = [
     UsersRowKind::OrderHash,
@@ -30,6 +31,13 @@ const LASTING_RECORDS: [UsersRowKind; 5] = [
     UsersRowKind::Census,
 ];
 const SHARD_PREFIX: &str = "users-";
+
+#[derive(Clone, Copy)]
+struct GrowthBound {
+    ratio_max: f64,
+    /// Small amounts vary by chance, so they may grow by this much beyond the ratio.
+    slack: u64,
+}
 
 /// The costs of one day, and the sizes after its daily jobs.
 pub(super) struct DayFigures {
@@ -51,9 +59,8 @@ impl DayFigures {
     /// Compares this day with the `earlier` ones.
     pub(super) fn find_violations(&self, earlier: &[Self]) -> Vec<String> {
         let mut violations = Vec::new();
-        if let Some(first) = earlier.first()
-            && self.event_cpu_us > first.event_cpu_us * CPU_RATIO_MAX
-        {
+        let Some(first) = earlier.first() else { return violations };
+        if self.event_cpu_us > first.event_cpu_us * CPU_RATIO_MAX {
             violations.push(format!(
                 "an event takes {:.0} µs, and took {:.0} µs on day 1",
                 self.event_cpu_us, first.event_cpu_us
@@ -63,32 +70,36 @@ impl DayFigures {
         let Some(settled) = earlier.iter().find(|figures| figures.day == SETTLED_DAY) else {
             return violations;
         };
-        let mut check = |what: String, before: u64, now: u64, ratio_max: f64, slack: u64| {
-            if now.saturating_sub(slack) as f64 > before as f64 * ratio_max {
-                violations.push(format!("{what} grew from {before} on day {SETTLED_DAY} to {now}"));
-            }
-        };
-        let what = "the bytes in memory".to_owned();
-        check(what, settled.memory_bytes, self.memory_bytes, BYTES_RATIO_MAX, BYTES_SLACK);
-        for (folder, &now) in &self.folder_bytes {
-            if !LASTING_FOLDERS.contains(&folder.as_str()) {
-                let before = settled.folder_bytes.get(folder).copied().unwrap_or(0);
-                check(format!("the bytes in {folder}"), before, now, BYTES_RATIO_MAX, BYTES_SLACK);
+        let memory = |day: &Self| day.memory_bytes;
+        violations.extend(self.check_growth("the bytes in memory", settled, BYTES_BOUND, memory));
+        for folder in self.folder_bytes.keys() {
+            let what = format!("the bytes in {folder}");
+            let bytes = |day: &Self| day.folder_bytes.get(folder).copied().unwrap_or(0);
+            if MODEL_FOLDERS.contains(&folder.as_str()) {
+                violations.extend(self.check_growth(&what, first, MODELS_BOUND, bytes));
+            } else if !LASTING_FOLDERS.contains(&folder.as_str()) {
+                violations.extend(self.check_growth(&what, settled, BYTES_BOUND, bytes));
             }
         }
-        for (kind, &now) in &self.records {
-            if !LASTING_RECORDS.contains(kind) {
-                let before = settled.records.get(kind).copied().unwrap_or(0);
-                check(
-                    format!("the {kind:?} records"),
-                    before,
-                    now,
-                    RECORDS_RATIO_MAX,
-                    RECORDS_SLACK,
-                );
-            }
+        for kind in self.records.keys().filter(|kind| !LASTING_RECORDS.contains(kind)) {
+            let what = format!("the {kind:?} records");
+            let count = |day: &Self| day.records.get(kind).copied().unwrap_or(0);
+            violations.extend(self.check_growth(&what, settled, RECORDS_BOUND, count));
         }
         violations
+    }
+
+    fn check_growth(
+        &self,
+        what: &str,
+        baseline: &Self,
+        bound: GrowthBound,
+        measure: impl Fn(&Self) -> u64,
+    ) -> Option<String> {
+        let before = measure(baseline);
+        let now = measure(self);
+        let has_grown = now.saturating_sub(bound.slack) as f64 > before as f64 * bound.ratio_max;
+        has_grown.then(|| format!("{what} grew from {before} on day {} to {now}", baseline.day))
     }
 
     fn sum_bytes(&self, prefix: &str) -> u64 {
