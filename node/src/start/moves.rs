@@ -72,6 +72,7 @@ impl GroupMover {
                 format!("pulse of {id}"),
                 run_heartbeat(group(), Arc::clone(&self.parts.peer_statuses), started_at),
             ),
+            tasks.spawn_cancellable(format!("state of {id}"), store_applied_changes(group())),
         ];
         running.push(match self.backup.clone() {
             // The backup purges the log once it has the entries.
@@ -209,6 +210,23 @@ async fn purge_after_snapshots(group: Arc<RaftGroup>, kept: u64) {
     while let Ok(covered) = snapshots.next().await {
         if let Some(upto) = covered.and_then(|id| id.index.checked_sub(kept)) {
             let _ = group.raft().trigger().purge_log(upto).await;
+        }
+    }
+}
+
+/// Writes what a group has applied, and asks for a snapshot once few entries have changed many bytes. An idle group is
+/// never woken.
+async fn store_applied_changes(group: Arc<RaftGroup>) {
+    const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+    let mut applied = group.reader().watch_applied_index();
+    while applied.changed().await.is_ok() {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        if let Err(error) = group.state_machine().write_buffered_changes().await {
+            tracing::warn!(group = %group.id(), %error, "applied changes stay in memory");
+        }
+        if group.state_machine().has_large_log() {
+            let _ = group.raft().trigger().snapshot().await;
         }
     }
 }

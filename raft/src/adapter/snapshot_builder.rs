@@ -23,6 +23,8 @@ use crate::types::{SnapshotMeta, TypeConfig};
 const SMALL_SNAPSHOT_BYTES: u64 = 64 << 20;
 /// A larger one may copy this many bytes for each byte of new commands and changed rows.
 const COPIED_BYTES_PER_LOGGED: u64 = 4;
+/// From this many bytes on, a snapshot is due however few entries the log has.
+const LARGE_LOG_BYTES: u64 = 32 << 20;
 
 /// Returns whether the log has grown enough to pay for a copy of the whole state. With a copy after a fixed number of
 /// entries, ten times the data would take a hundred times the work.
@@ -31,8 +33,15 @@ fn is_worth_copying(snapshot_bytes: u64, logged_bytes: u64) -> bool {
         || snapshot_bytes / COPIED_BYTES_PER_LOGGED <= logged_bytes
 }
 
-/// So many logged bytes pay for any snapshot.
-pub(super) const MANY_BYTES: u64 = u64::MAX / 2;
+impl GroupStateMachine {
+    /// Returns whether a snapshot is due by the bytes that have changed. Raft counts only entries, and one entry may hold
+    /// the events of hundreds of users.
+    pub fn has_large_log(&self) -> bool {
+        let logged_bytes = self.inner.logged_bytes.load(Ordering::Relaxed);
+        logged_bytes >= LARGE_LOG_BYTES
+            && is_worth_copying(self.inner.count_snapshot_bytes(), logged_bytes)
+    }
+}
 
 /// Builds one snapshot of a group.
 #[derive(Debug)]
@@ -67,8 +76,10 @@ impl GroupSnapshotBuilder {
     /// Reserves the room for a snapshot. Returns `None` if the disk can't spare it, or if it is too early.
     pub(super) async fn with_reserved_room(machine: &GroupStateMachine) -> Option<Self> {
         let inner = Arc::clone(&machine.inner);
-        let snapshot_bytes = inner.state.snapshots().current().map_or(0, |table| table.file.length);
-        if !is_worth_copying(snapshot_bytes, inner.logged_bytes.load(Ordering::Relaxed)) {
+        let logged_bytes = inner.logged_bytes.load(Ordering::Relaxed);
+        if !inner.is_snapshot_permitted.load(Ordering::Relaxed)
+            && !is_worth_copying(inner.count_snapshot_bytes(), logged_bytes)
+        {
             return None;
         }
         let reserve = move || inner.state.snapshots().reserve_part();
@@ -83,6 +94,10 @@ impl GroupSnapshotBuilder {
 }
 
 impl GroupStateMachineInner {
+    fn count_snapshot_bytes(&self) -> u64 {
+        self.state.snapshots().current().map_or(0, |table| table.file.length)
+    }
+
     /// Counts a snapshot that was not written, and warns of it.
     pub(super) fn record_declined_snapshot(&self, why: &dyn std::fmt::Display) {
         self.declined_snapshots.fetch_add(1, Ordering::Relaxed);
@@ -101,6 +116,7 @@ impl GroupStateMachineInner {
         let table = SnapshotTable::build(writer.finish().map_err(File)?).map_err(State)?;
         let table = self.state.snapshots().make_current(table).map_err(File)?;
         self.logged_bytes.store(0, Ordering::Relaxed);
+        self.is_snapshot_permitted.store(false, Ordering::Relaxed);
         self.state.replace_frozen(Arc::clone(&table)).map_err(State)?;
         Ok(Snapshot { meta: state.snapshot_meta(), snapshot: table.file.clone() })
     }

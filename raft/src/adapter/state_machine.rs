@@ -6,7 +6,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bailiwick_core::ids::GroupId;
 use futures::{Stream, TryStreamExt};
@@ -15,7 +15,7 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::Mutex;
 
 use super::log_storage::GroupLog;
-use super::snapshot_builder::{GroupSnapshotBuilder, MANY_BYTES};
+use super::snapshot_builder::GroupSnapshotBuilder;
 use crate::adapter::membership_guard::{MembershipCheck, MembershipRefusal, refusal_to_io_error};
 use crate::mutant::{Mutant, is_planted};
 use crate::snapshot::dir::SnapshotReceiver;
@@ -68,8 +68,10 @@ pub(super) struct GroupStateMachineInner {
     pub(super) snapshot_lock: Arc<Mutex<()>>,
     /// The number of snapshots that were not written.
     pub(super) declined_snapshots: AtomicU64,
-    /// The bytes of commands and changed rows since the last snapshot. A start knows only that they may be many.
+    /// The bytes of commands and changed rows since the last snapshot, or since the start.
     pub(super) logged_bytes: AtomicU64,
+    /// True if the next snapshot need not wait for enough of those. A start knows only that they may be many.
+    pub(super) is_snapshot_permitted: AtomicBool,
 }
 
 impl std::fmt::Debug for GroupStateMachine {
@@ -113,7 +115,8 @@ impl GroupStateMachine {
             state,
             snapshot_lock: Arc::new(Mutex::new(())),
             declined_snapshots: AtomicU64::new(0),
-            logged_bytes: AtomicU64::new(MANY_BYTES),
+            logged_bytes: AtomicU64::new(0),
+            is_snapshot_permitted: AtomicBool::new(true),
         };
         inner.notify_full_reload()?;
         Ok(Self { inner: Arc::new(inner) })
@@ -144,7 +147,16 @@ impl GroupStateMachine {
 
     /// Lets Raft have the next snapshot that it asks for, however little has changed.
     pub fn permit_snapshot(&self) {
-        self.inner.logged_bytes.store(MANY_BYTES, Ordering::Relaxed);
+        self.inner.is_snapshot_permitted.store(true, Ordering::Relaxed);
+    }
+
+    /// Writes the changes that have gathered in memory. A quiet group would otherwise have them only in its log for days.
+    ///
+    /// # Errors
+    /// The store's error. The changes then stay in memory.
+    pub async fn write_buffered_changes(&self) -> io::Result<()> {
+        let state = self.inner.state.clone();
+        self.blocking_executor().run(move || state.empty_buffers()).await
     }
 
     /// Waits until no snapshot is being built or installed.

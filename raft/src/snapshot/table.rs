@@ -3,11 +3,14 @@
 //! A start reads only the side file. A block that fails its checksum removes the side file, so the next start checks the
 //! whole snapshot.
 
+use std::num::NonZeroUsize;
 use std::ops::{Bound, RangeBounds};
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use bytes::{Buf as _, Bytes};
+use lru::LruCache;
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::{SnapshotFile, TRAILER_BYTES, damaged_error, encode_length};
@@ -18,7 +21,11 @@ use crate::store::state::AppliedState;
 use crate::store::view::KeyRange;
 
 /// A block ends with the row that brings it to this size.
-const BLOCK_BYTES: u64 = 8 << 10;
+const BLOCK_BYTES: u64 = 4 << 10;
+/// The blocks that stay in memory. A request reads its user's rows several times, and so does the command that follows.
+const CACHED_BLOCKS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();
+/// A larger block is not cached, so the cache has at most 8 MiB, and usually a quarter of that.
+const CACHED_BLOCK_BYTES_MAX: usize = 16 << 10;
 /// The two lengths before a row.
 const ROW_HEADER_BYTES: u64 = 8;
 /// The zero after the last row.
@@ -44,6 +51,40 @@ pub(crate) struct SnapshotTable {
     pub(crate) file: SnapshotFile,
     pub(crate) state: AppliedState,
     index: BlockIndex,
+    cached_blocks: Mutex<LruCache<usize, Bytes>>,
+}
+
+/// The rows of a block that are not read yet.
+struct BlockRows(Bytes);
+
+impl BlockRows {
+    /// Returns the key of the next row, and the length of its value.
+    fn peek_row(&self) -> Option<(&[u8], usize)> {
+        let mut rest = &self.0[..];
+        let key_length = rest.try_get_u32_le().ok()? as usize;
+        let value_length = rest.try_get_u32_le().ok()? as usize;
+        let (key, rest) = rest.split_at_checked(key_length)?;
+        (value_length <= rest.len()).then_some((key, value_length))
+    }
+
+    fn skip_before(&mut self, first: &[u8]) {
+        while let Some((key, value_length)) = self.peek_row()
+            && key < first
+        {
+            self.0.advance(ROW_HEADER_BYTES as usize + key.len() + value_length);
+        }
+    }
+}
+
+impl Iterator for BlockRows {
+    type Item = KeyValue;
+
+    fn next(&mut self) -> Option<KeyValue> {
+        let (key, value_length) = self.peek_row()?;
+        let key_length = key.len();
+        self.0.advance(ROW_HEADER_BYTES as usize);
+        Some(KeyValue { key: self.0.split_to(key_length), value: self.0.split_to(value_length) })
+    }
 }
 
 impl std::fmt::Debug for SnapshotTable {
@@ -53,6 +94,10 @@ impl std::fmt::Debug for SnapshotTable {
 }
 
 impl SnapshotTable {
+    fn new(file: SnapshotFile, state: AppliedState, index: BlockIndex) -> Self {
+        Self { file, state, index, cached_blocks: Mutex::new(LruCache::new(CACHED_BLOCKS_MAX)) }
+    }
+
     /// Reads all rows, and checks that they are those that the header announces.
     pub(crate) fn build(file: SnapshotFile) -> Result<Self, StoreError> {
         let (_, state, rows) = file.read_contents()?;
@@ -76,7 +121,7 @@ impl SnapshotTable {
             index.ends.push(end);
         }
         state.check_rows(&found)?;
-        Ok(Self { file, state, index })
+        Ok(Self::new(file, state, index))
     }
 
     /// Opens a snapshot by its side file. Without a fitting one, checks the whole snapshot and writes one.
@@ -88,7 +133,7 @@ impl SnapshotTable {
             && index.snapshot_sha256 == file.sha256
             && index.state == state.encode()
         {
-            return Ok(Self { file, state, index });
+            return Ok(Self::new(file, state, index));
         }
         file.verify()?;
         Self::build(file).inspect(Self::write_side_file)
@@ -106,7 +151,7 @@ impl SnapshotTable {
         self.index.first_keys.partition_point(|first| **first <= *key).checked_sub(1)
     }
 
-    fn read_block(&self, number: usize) -> Result<impl Iterator<Item = KeyValue>, StoreError> {
+    fn read_block(&self, number: usize) -> Result<Bytes, StoreError> {
         let end_of = |number: Option<usize>| self.index.ends.get(number?).copied();
         let [start, end, all] =
             [number.checked_sub(1), Some(number), self.index.ends.len().checked_sub(1)]
@@ -119,37 +164,66 @@ impl SnapshotTable {
             let _ = std::fs::remove_file(side_path(&self.file));
             return Err(damaged_error(&self.file.path, "the checksum of a block does not match"));
         }
-        let mut rest = Bytes::from(block);
-        Ok(std::iter::from_fn(move || {
-            let key = rest.try_get_u32_le().ok()?;
-            let value = rest.try_get_u32_le().ok()?;
-            let mut take = |length: u32| rest.split_to(rest.len().min(length as usize));
-            Some(KeyValue { key: take(key), value: take(value) })
-        }))
+        Ok(block.into())
+    }
+
+    /// Returns the rows of a block from the key `first` on.
+    fn seek_in_block(&self, number: usize, first: &[u8]) -> Result<BlockRows, StoreError> {
+        let cached = self.cached_blocks.lock().get(&number).cloned();
+        let block = match cached {
+            Some(block) => block,
+            None => {
+                let block = self.read_block(number)?;
+                if block.len() <= CACHED_BLOCK_BYTES_MAX {
+                    self.cached_blocks.lock().put(number, block.clone());
+                }
+                block
+            }
+        };
+
+        let mut rows = BlockRows(block);
+        rows.skip_before(first);
+        Ok(rows)
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let Some(number) = self.find_block(key) else { return Ok(None) };
-        Ok(self.read_block(number)?.find(|row| *row.key == *key).map(|row| row.value))
+        let row = self.seek_in_block(number, key)?.next();
+        Ok(row.filter(|row| *row.key == *key).map(|row| row.value))
     }
 
+    /// Only the first block of a range enters the cache, so a long scan does not empty it.
     pub(crate) fn range<'a>(
         &'a self,
         range @ (from, to): KeyRange<'a>,
     ) -> impl Iterator<Item = Result<KeyValue, StoreError>> {
-        let block_of = |bound, otherwise| match bound {
-            Bound::Included(key) | Bound::Excluded(key) => self.find_block(key),
-            Bound::Unbounded => otherwise,
+        let first_key = match from {
+            Bound::Included(key) | Bound::Excluded(key) => key,
+            Bound::Unbounded => &[],
         };
-        let end = block_of(to, self.index.ends.len().checked_sub(1)).map_or(0, |last| last + 1);
-        (block_of(from, None).unwrap_or(0)..end).flat_map(move |number| {
-            let (rows, failure) = match self.read_block(number) {
+        let start = self.find_block(first_key).unwrap_or(0);
+        let end = match to {
+            Bound::Included(key) | Bound::Excluded(key) => {
+                self.find_block(key).map_or(0, |last| last + 1)
+            }
+            Bound::Unbounded => self.index.ends.len(),
+        };
+
+        (start..end).flat_map(move |number| {
+            let read = if number == start {
+                self.seek_in_block(number, first_key)
+            } else {
+                self.read_block(number).map(BlockRows)
+            };
+            let (rows, failure) = match read {
                 Ok(rows) => (Some(rows), None),
                 Err(error) => (None, Some(Err(error))),
             };
-            let is_wanted =
-                move |row: &KeyValue| RangeBounds::<[u8]>::contains(&range, &row.key[..]);
-            rows.into_iter().flatten().filter(is_wanted).map(Ok).chain(failure)
+            let rows = rows.into_iter().flatten();
+            let rows = rows.skip_while(move |row| from == Bound::Excluded(&row.key[..]));
+            rows.take_while(move |row| RangeBounds::<[u8]>::contains(&range, &row.key[..]))
+                .map(Ok)
+                .chain(failure)
         })
     }
 }

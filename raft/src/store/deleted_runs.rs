@@ -12,7 +12,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-/// A scan walks over fewer markers faster than it begins anew behind them.
+/// A scan walks over fewer markers faster than it starts again behind them.
 const RUN_MARKERS_MIN: usize = 16;
 /// With more runs, all are forgotten. The next scans find the long ones again.
 const RUNS_MAX: usize = 1 << 14;

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::data_dir::{DataDir, remove_tree};
 use super::deleted_runs::DeletedRuns;
 use super::error::StoreError;
-use super::layer::{ChangeLayer, LayerWrite};
+use super::layer::ChangeLayer;
 use super::layer_stack::LayerStack;
 use super::open::StoreOptions;
 use super::reader::StateReader;
@@ -62,6 +62,10 @@ impl GroupStoreInner {
 
     pub(crate) fn applied_state(&self) -> AppliedState {
         self.state.lock().clone()
+    }
+
+    pub(crate) fn log_version(&self) -> LogVersion {
+        LogVersion::of_membership(self.state.lock().membership.membership())
     }
 
     fn change_stack(&self, change: impl FnOnce(&mut LayerStack)) {
@@ -132,7 +136,7 @@ impl GroupStore {
 
     /// Returns the version of the log after the last entry applied.
     pub(crate) fn log_version(&self) -> LogVersion {
-        LogVersion::of_membership(self.inner.state.lock().membership.membership())
+        self.inner.log_version()
     }
 
     /// Runs `work` on a view of the current state. Writes its changes and the new position, all or nothing. Returns
@@ -163,6 +167,8 @@ impl GroupStore {
         let live = match &stack.live {
             Some(live) => Arc::clone(live),
             None => {
+                // A start finds the new layer by the last index of the frozen one.
+                stack.layers().try_for_each(|frozen| frozen.empty_buffer())?;
                 let live =
                     Arc::new(ChangeLayer::open(&inner.layers_dir, &state, inner.cache_bytes)?);
                 inner.change_stack(|stack| stack.live = Some(Arc::clone(&live)));
@@ -170,18 +176,22 @@ impl GroupStore {
             }
         };
         for (key, after) in changes {
-            let before = live.get(key)?;
-            let old = before.clone().map_or_else(|| stack.get_below_live(key), Ok)?;
+            let old = stack.get(key)?;
             if old != *after {
                 state.replace_row(key, old.as_ref(), after.as_ref());
-                writes.push(LayerWrite { key, before, after });
+                writes.push((key.clone(), after.clone()));
             }
         }
         state.last_applied = update.last_applied.or(state.last_applied);
+        // A start reads the members, the law and the catalog before it applies the log. These change seldom.
+        let is_urgent = update.membership.is_some() || inner.id.pinned_to().is_none();
         if let Some(membership) = update.membership {
             state.membership = membership;
         }
-        live.write(&writes, &state)?;
+        live.write(writes, &state)?;
+        if is_urgent {
+            live.empty_buffer()?;
+        }
         *written_state = state;
         Ok(())
     }
@@ -232,7 +242,14 @@ impl GroupStore {
         });
     }
 
+    /// Moves the changes that are only in memory to the database.
+    pub(crate) fn empty_buffers(&self) -> Result<(), StoreError> {
+        let _no_batch = self.inner.state.lock();
+        self.inner.stack().layers().try_for_each(|layer| layer.empty_buffer())
+    }
+
     pub(super) fn flush(&self) -> Result<(), StoreError> {
+        let _no_batch = self.inner.state.lock();
         self.inner.stack().layers().try_for_each(|layer| layer.flush())
     }
 }

@@ -77,7 +77,7 @@ impl LayerStack {
         if self.is_removed { Err(StoreError::Absent) } else { Ok(()) }
     }
 
-    pub(super) fn get_below_live(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    fn get_below_live(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.check_present()?;
         match self.frozen.as_ref().map(|(layer, _)| layer.get(key)).transpose()?.flatten() {
             Some(changed) => Ok(changed),

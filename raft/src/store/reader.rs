@@ -30,7 +30,7 @@ impl std::fmt::Debug for StateReader {
 impl StateReader {
     /// Returns the version of the log after the last entry applied.
     pub fn log_version(&self) -> LogVersion {
-        LogVersion::of_membership(self.group.applied_state().membership.membership())
+        self.group.log_version()
     }
 
     /// The value of `key`.

@@ -169,6 +169,10 @@ impl LogVersion {
     pub const CHECKED_LINKS: Self = Self(16);
     /// A release for a move has a time and may name another id, and a new home notes who has arrived.
     pub const CHECKED_MOVES: Self = Self(16);
+    /// One command holds the events of many users.
+    pub const SHARED_COMMANDS: Self = Self(16);
+    /// A long profile has a row of its own, which an event leaves unchanged.
+    pub const LONG_PROFILES: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

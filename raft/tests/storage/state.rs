@@ -44,6 +44,7 @@ async fn a_past(path: &Path) -> (BTreeMap<Vec<u8>, Vec<u8>>, String) {
     node.run(commands(901, 300)).await;
     node.store.flush().unwrap();
     node.run(commands(1201, 50)).await;
+    node.machine.write_buffered_changes().await.unwrap();
     node.summary()
 }
 
@@ -56,6 +57,7 @@ async fn check_rebuilt(what: &str, spoil: impl Fn(&Path)) {
     assert_eq!(applied_index(&node), 900, "{what}");
     node.recover().await;
     assert_eq!(node.summary(), before, "{what}");
+    node.store.flush().unwrap();
     drop(node);
     let mut node = Node::open(scratch.path());
     assert_eq!(applied_index(&node), 1250, "{what}, opened again");
@@ -75,6 +77,7 @@ async fn a_database_that_is_gone_empty_or_behind_is_rebuilt() {
     let old = tempfile::tempdir().unwrap();
     let mut node = Node::open(old.path());
     node.run(commands(0, 100)).await;
+    node.store.flush().unwrap();
     drop(node);
     check_rebuilt("an old one", |state| {
         fs::remove_dir_all(state).unwrap();
@@ -104,6 +107,28 @@ async fn a_flipped_byte_anywhere_is_never_believed() {
     }
     // Some bytes belong to pages that were replaced since, so a flip there does no harm. But not all do.
     assert!(rebuilt > 0, "no flip was noticed");
+}
+
+#[tokio::test]
+async fn a_killed_node_applies_again_only_what_its_database_lacked() {
+    let scratch = tempfile::tempdir().unwrap();
+    let mut node = Node::open(&scratch.path().join("alive"));
+    for round in 0..30 {
+        let value = round.to_string().repeat(500);
+        node.run((0..50).map(|key| format!("put key-{} {value}", (key * 7 + round) % 200))).await;
+        node.run([format!("del key-{round}")]).await;
+    }
+    let killed = scratch.path().join("killed");
+    copy(node.dir.path(), &killed);
+    let mut again = Node::open(&killed);
+    assert!(applied_index(&again) < applied_index(&node));
+    again.recover().await;
+    assert_eq!(again.summary(), node.summary());
+
+    node.store.flush().unwrap();
+    let stopped = scratch.path().join("stopped");
+    copy(node.dir.path(), &stopped);
+    assert_eq!(Node::open(&stopped).summary(), node.summary());
 }
 
 #[tokio::test]
@@ -154,6 +179,7 @@ async fn the_only_member_goes_on_without_its_log() {
     let payload = EntryPayload::Membership(members.unwrap());
     node.apply(vec![Entry { log_id: LogId::new_term_index(1, 0), payload }]).await;
     node.run(commands(1, 20)).await;
+    node.machine.write_buffered_changes().await.unwrap();
     let before = node.rows();
     drop(node);
     fs::remove_dir_all(scratch.path().join("log")).unwrap();
@@ -287,6 +313,7 @@ async fn a_snapshot_that_fails_half_way_counts_as_an_old_one() {
 
     // Its rows stay frozen, also over a restart, and the next snapshot takes them.
     node.run(commands(50, 50)).await;
+    node.machine.write_buffered_changes().await.unwrap();
     let before = node.summary();
     drop((builder, node));
     let mut node = Node::open(scratch.path());
@@ -334,6 +361,7 @@ async fn after_a_snapshot_and_a_rewrite_no_file_has_a_deleted_row() {
     node.run(["put a secret".to_owned()]).await;
     node.compact().await;
     node.run(["put b secret".to_owned()]).await;
+    node.machine.write_buffered_changes().await.unwrap();
     node.run(["del a", "del b"].map(String::from)).await;
     node.store.flush().unwrap();
     assert_eq!(count_files_with(scratch.path(), b"secret"), 3, "log, sled and snapshot");
