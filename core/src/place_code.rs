@@ -35,7 +35,11 @@ const PARTS: [(&str, &str); 4] = [
 
 /// Returns the code of two letters for a country's code of two or three.
 fn find_country(code: &str) -> Option<&'static str> {
-    let mut countries = COUNTRIES.split(' ').filter_map(|codes| codes.split_at_checked(2));
+    const ENTRY_BYTES: usize = "ADAND ".len();
+
+    // Each request with a home comes here, so the text is not split.
+    let starts = (0..COUNTRIES.len()).step_by(ENTRY_BYTES);
+    let mut countries = starts.filter_map(|at| COUNTRIES.get(at..at + 5)?.split_at_checked(2));
     countries.find(|(two, three)| code == *two || code == *three).map(|(two, _)| two)
 }
 
