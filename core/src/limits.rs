@@ -48,6 +48,8 @@ pub const PROMOTIONS_MAX: usize = 100;
 pub const EVENTS_MAX: usize = 1000;
 /// Requests of one batch.
 pub const BATCH_LISTS_MAX: usize = 1000;
+/// The most requests in one batch of events.
+pub const BATCH_ENTRIES_MAX: usize = 1000;
 /// Items of all lists of one batch.
 pub const BATCH_LIST_ITEMS_MAX: u32 = 50_000;
 /// Days of one report.

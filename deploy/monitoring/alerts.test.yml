@@ -170,13 +170,13 @@ tests:
       - series: 'bailiwick_router_requests_total{instance="asleep", operation="record_events", outcome="ok"}'
         values: 0+10x60 600x540 600+10x900 9600x100
       - {series: 'bailiwick_router_build_info{instance="batches-stopped", domain="batches-stopped"}', values: 1x1600}
-      - series: 'bailiwick_router_requests_total{instance="batches-stopped", operation="record_events_batch", outcome="ok"}'
+      - series: 'bailiwick_router_requests_total{instance="batches-stopped", operation="record_events_entry", outcome="ok"}'
         values: 0+10x1500 15000x100
       - {series: 'bailiwick_router_build_info{instance="now-batches", domain="now-batches"}', values: 1x1600}
       - series: 'bailiwick_router_requests_total{instance="now-batches", operation="record_events", outcome="ok"}'
         values: 0+10x1500 15000x100
-      - series: 'bailiwick_router_requests_total{instance="now-batches", operation="record_events_batch", outcome="ok"}'
-        values: 0x1500 1+1x99
+      - series: 'bailiwick_router_requests_total{instance="now-batches", operation="record_events_entry", outcome="ok"}'
+        values: 0x1500 10+10x99
     promql_expr_test:
       - expr: count by (domain) (ALERTS{alertname="BailiwickEventsStopped", alertstate="firing"})
         eval_time: 1560m

@@ -352,7 +352,7 @@ groups:
         expr: |
           sum by (domain) (
             increase(
-              bailiwick_router_requests_total{operation=~"record_events|record_events_batch|import_events", outcome="ok"}[30m]
+              bailiwick_router_requests_total{operation=~"record_events|record_events_entry|import_events", outcome="ok"}[30m]
             )
             * on (job, instance) group_left (domain) bailiwick_router_build_info
           )

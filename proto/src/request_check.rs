@@ -123,6 +123,16 @@ impl CheckedRequest for v1::RecommendRequest {
     }
 }
 
+impl CheckedRequest for v1::RecordEventsBatchRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::check_events_batch(self)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        CallVersion::NINTH
+    }
+}
+
 impl CheckedRequest for v1::Row {
     fn check(&self) -> Result<(), Failure> {
         validate::validate_row(self).map(drop)

@@ -33,14 +33,14 @@ mod text;
 mod time;
 
 pub use backend::{
-    check_batch_size, count_asked_items, defer_batch_entry, validate_key_request,
-    validate_token_request,
+    check_batch_size, check_events_batch, count_asked_items, defer_batch_entry,
+    validate_key_request, validate_token_request,
 };
 pub use event::{
     CheckedEvent, EventBatch, FormerIdentity, ImportRow, OrderCurrencies, PlayOutcome, RATING_MAX,
     RATING_MIN, UndoTarget, check_guest_events, validate_events, validate_import_row,
 };
-pub use event_json::JsonEvents;
+pub use event_json::{JsonEvents, JsonEventsBatch};
 pub use event_kind::{EventKind, EventKindSet};
 pub use filter::ItemFilter;
 pub use item::{ItemRecord, validate_item};

@@ -14,9 +14,9 @@ use bailiwick_proto::routes::{AnyAnswer, AnyRequest, EncodedList, Operation};
 use bailiwick_proto::{v1, validate};
 use prost::Message;
 
-use crate::admission::admitted_request::AdmittedRequest;
+use crate::admission::admitted_request::{AdmittedRequest, locate_address, parse_address};
 use crate::admission::key_quota::check_batch_size;
-use crate::metrics::VariantLabels;
+use crate::metrics::{RequestLabels, VariantLabels};
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
 use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
@@ -44,6 +44,9 @@ impl RouterState {
             }
             Operation::RecordEvents => {
                 Box::new(self.record_events(admitted, &request.downcast()?).await?)
+            }
+            Operation::RecordEventsBatch => {
+                Box::new(self.record_events_batch(admitted, request.downcast()?).await?)
             }
             Operation::PutConsent => {
                 let request = request.downcast()?;
@@ -151,6 +154,57 @@ impl RouterState {
         let response = self.forward(admitted, request).await?.downcast()?;
         let home_edge = admitted.token.is_none().then(|| self.find_own_edge()).flatten();
         Ok(v1::RecordEventsResponse { home_edge, ..response })
+    }
+
+    /// Each request of the batch counts for the key's quota.
+    pub(crate) async fn record_events_batch(
+        &self,
+        admitted: &AdmittedRequest,
+        mut batch: v1::RecordEventsBatchRequest,
+    ) -> HandlerResult<v1::RecordEventsBatchResponse> {
+        let (key, _) = admitted.server_key.as_ref().ok_or_else(refuse_without_key)?;
+        batch.check()?;
+        check_batch_size(key, batch.requests.len(), admitted.request_timeout)?;
+        let deadline = admitted.started_at + admitted.request_timeout;
+        self.key_quotas.wait_for_turn(key, batch.requests.len() as u32, deadline).await?;
+
+        let mut failures = Vec::new();
+        for entry in &mut batch.requests {
+            let failure = self.replace_address(entry).err();
+            if failure.is_some() {
+                *entry = v1::EventsBatchEntry::default();
+            }
+            failures.push(failure);
+        }
+
+        let mut response: v1::RecordEventsBatchResponse =
+            self.forward(admitted, &batch).await?.downcast()?;
+        for (answer, failure) in response.answers.iter_mut().zip(failures) {
+            if let Some(failure) = failure {
+                *answer = failure.into();
+            }
+            self.count_entry(answer);
+        }
+        Ok(response)
+    }
+
+    /// Counts an entry as a request of its own. A batch succeeds even if all its entries fail, which alerts must see.
+    fn count_entry(&self, answer: &v1::RecordEventsResponse) {
+        let outcome = answer.error_kind().map_or("ok", ErrorKind::as_str);
+        let labels = RequestLabels { operation: "record_events_entry", outcome };
+        self.metrics.requests.get_or_create(&labels).inc();
+    }
+
+    /// Replaces the address of an entry by its place, since no address may reach a node.
+    fn replace_address(&self, entry: &mut v1::EventsBatchEntry) -> HandlerResult<()> {
+        if let Some(text) = entry.address.take()
+            && entry.jurisdiction.is_none()
+        {
+            let address = parse_address(&text)
+                .ok_or_else(|| Failure::invalid_field("address", "address is not an IP address"))?;
+            entry.jurisdiction = Some(locate_address(&self.config, Some(address)).to_string());
+        }
+        Ok(())
     }
 
     /// A server key mints tokens only for users of this domain.

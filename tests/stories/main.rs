@@ -16,6 +16,7 @@ mod bad_input;
 mod bounds;
 mod desk;
 mod erasure;
+mod event_batches;
 mod everyday_input;
 mod last_choice;
 mod lists;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bailiwick_auth::{KeyMode, TokenRole, TokenScope, VerifiedToken, check_access, is_server_key};
+use bailiwick_auth::{
+    KeyMode, TokenRole, TokenScope, VerifiedToken, check_access, is_server_key, refuse_without_key,
+};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
@@ -29,7 +31,7 @@ pub(super) struct VerifiedCaller {
     pub(super) verified: Option<VerifiedToken>,
     /// The home and the age that a server key states for a guest.
     pub(super) guest: Option<VerifiedToken>,
-    /// False for an entry of a batch. It comes from a mailing list, so nothing of it is stored.
+    /// False for an entry of a batch of lists. It comes from a mailing list, so nothing of it is stored.
     pub(super) is_present: bool,
     /// The token itself, to be shown to the user's home.
     pub(super) token: Option<String>,
@@ -304,6 +306,31 @@ impl ServiceContext {
             },
             deadline: caller.timeout_ms.map(|ms| Instant::now() + Duration::from_millis(ms.into())),
         })
+    }
+
+    /// Returns the caller of one entry of a batch. `place` replaces the location of the batch.
+    pub(super) fn verify_entry(
+        &self,
+        backend: &VerifiedCaller,
+        user: &edge::NamedUser,
+        place: Option<&str>,
+    ) -> Result<VerifiedCaller, Failure> {
+        let key = backend.server_key.as_deref().ok_or_else(refuse_without_key)?;
+        let mut caller = backend.clone();
+        if let Some(place) = place {
+            let message = "jurisdiction is not a jurisdiction such as EU-DE";
+            caller.location =
+                place.parse().map_err(|_| Failure::invalid_field("jurisdiction", message))?;
+        }
+
+        let to_field = |claim: &str| if claim == "sub" { "user" } else { claim }.to_owned();
+        let verified = self.verify_server_key(key, user, &caller.location, to_field)?;
+        (caller.verified, caller.guest) = match user.sub {
+            Some(_) => (Some(verified), None),
+            None => (None, Some(verified)),
+        };
+        caller.wants_receipt = false;
+        Ok(caller)
     }
 
     /// Returns a caller for a token alone. Its location is the user's home.

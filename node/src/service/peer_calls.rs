@@ -8,7 +8,7 @@ use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ForwardedCall, ReceiptAnswer, SliceErasureAnswer};
 use bailiwick_proto::routes::PublicRequest as _;
-use bailiwick_proto::v1::{RecommendRequest, RecordEventsRequest};
+use bailiwick_proto::v1::{RecommendRequest, RecordEventsBatchRequest, RecordEventsRequest};
 use bytes::{Buf, Bytes};
 use futures::future::BoxFuture;
 use prost::Message as _;
@@ -76,6 +76,10 @@ impl PeerCallHandler {
                 let events = &self.users.events;
                 let request = decode_call(request)?;
                 Ok(events.record_for(&caller, request, EventsWay::Group).await?.encode_to_vec())
+            }
+            RecordEventsBatchRequest::METHOD => {
+                let answer = self.users.events.answer_batch(&caller, None, decode_call(request)?);
+                Ok(answer.await?.encode_to_vec())
             }
             _ => Err(Failure::invalid("this method is not forwarded")),
         }

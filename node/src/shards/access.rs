@@ -10,6 +10,7 @@ use bailiwick_node_cluster::replication::{
     CommittedCommand, GroupError, LEADER_TRANSFER_POLL_INTERVAL, LEADER_TRANSFER_WAIT_MAX,
     RaftGroup, forward_command, require_log_version,
 };
+use bailiwick_node_users::KnownUser;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{RowReader, prefix_to_end, touch_rows};
 use bailiwick_proto::failure::Failure;
@@ -39,6 +40,8 @@ pub struct GroupAccess {
     reader: RowReader,
     /// `None` until the first fetch.
     last_fetch: Mutex<Option<FetchFacts>>,
+    /// The choices and facts of `user` as they were last read, with the log index of that time.
+    last_known: Mutex<Option<(u64, Arc<KnownUser>)>>,
 }
 
 #[derive(Clone)]
@@ -53,7 +56,14 @@ impl GroupAccess {
         let replica = holders.groups.get_served(&holders.group);
         let reader =
             replica.as_ref().map_or_else(RowReader::without_rows, |it| it.reader().clone().into());
-        Self { holders, user, replica, reader, last_fetch: Mutex::default() }
+        Self {
+            holders,
+            user,
+            replica,
+            reader,
+            last_fetch: Mutex::default(),
+            last_known: Mutex::default(),
+        }
     }
 
     /// The group's id.
@@ -70,6 +80,27 @@ impl GroupAccess {
     /// `read` gets the others.
     pub fn reader(&self) -> &RowReader {
         &self.reader
+    }
+
+    /// Returns what `read` has last found about a user, unless the group has applied a command since.
+    pub(crate) fn recall_known(
+        &self,
+        user: &UserKey,
+        read: impl FnOnce() -> Result<KnownUser, Failure>,
+    ) -> Result<Arc<KnownUser>, Failure> {
+        if self.user.as_ref() != Some(user) {
+            return read().map(Arc::new);
+        }
+        let applied = self.reader.applied_index();
+        if let Some((index, known)) = &*self.last_known.lock()
+            && *index == applied
+        {
+            return Ok(Arc::clone(known));
+        }
+
+        let known = Arc::new(read()?);
+        *self.last_known.lock() = Some((applied, Arc::clone(&known)));
+        Ok(known)
     }
 
     /// Whether this node leads.

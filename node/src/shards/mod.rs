@@ -9,6 +9,7 @@
 //! that no holder takes goes this way too.
 
 mod access;
+mod command_queue;
 mod forwarding;
 mod holder_calls;
 mod open_users;
@@ -21,13 +22,16 @@ use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
+use bytes::Bytes;
 use futures::future::try_join_all;
+use tokio::sync::Semaphore;
 
 pub use self::access::GroupAccess;
+pub(crate) use self::command_queue::CommandQueue;
 pub(crate) use self::forwarding::{ForwardOutcome, answer_forwarded};
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
 pub(crate) use self::open_users::{OpenUser, OpenUsers};
-use bailiwick_node_cluster::replication::RaftGroups;
+use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroups};
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::{DomainSecret, PersonId, UserKey};
 use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserRecord};
@@ -40,7 +44,12 @@ pub struct UserShard {
     pub cipher: Arc<RowCipher>,
     /// The builder of the group's commands.
     pub builder: Arc<CommandBuilder>,
+    queue: Arc<CommandQueue>,
 }
+
+/// The batches whose events are on their way to one group at once. Further ones wait before their commands' time limits
+/// begin, so a busy node does not take its own queue for a lost quorum.
+pub(crate) const CONCURRENT_BATCHES_MAX: usize = 2;
 
 /// The parts of a users group that every node of its domain has.
 pub(crate) struct ShardParts {
@@ -49,6 +58,9 @@ pub(crate) struct ShardParts {
     /// Empty while the group is not on this node.
     pub(crate) popularity: Arc<ItemPopularity>,
     pub(crate) holders: Arc<HolderClient>,
+    pub(crate) queue: Arc<CommandQueue>,
+    /// A permit for each batch whose events may be on their way to the group.
+    pub(crate) batch_permits: Semaphore,
 }
 
 /// The shards of all users of this domain.
@@ -85,7 +97,12 @@ impl UserShards {
 
     /// Returns the shard that a user belongs to.
     pub fn shard_of(&self, user: &UserKey) -> UserShard {
-        self.shard_at(self.secret.slot_of(user).get().into(), Some(*user))
+        self.shard_at(self.find_number(user), Some(*user))
+    }
+
+    /// Returns the number of a user's group.
+    pub(crate) fn find_number(&self, user: &UserKey) -> usize {
+        usize::from(self.secret.slot_of(user).get()) % self.parts.len()
     }
 
     /// Returns whether some group is not served on this node.
@@ -95,10 +112,10 @@ impl UserShards {
 
     /// Returns the way to the holders of a user's group.
     pub(crate) fn holders_of(&self, user: &UserKey) -> &HolderClient {
-        &self.parts_at(self.secret.slot_of(user).get().into()).holders
+        &self.parts_at(self.find_number(user)).holders
     }
 
-    fn parts_at(&self, number: usize) -> &ShardParts {
+    pub(crate) fn parts_at(&self, number: usize) -> &ShardParts {
         // INVARIANT: a configuration has at least one users group.
         self.parts.get(number % self.parts.len()).unwrap_or_else(|| unreachable!())
     }
@@ -107,7 +124,12 @@ impl UserShards {
     pub(crate) fn shard_at(&self, number: usize, user: Option<UserKey>) -> UserShard {
         let parts = self.parts_at(number);
         let group = GroupAccess::new(Arc::clone(&parts.holders), user).into();
-        UserShard { group, cipher: Arc::clone(&parts.cipher), builder: Arc::clone(&parts.builder) }
+        UserShard {
+            group,
+            cipher: Arc::clone(&parts.cipher),
+            builder: Arc::clone(&parts.builder),
+            queue: Arc::clone(&parts.queue),
+        }
     }
 
     /// Returns the shard of a group of this domain.
@@ -150,6 +172,15 @@ impl UserShard {
     /// Returns the same shard, for changes that have come by this way.
     pub(crate) fn with_origin(&self, origin: ChangeOrigin) -> Self {
         Self { builder: self.builder.with_origin(origin).into(), ..self.clone() }
+    }
+
+    /// Proposes a command with events. It may share its entry of the log with those of other requests.
+    pub(crate) async fn propose_events(
+        &self,
+        command: Bytes,
+        within: Duration,
+    ) -> Result<CommittedCommand, GroupError> {
+        self.queue.propose(&self.group, command, within).await
     }
 
     /// Reads an erasure by the hash of its receipt's id.

@@ -122,6 +122,12 @@ impl OpenUsers {
         self.find_or_read(key, local, || shard.group.replica().is_some(), || shard.read_user(key))
     }
 
+    /// Returns a user who is open already.
+    pub(crate) fn find_user(&self, shard: &UserShard, key: &UserKey) -> Option<Arc<OpenUser>> {
+        let user = self.state.lock().users.peek(key).map(|(user, _)| Arc::clone(user));
+        user.filter(|_| shard.group.replica().is_some())
+    }
+
     fn find_or_read(
         &self,
         key: &UserKey,

@@ -37,7 +37,7 @@ use crate::service::{
     ImportService, LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker,
     ScanQueue, ServiceContext, TimeLimits, TrainingService, UserAccess, UserService,
 };
-use crate::shards::{HolderClient, ShardParts, UserShards};
+use crate::shards::{CONCURRENT_BATCHES_MAX, CommandQueue, HolderClient, ShardParts, UserShards};
 use crate::upkeep::Upkeep;
 
 impl NodeComponents {
@@ -392,7 +392,14 @@ impl StartContext<'_> {
             };
             let entropy = Box::new(Arc::clone(&self.environment.entropy));
             let builder = CommandBuilder::with_entropy(Arc::clone(&cipher), entropy).into();
-            ShardParts { cipher, builder, popularity, holders: holders.into() }
+            ShardParts {
+                cipher,
+                builder,
+                popularity,
+                holders: holders.into(),
+                queue: CommandQueue::new(self.tasks.clone()).into(),
+                batch_permits: tokio::sync::Semaphore::new(CONCURRENT_BATCHES_MAX),
+            }
         };
         let parts = derived.users.iter().cloned().map(build_parts).collect();
         UserShards {

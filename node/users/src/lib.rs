@@ -46,7 +46,9 @@ pub mod training;
 
 pub use answers::{AnswerMeaning, AnswerTimes, UserAnswer};
 pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
-pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, UserErasure};
+pub use commands::builder::{
+    CommandBuildError, CommandBuilder, CommandTime, UserErasure, share_commands,
+};
 pub use commands::checks::check_command;
 pub use commands::links::GUESTS_MAX;
 pub use commands::orders::BuyerCensus;

@@ -3,17 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bailiwick_proto::store::UsersOutcome;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{UsersCommand, UsersOutcome, UsersRefusal};
 use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine, StateView};
+use bailiwick_raft::store::machine::{
+    CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
+};
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::commands::apply::apply_command;
+use super::commands::apply::{apply_command, decode_command, decode_part};
 use super::commands::log_heads::reopen_cut_files;
 use super::commands::restored_part::AppliedPart;
 use super::release::ItemPopularity;
 use super::rows::command_batch::CommandBatch;
-use super::rows::outcome::{ApplyError, CommandOutcome};
+use super::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use super::rows::row_cipher::RowCipher;
 use super::rows::schema::UsersRowKind;
 use crate::crypto::UserKey;
@@ -75,10 +79,48 @@ impl UsersMachine {
             reopen_cut_files(&mut batch, lengths)?;
             return batch.into_writes().commit(view).map(|()| UsersOutcome::default());
         }
+        let command = halt_if_newer(decode_command(command), at, view)?;
+        let Some(Change::Shared(shared)) = &command.change else {
+            return self.apply_decoded(at, &command, view);
+        };
+        if at.log_version < LogVersion::SHARED_COMMANDS {
+            return self.apply_decoded(at, &command, view);
+        }
+
+        let mut parts = Vec::with_capacity(shared.parts.len());
+        for part in &shared.parts {
+            let part = halt_if_newer(decode_part(part, command.at_ms), at, view);
+            let outcome = match part.and_then(|part| self.apply_decoded(at, &part, view)) {
+                Err(ApplyError::Refused(refused)) => refused.into(),
+                applied => applied?,
+            };
+            parts.push(outcome.encode_to_vec());
+        }
+        Ok(UsersOutcome { parts, ..UsersOutcome::default() })
+    }
+
+    fn apply_decoded(
+        &self,
+        at: CommandPosition,
+        command: &UsersCommand,
+        view: &mut StateView<'_>,
+    ) -> Result<UsersOutcome, ApplyError> {
         let (writes, outcome) = apply_command(&self.cipher, at, command, view, self.part)?;
         writes.commit(view)?;
         Ok(outcome?.into())
     }
+}
+
+/// Stops this replica at a command of a newer release, which the others may be able to apply.
+fn halt_if_newer(
+    decoded: Result<UsersCommand, CommandRefusal>,
+    at: CommandPosition,
+    view: &StateView<'_>,
+) -> Result<UsersCommand, ApplyError> {
+    if decoded.as_ref().is_err_and(|refusal| refusal.code == UsersRefusal::Newer) {
+        CommandDecodeError::Newer.halt_if_newer(at, view);
+    }
+    Ok(decoded?)
 }
 
 impl From<CommandOutcome> for UsersOutcome {

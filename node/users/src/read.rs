@@ -60,6 +60,7 @@ use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
 use super::rows::facts::StoredRequestFacts;
 use super::rows::outcome::CommandRefusal;
+use super::rows::record::RecordDetail;
 use super::rows::row_cipher::{RowCipher, decode_row};
 use super::rows::schema::UsersRowKind;
 use super::rows::tombstone::{
@@ -147,7 +148,7 @@ impl UserProfile {
         entries.chain(older_items).chain(follows).chain(showings.iter().map(|(item, _)| item))
     }
 
-    /// Keeps the entries of the wanted times, and none of the parts that could be of any time.
+    /// Keeps the entries of the wanted times, and drops the parts that could be of any time.
     fn retain_times(&mut self, is_wanted: impl Fn(UnixMillis) -> bool) {
         self.explicit.retain(|entry| is_wanted(entry.at));
         self.behavior.retain(|entry| is_wanted(entry.at));
@@ -250,7 +251,8 @@ pub fn read_training_profile(
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
-    UserRows::open(reader, cipher, user)?.map_or(Ok(None), UserRows::into_training_profile)
+    UserRows::open(reader, cipher, user, RecordDetail::Profile)?
+        .map_or(Ok(None), UserRows::into_training_profile)
 }
 
 /// The names of a user in the decision log.
@@ -285,8 +287,12 @@ pub fn read_known_user(
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    let known =
-        join_known(cipher, user, tombstone, UserRows::open(reader, cipher, user)?.as_ref())?;
+    let known = join_known(
+        cipher,
+        user,
+        tombstone,
+        UserRows::open(reader, cipher, user, RecordDetail::Choices)?.as_ref(),
+    )?;
     Ok(Pinned::new(cipher.home().clone(), known))
 }
 
@@ -381,7 +387,7 @@ pub fn read_user(
     user: &UserKey,
 ) -> Result<Pinned<UserRecord>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    let rows = UserRows::open(reader, cipher, user)?;
+    let rows = UserRows::open(reader, cipher, user, RecordDetail::Profile)?;
     let known = join_known(cipher, user, tombstone, rows.as_ref())?;
     let mut found = UserRecord { known, ..UserRecord::default() };
     if let Some(rows) = rows {
@@ -404,8 +410,15 @@ pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
     let Some(user) = user else { return };
     let get = |kind: Kind| reader.get(&kind.user_row_key(user));
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
-    let [_, key_row, ..] =
-        [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices, Kind::Merged].map(get);
+    let [_, key_row, ..] = [
+        Kind::Tombstone,
+        Kind::Key,
+        Kind::LongProfile,
+        Kind::Interests,
+        Kind::Slices,
+        Kind::Merged,
+    ]
+    .map(get);
     if key_row.is_ok_and(|row| row.is_some_and(|row| has_no_record(&row))) {
         let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
     }

@@ -1096,7 +1096,7 @@ pub struct UsersCommand {
     pub tenant: u32,
     #[prost(
         oneof = "users_command::Change",
-        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19, 25, 26"
+        tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19, 25, 26, 27"
     )]
     pub change: ::core::option::Option<users_command::Change>,
 }
@@ -1145,7 +1145,17 @@ pub mod users_command {
         /// From log version 15 on.
         #[prost(message, tag = "26")]
         DropSlice(super::DropSlice),
+        /// From log version 16 on.
+        #[prost(message, tag = "27")]
+        Shared(super::SharedCommands),
     }
+}
+/// Commands that share one entry of the log. They are applied in turn, each with its own outcome, at the entry's time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedCommands {
+    /// Each is a UsersCommand with a `person` or an `aggregate`.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub parts: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// A part of the domain's shop: the texts of one language, or all other fields.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2248,6 +2258,17 @@ pub struct HeadRow {
     /// From log version 16 on: the row key of the id to which an import has renamed this one. The person counts there.
     #[prost(bytes = "vec", optional, tag = "18")]
     pub newest_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// From log version 16 on: the user has a LongProfileRow, and `profile` has only the items that have changed since.
+    #[prost(bool, tag = "19")]
+    pub has_long_profile: bool,
+}
+/// The profile of a user with many items, without the showings. An item that the HeadRow lists replaces its entries here.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LongProfileRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub profile: ::core::option::Option<PackedProfile>,
 }
 /// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2783,6 +2804,9 @@ pub struct UsersOutcome {
     /// From log version 14 on: the purchases that are stored or counted, by their `order_line`.
     #[prost(btree_map = "fixed64, enumeration(LineOutcome)", tag = "13")]
     pub lines: ::prost::alloc::collections::BTreeMap<u64, i32>,
+    /// For SharedCommands: the UsersOutcome of each part.
+    #[prost(bytes = "vec", repeated, tag = "14")]
+    pub parts: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogOutcome {

@@ -1306,6 +1306,56 @@ pub struct RecordEventsResponse {
     /// token, send them to this edge again.
     #[prost(string, optional, tag = "8")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only in a batch: the reason why this request failed. All other fields are then empty.
+    #[prost(message, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub error: ::core::option::Option<BatchError>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordEventsBatchRequest {
+    /// At most 1000. The requests of one user are stored in their order.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub requests: ::prost::alloc::vec::Vec<EventsBatchEntry>,
+}
+/// The events of one user in a batch. The fields beside `request` stand for the headers of a single request.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EventsBatchEntry {
+    /// The user's id. Without it, impressions and clicks count only for the report.
+    #[prost(string, optional, tag = "1")]
+    pub user: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub home: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub age_band: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
+    /// The place where the user is. The default is that of `address`, or else that of the batch.
+    #[prost(string, optional, tag = "5")]
+    pub jurisdiction: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub request: ::core::option::Option<RecordEventsRequest>,
+    /// The user's IP address. The router looks up its place, and does not pass it on.
+    #[prost(string, optional, tag = "7")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if the user's browser sent `Sec-GPC: 1`. That header on the batch holds for all its requests.
+    #[prost(bool, optional, tag = "8")]
+    pub gpc: ::core::option::Option<bool>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordEventsBatchResponse {
+    /// One for each request, in their order.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub answers: ::prost::alloc::vec::Vec<RecordEventsResponse>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -4479,6 +4529,31 @@ pub mod events_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Events", "Record"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/events/batch: the events of many users of one domain. Needs a server key
+        pub async fn record_batch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecordEventsBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordEventsBatchResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Events/RecordBatch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Events", "RecordBatch"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4500,6 +4575,14 @@ pub mod events_server {
             request: tonic::Request<super::RecordEventsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RecordEventsResponse>,
+            tonic::Status,
+        >;
+        /// POST /v1/events/batch: the events of many users of one domain. Needs a server key
+        async fn record_batch(
+            &self,
+            request: tonic::Request<super::RecordEventsBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordEventsBatchResponse>,
             tonic::Status,
         >;
     }
@@ -4610,6 +4693,51 @@ pub mod events_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecordSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Events/RecordBatch" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecordBatchSvc<T: Events>(pub Arc<T>);
+                    impl<
+                        T: Events,
+                    > tonic::server::UnaryService<super::RecordEventsBatchRequest>
+                    for RecordBatchSvc<T> {
+                        type Response = super::RecordEventsBatchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecordEventsBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Events>::record_batch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecordBatchSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -194,6 +194,16 @@ routes! {
             ..DEFAULTS
         };
 
+    /// Recording the events of many users.
+    RecordEventsBatch, "record_events_batch", POST "/v1/events/batch",
+        "Events/RecordBatch"(RecordEventsBatchRequest) -> RecordEventsBatchResponse,
+        RouteRules {
+            access: AccessRule::Scoped(&[TokenScope::Events]),
+            is_local: true,
+            timeout_seconds_min: 30,
+            ..DEFAULTS
+        };
+
     /// Importing past events of many users.
     ImportEvents, "import_events", POST "/v1/import/events",
         "Imports/Events"(ImportedEvent: stream) -> ImportEventsResponse,

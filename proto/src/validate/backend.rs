@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeName;
 use bailiwick_core::limits::{
-    BATCH_LIST_ITEMS_MAX, BATCH_LISTS_MAX, SLATE_ITEMS_DEFAULT, SLATE_ITEMS_MAX, TOKEN_LIFE_S_MAX,
+    BATCH_ENTRIES_MAX, BATCH_LIST_ITEMS_MAX, BATCH_LISTS_MAX, SLATE_ITEMS_DEFAULT, SLATE_ITEMS_MAX,
+    TOKEN_LIFE_S_MAX,
 };
-use bailiwick_core::policy::Service;
+use bailiwick_core::policy::{EventPlacement, Service};
 
 use super::{ValidationResult, check_len, parse_enum, parse_id, validate_optional};
 use crate::failure::Failure;
@@ -32,6 +33,42 @@ impl v1::BatchError {
     pub fn is_deferral(&self) -> bool {
         self.kind == ErrorKind::Overloaded.as_str() && self.field() == "requests"
     }
+}
+
+impl From<Failure> for v1::BatchError {
+    fn from(Failure { kind, message, field, .. }: Failure) -> Self {
+        Self { kind: kind.to_string(), message, field }
+    }
+}
+
+impl From<Failure> for v1::RecordEventsResponse {
+    fn from(failure: Failure) -> Self {
+        Self { error: Some(failure.into()), ..Self::default() }
+    }
+}
+
+impl v1::RecordEventsResponse {
+    /// Returns the kind of the error, if this entry of a batch has failed.
+    #[must_use]
+    pub fn error_kind(&self) -> Option<ErrorKind> {
+        let name = &self.error.as_ref()?.kind;
+        let kind = ErrorKind::ALL.into_iter().find(|kind| kind.as_str() == name);
+        Some(kind.unwrap_or(ErrorKind::Broken))
+    }
+
+    /// Returns true if the events wait for their group's quorum on one node.
+    #[must_use]
+    pub fn is_buffered(&self) -> bool {
+        matches!(EventPlacement::from_name(&self.stored), Some(EventPlacement::Buffer(_)))
+    }
+}
+
+/// Checks the size of a batch of events. A fault in one of its requests fails only that one.
+///
+/// # Errors
+/// A [`Failure`] that names the field `requests`.
+pub fn check_events_batch(batch: &v1::RecordEventsBatchRequest) -> ValidationResult<()> {
+    check_len("requests", batch.requests.len(), BATCH_ENTRIES_MAX)
 }
 
 /// Returns the most items that the answer to one request of a batch can have.

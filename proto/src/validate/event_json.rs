@@ -1,9 +1,13 @@
 //! Reads a batch of events from JSON, so that an event of the wrong form does not stop the others.
 
 use bailiwick_core::limits;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::{ValidationResult, read_json, validate_events};
+use crate::failure::Failure;
 use crate::v1;
 
 /// A batch of events, of which some may have been unreadable.
@@ -13,6 +17,15 @@ pub struct JsonEvents {
     pub request: v1::RecordEventsRequest,
     /// The error of each unreadable event.
     unreadable: Vec<v1::EventError>,
+}
+
+/// The events of many users, of whose requests or events some may have been unreadable.
+#[derive(Debug)]
+pub struct JsonEventsBatch {
+    /// The batch. An empty request stands for each unreadable one, and stores nothing.
+    pub request: v1::RecordEventsBatchRequest,
+    /// For each request, the errors of its unreadable events, or the reason why it can't be read at all.
+    unreadable: Vec<ValidationResult<Vec<v1::EventError>>>,
 }
 
 impl v1::EventError {
@@ -44,13 +57,10 @@ impl JsonEvents {
         let events = batch.get_mut("events")?.as_array_mut()?;
         let mut unreadable = Vec::new();
         for (at, event) in events.iter_mut().enumerate().take(limits::EVENTS_MAX) {
-            if let Err(failure) = read_json::<v1::Event>(event.to_string().as_bytes()) {
+            if let Err(failure) = read_part::<v1::Event>(event.to_string().as_bytes()) {
                 let place = format!("events[{at}]");
                 let field = failure.field.map_or(place.clone(), |name| format!("{place}.{name}"));
-                // The position refers to a text that the client never saw.
-                let error =
-                    failure.message.split(" at line ").next().unwrap_or_default().to_owned();
-                unreadable.push(v1::EventError { field, error });
+                unreadable.push(v1::EventError { field, error: failure.message });
                 *event = Value::Object(serde_json::Map::new());
             }
         }
@@ -61,11 +71,81 @@ impl JsonEvents {
 
     /// Replaces a node's errors about the empty events by those of the unreadable ones.
     pub fn restore_errors(self, response: &mut v1::RecordEventsResponse) {
-        let mut own = self.unreadable.into_iter().peekable();
-        for error in &mut response.errors {
-            if let Some(found) = own.next_if(|own| own.event_index() == error.event_index()) {
-                *error = found;
+        replace_errors(response, self.unreadable);
+    }
+}
+
+impl JsonEventsBatch {
+    /// Reads a batch whose first reading ended in `first`.
+    ///
+    /// # Errors
+    /// The failure of `first`, if the fault is not in single requests.
+    pub fn recover(
+        first: ValidationResult<v1::RecordEventsBatchRequest>,
+        text: &[u8],
+    ) -> ValidationResult<Self> {
+        match first {
+            Ok(request) => Ok(Self { request, unreadable: Vec::new() }),
+            Err(failure) => Self::read_one_by_one(text).ok_or(failure),
+        }
+    }
+
+    fn read_one_by_one(text: &[u8]) -> Option<Self> {
+        #[derive(Deserialize, Serialize)]
+        struct UnreadBatch {
+            requests: Vec<Box<RawValue>>,
+        }
+
+        let mut request = v1::RecordEventsBatchRequest::default();
+        let mut unreadable = Vec::new();
+        for entry in read_json::<UnreadBatch>(text).ok()?.requests {
+            let (entry, errors) = match read_entry(entry.get().as_bytes()) {
+                Ok((entry, errors)) => (entry, Ok(errors)),
+                Err(failure) => (v1::EventsBatchEntry::default(), Err(failure)),
+            };
+            request.requests.push(entry);
+            unreadable.push(errors);
+        }
+        Some(Self { request, unreadable })
+    }
+
+    /// Replaces a node's answers to the empty requests and events by the errors of the unreadable ones.
+    pub fn restore_errors(self, response: &mut v1::RecordEventsBatchResponse) {
+        for (answer, unreadable) in response.answers.iter_mut().zip(self.unreadable) {
+            match unreadable {
+                Ok(errors) => replace_errors(answer, errors),
+                Err(failure) => *answer = failure.into(),
             }
+        }
+    }
+}
+
+/// Reads one request of a batch as a single one would be read. Also returns the errors of its unreadable events.
+fn read_entry(text: &[u8]) -> ValidationResult<(v1::EventsBatchEntry, Vec<v1::EventError>)> {
+    let failure = match read_part(text) {
+        Ok(entry) => return Ok((entry, Vec::new())),
+        Err(failure) => failure,
+    };
+    let mut entry: Value = read_part(text)?;
+    let request = entry.get_mut("request").map(Value::take).unwrap_or_default().to_string();
+    let entry: v1::EventsBatchEntry = read_part(entry.to_string().as_bytes())?;
+    let events = JsonEvents::read_one_by_one(request.as_bytes()).ok_or(failure)?;
+    Ok((v1::EventsBatchEntry { request: Some(events.request), ..entry }, events.unreadable))
+}
+
+/// Reads a part of a body. The failure has no position, which would refer to a text that the client never saw.
+fn read_part<T: DeserializeOwned + Serialize>(text: &[u8]) -> ValidationResult<T> {
+    read_json(text).map_err(|failure| {
+        let message = failure.message.split(" at line ").next().unwrap_or_default().to_owned();
+        Failure { message, ..failure }
+    })
+}
+
+fn replace_errors(response: &mut v1::RecordEventsResponse, unreadable: Vec<v1::EventError>) {
+    let mut own = unreadable.into_iter().peekable();
+    for error in &mut response.errors {
+        if let Some(found) = own.next_if(|own| own.event_index() == error.event_index()) {
+            *error = found;
         }
     }
 }

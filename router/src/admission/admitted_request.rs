@@ -148,8 +148,13 @@ pub(crate) fn resolve_location(
         (false, true) => find_forwarded_address(config, headers),
         (false, false) => peer,
     };
+    Ok(locate_address(config, address))
+}
+
+/// Returns the place of an address, or else the router's own.
+pub(crate) fn locate_address(config: &RoutingConfig, address: Option<IpAddr>) -> Jurisdiction {
     let place = config.address_places.as_ref().and_then(|places| places.find_place(address?));
-    Ok(place.unwrap_or_else(|| config.location.clone()))
+    place.unwrap_or_else(|| config.location.clone())
 }
 
 fn read_single<T>(
@@ -171,7 +176,7 @@ fn read_single<T>(
 }
 
 /// Some balancers add the port.
-fn parse_address(text: &str) -> Option<IpAddr> {
+pub(crate) fn parse_address(text: &str) -> Option<IpAddr> {
     let text = text.trim();
     text.parse().ok().or_else(|| text.parse().ok().map(|with_port: SocketAddr| with_port.ip()))
 }

@@ -15,16 +15,16 @@ const BURST_TIME: Duration = Duration::from_secs(1);
 /// Refuses a batch that the key's quota could not serve in time. It would use the quota up, and get no answer.
 pub(crate) fn check_batch_size(
     key: &KeyUse,
-    lists: usize,
+    requests: usize,
     request_timeout: Duration,
 ) -> Result<(), Failure> {
     let KeyUse { name, quota, .. } = key;
     let most = ((BURST_TIME + request_timeout) * *quota).as_secs();
-    if lists as u64 <= most {
+    if requests as u64 <= most {
         return Ok(());
     }
     let message = format!(
-        "the quota of the key `{name}` allows {most} lists within this request's time; send fewer, or create a key with a larger `--quota`"
+        "the quota of the key `{name}` allows {most} requests within this batch's time; send fewer, or create a key with a larger `--quota`"
     );
     Err(Failure { field: Some("requests".into()), ..Failure::new(ErrorKind::Invalid, message) })
 }

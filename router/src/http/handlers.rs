@@ -5,7 +5,6 @@ mod export;
 use std::sync::Arc;
 
 use axum::body::Body;
-use bailiwick_core::policy::EventPlacement;
 use bailiwick_proto::address::split_edge_url;
 use bailiwick_proto::routes::{HttpInput, Operation};
 use bailiwick_proto::{v1, validate};
@@ -28,6 +27,9 @@ impl RouterState {
         let operation = admitted.operation;
         if operation == Operation::RecordEvents {
             return self.record_json_events(admitted, input).await;
+        }
+        if operation == Operation::RecordEventsBatch {
+            return self.record_json_batch(admitted, input).await;
         }
         let request = operation.read_http_request(input)?;
         match operation {
@@ -62,12 +64,21 @@ impl RouterState {
         batch.restore_errors(&mut response);
         build_events_response(&response)
     }
+
+    async fn record_json_batch(&self, admitted: &AdmittedRequest, input: &HttpInput) -> HttpResult {
+        let whole = admitted.operation.read_http_request(input).and_then(|it| it.downcast());
+        let mut batch = validate::JsonEventsBatch::recover(whole, &input.body)?;
+        let request = std::mem::take(&mut batch.request);
+        let mut response = self.record_events_batch(admitted, request).await?;
+        batch.restore_errors(&mut response);
+        to_json_response(&response)
+    }
 }
 
 /// Answers 202 for events that are buffered until their Raft group is available.
 fn build_events_response(answer: &v1::RecordEventsResponse) -> HttpResult {
     let mut response = to_json_response(answer)?;
-    if let Some(EventPlacement::Buffer(_)) = EventPlacement::from_name(&answer.stored) {
+    if answer.is_buffered() {
         *response.status_mut() = StatusCode::ACCEPTED;
     }
     Ok(response)

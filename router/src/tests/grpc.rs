@@ -185,7 +185,8 @@ async fn every_route_of_the_table_is_served_and_refuses_a_damaged_message() {
         grpc.unary(asked(&rig, "EU-DE", ALL, message), path, BytesCodec).await
     };
     // A batch needs a server key, which only a real node can issue.
-    for operation in Operation::ALL.into_iter().filter(|op| *op != Operation::RecommendBatch) {
+    let batches = [Operation::RecommendBatch, Operation::RecordEventsBatch];
+    for operation in Operation::ALL.into_iter().filter(|op| !batches.contains(op)) {
         let path = real(operation.path());
         let parts = operation.path().split('/').zip(path.split('/'));
         let parameters = parts.filter_map(|(name, value)| {

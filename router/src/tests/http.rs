@@ -244,7 +244,8 @@ async fn every_status_of_a_success_is_in_the_document() {
         status
     };
     // A batch needs a server key, which only a real node can issue.
-    for operation in Operation::ALL.into_iter().filter(|op| *op != Operation::RecommendBatch) {
+    let batches = [Operation::RecommendBatch, Operation::RecordEventsBatch];
+    for operation in Operation::ALL.into_iter().filter(|op| !batches.contains(op)) {
         check(operation, good_body(operation)).await;
     }
     let waiting = good_body(Operation::RecordEvents).replace("318", "later");

@@ -211,7 +211,7 @@ impl RaftGroup {
         let now = metrics.borrow_watched();
         let members = now.membership_config.membership();
         let is_settled = || {
-            members.voter_ids().any(|id| id == now.id)
+            members.get_joint_config().iter().any(|voters| voters.contains(&now.id))
                 || members.nodes().count() < DOMAIN_VOTERS_MAX
                 || LogVersion::of_membership(members) < LogVersion::GROUP_MOVES
         };

@@ -25,6 +25,7 @@ use bailiwick_proto::v1::{self, ImportEventsResponse};
 use bailiwick_proto::validate::{self, ImportRow, OrderCurrencies};
 use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
+use tokio::task::coop::consume_budget;
 use tonic::{Request, Response, Streaming};
 
 use super::former::{FormerIdentities, FormerLine, NumberedRow};
@@ -38,7 +39,7 @@ use crate::service::grpc_service::grpc_service;
 use crate::service::log_decision::DecisionSubject;
 use crate::service::user::access::LocalUser;
 
-/// The users whose commands are under way at once. One sync of the log serves all of them.
+/// The users whose rows are fetched from other nodes at once.
 pub(super) const CONCURRENT_USERS: usize = 64;
 /// Nobody waits for a single command of an import, so it may take longer than an app's.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,11 +94,14 @@ grpc_service!(
             let events =
                 users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
             let orders = self.events.read_orders(&events.into_iter().collect::<Vec<_>>()).await?;
-            let imports = users.into_iter().zip(orders);
-            let imports =
-                imports.map(|((owner, rows), lines)| self.import_rows(token, owner, rows, lines));
+            let mut imports: Vec<_> = users.into_iter().zip(orders).collect();
+            // The users of one group follow one another, so that they share a command.
+            imports.sort_by_cached_key(|((owner, _), _)| self.find_group(token, owner));
+            let imports = imports
+                .into_iter()
+                .map(|((owner, rows), lines)| self.import_rows(token, owner, rows, lines));
             let mut parts = futures::stream::iter(imports.into_iter().collect::<Vec<_>>())
-                .buffer_unordered(CONCURRENT_USERS);
+                .buffer_unordered(self.events.count_concurrent_users());
             // The rows of some users may be stored before a failure.
             let uncertain = |failure| Failure { kind: ErrorKind::Uncertain, ..failure };
             let mut lines = Vec::new();
@@ -153,6 +157,16 @@ impl ImportService {
         {
             let _ = group.read_barrier(context.time_limits.write_timeout).await;
         }
+    }
+
+    fn find_group(&self, token: &VerifiedToken, owner: &RowOwner) -> usize {
+        let EventService { users, context, .. } = &*self.events;
+        users.shards.find_number(&match owner {
+            RowOwner::User(subject) => {
+                users.derive_person_key(&token.issuer, subject, context.domain())
+            }
+            RowOwner::Order(order) => users.shards.secret.unknown_buyer_key(order.as_str()),
+        })
     }
 
     fn find_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
@@ -270,7 +284,7 @@ impl ImportService {
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
-        let known = users.read_known(user)?;
+        let known = users.recall_known(user)?;
         let lives_here = !known.has_left() && !known.facts().is_some_and(is_abroad);
         if !lives_here {
             return Ok(None);
@@ -309,6 +323,7 @@ impl ImportService {
         rows: UserRows,
         mut orders: OrderLines,
     ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
+        consume_budget().await;
         for (id, line) in &mut orders {
             line.is_renumbered = rows.former.contains_key(id);
         }

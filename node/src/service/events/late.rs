@@ -102,9 +102,10 @@ impl EventService {
     }
 
     fn has_late_event(&self, pending: &PendingEvents) -> Result<bool, Failure> {
-        let known = self.users.read_known(&pending.user())?;
-        let mut fates = pending.events.iter().map(|it| known.judge(pending.to_datum(it.at)).fate);
-        Ok(fates.any(|fate| fate == DatumFate::Late))
+        self.users.inspect_known(&pending.user(), |known| {
+            let mut events = pending.events.iter();
+            events.any(|event| known.judge(pending.to_datum(event.at)).fate == DatumFate::Late)
+        })
     }
 
     async fn store_and_follow(

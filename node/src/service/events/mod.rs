@@ -6,6 +6,7 @@
 //!
 //! Events about items that the catalog lacks are stored, but not counted.
 
+mod batch;
 mod buffered;
 mod former;
 mod from_abroad;
@@ -60,6 +61,7 @@ use super::caller::VerifiedCaller;
 use super::degraded::Degradation;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
+use super::user::context::ContextUse;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::shards::ForwardOutcome;
 
@@ -134,8 +136,12 @@ impl PendingEvents {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EventsWay {
     Group,
+    /// The group, for an entry of a batch. This replica has caught up with the leader since the batch arrived.
+    Batch,
     /// A holder may have stored them. The group drops such repeats when the buffer delivers them.
     Buffer,
+    /// The buffer, because an earlier entry of the same user and batch waits there.
+    BehindBuffered,
 }
 
 /// The reason why a group did not store events.
@@ -181,9 +187,6 @@ grpc_service!(
             let (_, connection, request) = request.into_parts();
             let caller =
                 self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
-            if caller.verified.is_none() {
-                return Ok(Response::new(self.record_guest_events(&caller, request).await?));
-            }
             let within = self.context.time_limits.events_timeout;
             let answer = match self.users.forward_call(&caller, stated, &request, within).await {
                 ForwardOutcome::Answered(answer) => answer,
@@ -191,11 +194,19 @@ grpc_service!(
                     self.record_for(&caller, request, EventsWay::Group).await?
                 }
                 ForwardOutcome::Uncertain => {
-                    let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
-                    buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+                    self.record_for(&caller, request, EventsWay::Buffer).await?
                 }
             };
             Ok(self.users.attach_hint(&caller, &connection, answer))
+        }
+
+        async fn record_batch(
+            &self,
+            request: Request<v1::RecordEventsBatchRequest>,
+        ) -> RpcResult<v1::RecordEventsBatchResponse> {
+            let stated = read_caller(request.metadata())?;
+            let (backend, batch) = self.context.accept(request)?;
+            Ok(Response::new(self.answer_batch(&backend, Some(&stated), batch).await?))
         }
     }
 );
@@ -208,10 +219,19 @@ impl EventService {
         request: v1::RecordEventsRequest,
         way: EventsWay,
     ) -> Result<v1::RecordEventsResponse, Failure> {
+        if caller.verified.is_none() {
+            return Box::pin(self.record_guest_events(caller, request)).await;
+        }
+
         let began = Instant::now();
         let mut batch = validate::validate_events(request.clone())?;
         let errors = std::mem::take(&mut batch.errors);
-        let mut response = self.record_events(caller, batch, way).await?;
+        let mut response = match self.record_events(caller, batch, way).await {
+            Err(failure) if way == EventsWay::Buffer => {
+                return Err(Failure { kind: ErrorKind::Uncertain, ..failure });
+            }
+            recorded => recorded?,
+        };
         response.errors.extend(errors);
         // The events are safe. If the report misses them, sending them again would only find duplicates.
         let limits = &self.context.time_limits;
@@ -254,15 +274,18 @@ impl EventService {
             }
             located => located?,
         };
-        let pending = self.prepare_events(caller, located, batch.events)?;
+        let mut pending = self.prepare_events(caller, located.clone(), batch.events)?;
         pending.check_kinds()?;
+        if way == EventsWay::Batch {
+            pending.timeout = self.context.time_limits.write_timeout;
+        }
+
         let receipt = batch.receipt.as_deref();
-        let user =
-            self.users.load_user_context(caller, Some(&pending.user()), receipt, &law).await?;
+        let usage = ContextUse::Events(&located);
+        let user = self.users.load_user_context(caller, usage, receipt, &law).await?;
         let mut facts = user.request_facts(caller, self.context.anonymous_service);
-        if (way == EventsWay::Buffer || user.home_status == HomeStatus::Unreachable)
-            && self.is_home(&law)
-        {
+        let is_for_buffer = matches!(way, EventsWay::Buffer | EventsWay::BehindBuffered);
+        if (is_for_buffer || user.home_status == HomeStatus::Unreachable) && self.is_home(&law) {
             return self.buffer_events(caller, &law, pending, facts).await;
         }
         facts = self.add_stored_facts(&pending, facts)?;
@@ -280,7 +303,9 @@ impl EventService {
             .iter()
             .all(|event| matches!(self.place_event(&decision, event), EventPlacement::Linked(_)));
         // This replica may not know yet that the user has just consented. The leader does.
+        let is_confirmed = way == EventsWay::Batch && pending.shard.group.replica().is_some();
         if !is_linked
+            && !is_confirmed
             && self.is_home(&law)
             && let Some(newest) = self.refreshed_facts(caller, receipt, &law, &pending).await
         {
@@ -354,7 +379,7 @@ impl EventService {
         pending: &PendingEvents,
         mut facts: RequestFacts,
     ) -> Result<RequestFacts, Failure> {
-        let known = self.users.read_known(&pending.user())?;
+        let known = self.users.recall_known(&pending.user())?;
         let merged = known.merge(UserClaim::Token(&pending.facts))?;
         let held = merged.facts().unwrap_or(&pending.facts);
         if !is_younger(facts.age_band, held.age_band) {
@@ -378,8 +403,8 @@ impl EventService {
         pending: &PendingEvents,
     ) -> Option<RequestFacts> {
         pending.shard.group.read_barrier(self.context.time_limits.read_timeout).await.ok()?;
-        let user =
-            self.users.load_user_context(caller, Some(&pending.user()), receipt, law).await.ok()?;
+        let usage = ContextUse::Events(&pending.user());
+        let user = self.users.load_user_context(caller, usage, receipt, law).await.ok()?;
         let is_confirmed = user.home_status == HomeStatus::Reachable;
         is_confirmed.then(|| user.request_facts(caller, self.context.anonymous_service))
     }
@@ -500,6 +525,7 @@ fn build_response(
         revision,
         errors: Vec::new(),
         home_edge: None,
+        error: None,
     }
 }
 

@@ -350,7 +350,7 @@ impl EventService {
         decode: fn(&[u8]) -> Result<CommandOutcome, CommandRefusal>,
     ) -> Result<(CommandOutcome, u64), RecordError> {
         let command = self.context.open_local(command)?.clone();
-        let mut proposing = pin!(shard.group.propose(command, within));
+        let mut proposing = pin!(shard.propose_events(command, within));
         if is_planted(Mutant::AcknowledgeEarly) {
             let _ = poll_immediate(&mut proposing).await;
             return Ok((CommandOutcome { accepted: 1, ..CommandOutcome::default() }, 0));

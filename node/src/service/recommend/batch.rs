@@ -19,16 +19,14 @@ impl RecommendService {
         backend: &VerifiedCaller,
         batch: v1::RecommendBatchRequest,
     ) -> Result<v1::RecommendBatchResponse, Failure> {
-        let key = backend.server_key.as_deref().ok_or_else(refuse_without_key)?;
+        backend.server_key.as_ref().ok_or_else(refuse_without_key)?;
         validate::check_batch_size(&batch)?;
         let count = batch.requests.len();
         let mut answers = Vec::new();
         let mut bytes = 0;
         for entry in batch.requests {
-            let answer = self.answer_entry(backend, key, entry).await;
-            let answer = answer.unwrap_or_else(|Failure { kind, message, field, .. }| {
-                error_to_answer(v1::BatchError { kind: kind.to_string(), message, field })
-            });
+            let answer = self.answer_entry(backend, entry).await;
+            let answer = answer.unwrap_or_else(|failure| error_to_answer(failure.into()));
             bytes += answer.encoded_len();
             if bytes > ANSWER_BYTES_MAX && !answers.is_empty() {
                 break;
@@ -44,25 +42,12 @@ impl RecommendService {
     async fn answer_entry(
         &self,
         backend: &VerifiedCaller,
-        key: &str,
         entry: v1::BatchRequestEntry,
     ) -> Result<v1::RecommendResponse, Failure> {
         let v1::BatchRequestEntry { user, home, age_band, age_assurance, jurisdiction, request } =
             entry;
-        let mut caller = backend.clone();
-        if let Some(place) = jurisdiction {
-            let message = "jurisdiction is not a jurisdiction such as EU-DE";
-            caller.location =
-                place.parse().map_err(|_| Failure::invalid_field("jurisdiction", message))?;
-        }
         let user = NamedUser { sub: user, home, age_band, age_assurance };
-        let to_field = |claim: &str| if claim == "sub" { "user" } else { claim }.to_owned();
-        let verified = self.context.verify_server_key(key, &user, &caller.location, to_field)?;
-        (caller.verified, caller.guest) = match user.sub {
-            Some(_) => (Some(verified), None),
-            None => (None, Some(verified)),
-        };
-        caller.wants_receipt = false;
+        let mut caller = self.context.verify_entry(backend, &user, jurisdiction.as_deref())?;
         caller.is_present = false;
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
         if caller.verified.is_some()

@@ -42,7 +42,7 @@ use super::degraded::Degradation;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
 use super::report::{ListMeter, MeasuredList};
 use super::stage_meter::RequestStage;
-use super::user::context::{UserContext, build_history};
+use super::user::context::{ContextUse, UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
@@ -168,7 +168,12 @@ impl RecommendService {
         })?;
         // A user's blocks also hold while their home is STRICT for lack of a lease.
         let known = self.context.resolve_law(caller.home(), &caller.location);
-        let load = self.users.load_user_context(caller, None, query.receipt.as_deref(), &known);
+        let load = self.users.load_user_context(
+            caller,
+            ContextUse::List,
+            query.receipt.as_deref(),
+            &known,
+        );
         let user = meter.await_stage(RequestStage::User, load).await?;
         let law = self.context.policy.apply_leases(&known, caller.home(), &caller.location);
         let facts = RequestFacts {

@@ -22,6 +22,25 @@ impl UserAccess {
         self.context.open_local(&known).cloned()
     }
 
+    /// Looks at the same, and opens the record only once for a request. It may lack a command that this replica is still
+    /// applying, for which no caller has been answered yet.
+    pub(in crate::service) fn inspect_known<T>(
+        &self,
+        user: &LocalUser,
+        inspect: impl FnOnce(&KnownUser) -> T,
+    ) -> Result<T, Failure> {
+        if let Some(open) = self.shards.open_users.find_user(&user.shard, &user.key) {
+            return Ok(inspect(&self.context.open_local(&open.record)?.known));
+        }
+        let known = user.shard.group.recall_known(&user.key, || self.read_known(user))?;
+        Ok(inspect(&known))
+    }
+
+    /// Returns a copy of what [`Self::inspect_known`] shows.
+    pub(in crate::service) fn recall_known(&self, user: &LocalUser) -> Result<KnownUser, Failure> {
+        self.inspect_known(user, KnownUser::clone)
+    }
+
     /// Returns the knowledge about a user after the facts of a request.
     pub(in crate::service) fn merge_caller(
         &self,
@@ -55,7 +74,7 @@ impl UserAccess {
         claim: UserClaim<'_>,
         asked_at: UnixMillis,
     ) -> Result<KnownUser, Failure> {
-        let known = self.read_known(user)?;
+        let known = self.recall_known(user)?;
         let shard = &user.shard;
         let merged = known.merge(claim)?;
         let RecordChange { patch, reset_until } = known.plan_change(&merged);
@@ -81,7 +100,7 @@ impl UserAccess {
         asked_at: UnixMillis,
         is_stored: bool,
     ) -> Result<(), Failure> {
-        let known = self.read_known(user)?;
+        let known = self.recall_known(user)?;
         let is_from_child = stated.is_minor() && stated.stated_at.0 != 0;
         // A former home learns nothing more, unless it is stricter.
         let claim =

@@ -34,6 +34,15 @@ pub(in crate::service) enum ConsentSource {
     Unread,
 }
 
+/// The request for which a context is loaded.
+#[derive(Clone, Copy)]
+pub(in crate::service) enum ContextUse<'a> {
+    /// A list needs the user's profile and blocks, and carries a receipt.
+    List,
+    /// The events of this user need only the choices.
+    Events(&'a LocalUser),
+}
+
 /// The user's choices, and their source.
 pub(in crate::service) struct UserContext {
     pub(in crate::service) choices: ChoicesInForce,
@@ -48,9 +57,9 @@ pub(in crate::service) struct UserContext {
     pub(in crate::service) blocked: Vec<ItemId>,
     /// The user at home, if some holder of the rows answers.
     pub(in crate::service) at_home: Option<LocalUser>,
-    /// The user's rows; `None` away from home.
+    /// The user's rows; `None` away from home, and for events.
     pub(in crate::service) person: Option<Arc<OpenUser>>,
-    /// A fresh consent receipt; `None` away from home.
+    /// A fresh consent receipt; `None` away from home, and for events.
     pub(in crate::service) receipt: Option<String>,
 }
 
@@ -96,24 +105,13 @@ impl UserContext {
         }
     }
 
-    fn from_home(
-        known: &KnownUser,
-        blocked: Vec<ItemId>,
-        record: Arc<OpenUser>,
-        receipt: Option<String>,
-    ) -> Self {
-        Self {
-            // A list stores nothing, so the age of its token does not matter.
-            choices: known.judge(Datum::from_request(None)).choices,
-            child_age: known.child_age(),
-            home_status: HomeStatus::Reachable,
-            consent_source: ConsentSource::Read,
-            is_home_late: false,
-            blocked,
-            at_home: None,
-            person: Some(record),
-            receipt,
+    fn from_home(known: &KnownUser) -> Self {
+        // A list stores nothing, and events are judged again, so the age of the token does not matter.
+        let mut choices = known.judge(Datum::from_request(None)).choices;
+        if is_planted(Mutant::StaleConsent) && choices.consent != Consent::None {
+            choices.consent = Consent::Granted;
         }
+        Self { choices, child_age: known.child_age(), ..Self::anonymous() }
     }
 
     /// Returns the facts that a decision reads, with the younger of the stated and the stored age.
@@ -156,7 +154,7 @@ impl UserAccess {
     pub(in crate::service) async fn load_user_context(
         &self,
         caller: &VerifiedCaller,
-        located: Option<&LocalUser>,
+        usage: ContextUse<'_>,
         receipt: Option<&str>,
         law: &ApplicableLaw,
     ) -> Result<UserContext, Failure> {
@@ -166,16 +164,21 @@ impl UserAccess {
         match &law.home.domain {
             None => Ok(UserContext::anonymous()),
             Some(home) if home == self.context.domain() => {
-                let at_home = match located {
-                    Some(user) => Some(user.clone()),
-                    None => match self.locate_user(caller).await {
+                let at_home = match usage {
+                    ContextUse::Events(user) => Some(user.clone()),
+                    ContextUse::List => match self.locate_user(caller).await {
                         Err(failure) if failure.kind == ErrorKind::Unavailable => None,
                         found => Some(found?),
                     },
                 };
-                let context = match &at_home {
-                    Some(user) => self.load_home_context(caller, user, receipt, home).await?,
-                    None => None,
+                let context = match (&at_home, usage) {
+                    (Some(user), ContextUse::List) => {
+                        self.load_home_context(caller, user, receipt, home).await?
+                    }
+                    (Some(user), ContextUse::Events(_)) => {
+                        self.load_home_choices(caller, user, receipt, home).await?
+                    }
+                    (None, _) => None,
                 };
                 if let Some(user) = &at_home
                     && context.is_some()
@@ -219,8 +222,7 @@ impl UserAccess {
         UserContext { is_home_late, ..self.consent_from_receipt(caller, receipt, Some(home)) }
     }
 
-    /// Loads the context from this replica; `None` if the replica may be out of date. A fresh receipt names a
-    /// revision that the replica must have applied. So the choice in the user's receipt always counts.
+    /// Loads the context of a list from this replica; `None` if the replica may be out of date.
     async fn load_home_context(
         &self,
         caller: &VerifiedCaller,
@@ -228,35 +230,77 @@ impl UserAccess {
         receipt: Option<&str>,
         home: &DomainId,
     ) -> Result<Option<UserContext>, Failure> {
-        let shard = &user.shard;
-        let age_max = self.context.time_limits.consent_age_max;
-        let within = self.context.time_limits.read_timeout;
-        if shard.group.ensure_fresh(age_max, within).await.is_err() {
+        if self.ensure_fresh(user).await.is_err() {
             return Ok(None);
         }
         let mut record = self.open_user(user)?;
         // A receipt that was made of these very rows names no later revision, so it needs no check.
-        let receipt = receipt.filter(|text| !record.last_receipt.has_text(text));
-        let facts = receipt.and_then(|text| self.read_receipt(caller, text, home));
-        if let Some(facts) = facts.filter(|facts| facts.freshness == ReceiptFreshness::Fresh) {
-            if shard.group.wait_applied(facts.revision, within).await.is_err() {
+        if let Some(text) = receipt.filter(|text| !record.last_receipt.has_text(text)) {
+            if !self.catch_up_with_receipt(caller, user, text, home).await {
                 return Ok(None);
             }
             record = self.open_user(user)?;
         }
+
         let open = self.context.open_local(&record.record)?;
-        if open.known.has_rows() {
-            self.note_token(caller, user, &open.known).await;
-        }
-        let known = self.merge_caller(caller, &open.known)?;
+        let known = self.note_caller(caller, user, &open.known).await?;
         let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
         let receipt = self.issue_receipt(caller, &known, &open.blocked_items, &record.last_receipt);
         self.shards.open_users.recount_bytes(&record);
-        let mut context = UserContext::from_home(&known, blocked, record, receipt);
-        if is_planted(Mutant::StaleConsent) && context.choices.consent != Consent::None {
-            context.choices.consent = Consent::Granted;
+        let context = UserContext::from_home(&known);
+        Ok(Some(UserContext { blocked, person: Some(record), receipt, ..context }))
+    }
+
+    /// Does the same for events. It decodes no profile, and signs no receipt.
+    async fn load_home_choices(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+        receipt: Option<&str>,
+        home: &DomainId,
+    ) -> Result<Option<UserContext>, Failure> {
+        if self.ensure_fresh(user).await.is_err() {
+            return Ok(None);
         }
-        Ok(Some(context))
+        if let Some(text) = receipt
+            && !self.catch_up_with_receipt(caller, user, text, home).await
+        {
+            return Ok(None);
+        }
+
+        let known = self.note_caller(caller, user, &self.recall_known(user)?).await?;
+        Ok(Some(UserContext::from_home(&known)))
+    }
+
+    /// Waits for the revision that a fresh receipt names, so that the choice in it always counts. Returns false if the
+    /// replica stays behind.
+    async fn catch_up_with_receipt(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+        text: &str,
+        home: &DomainId,
+    ) -> bool {
+        match self.read_receipt(caller, text, home) {
+            Some(facts) if facts.freshness == ReceiptFreshness::Fresh => {
+                let within = self.context.time_limits.read_timeout;
+                user.shard.group.wait_applied(facts.revision, within).await.is_ok()
+            }
+            _ => true,
+        }
+    }
+
+    /// Stores what the caller's token newly says about a stored user. Returns all that is known then.
+    async fn note_caller(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+        known: &KnownUser,
+    ) -> Result<KnownUser, Failure> {
+        if known.has_rows() {
+            self.note_token(caller, user, known).await;
+        }
+        self.merge_caller(caller, known)
     }
 
     /// Returns a user's record, which stays open until it changes.

@@ -8,6 +8,7 @@ use bailiwick_auth::{KeyMode, KeyUse, TokenRefusal, VerifiedToken, check_access}
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::VerifiedPeer;
+use bailiwick_node_users::KnownUser;
 use bailiwick_node_users::crypto::{PersonId, UserKey};
 use bailiwick_node_users::read::{has_rows, read_last_home};
 use bailiwick_proto::failure::Failure;
@@ -205,8 +206,15 @@ impl UserAccess {
         if !token.names_only_some_users() {
             return Ok(true);
         }
-        let open = self.open_user(user)?;
-        let known = &self.context.open_local(&open.record)?.known;
+        self.inspect_known(user, |known| self.may_speak_for(token, user, known))?
+    }
+
+    fn may_speak_for(
+        &self,
+        token: &VerifiedToken,
+        user: &LocalUser,
+        known: &KnownUser,
+    ) -> Result<bool, Failure> {
         let here = self.context.domain();
         if !known.has_rows() {
             let minter = token.server_key.as_ref().map(|key| &key.domain).filter(|it| *it != here);

@@ -56,14 +56,14 @@ impl UserAccess {
         if !resident.has_owner() || is_planted(Mutant::ShareRows) {
             return Ok(());
         }
+        let is_plain = self.inspect_known(resident, |known| {
+            match known.facts().filter(|_| known.has_rows()) {
+                Some(facts) => Some(&facts.home) == home || self.find_writer(facts).is_none(),
+                None => home.is_some() || known.to_reset_notice().is_none(),
+            }
+        });
         // Rows that can't be read can still be erased.
-        let Ok(open) = self.open_user(resident) else { return Ok(()) };
-        let known = &self.context.open_local(&open.record)?.known;
-        let is_plain = match known.facts().filter(|_| known.has_rows()) {
-            Some(facts) => Some(&facts.home) == home || self.find_writer(facts).is_none(),
-            None => home.is_some() || known.to_reset_notice().is_none(),
-        };
-        if is_plain {
+        if is_plain.unwrap_or(true) {
             return Ok(());
         }
         Box::pin(self.separate_confirmed(resident, home)).await.map_err(ask_again)

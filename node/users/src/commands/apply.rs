@@ -46,19 +46,23 @@ pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefu
     }
 }
 
+/// Decodes a part of a shared command. It gets the time of the whole.
+pub(crate) fn decode_part(part: &[u8], at_ms: i64) -> Result<UsersCommand, CommandRefusal> {
+    let command = decode_command(part)?;
+    match command.change {
+        Some(Change::Person(_) | Change::Aggregate(_)) => Ok(UsersCommand { at_ms, ..command }),
+        _ => Err(CommandRefusal::malformed("this change can't share a command")),
+    }
+}
+
 /// Computes the writes and the outcome of a command. It reads rows and changes none.
 pub(crate) fn apply_command(
     cipher: &RowCipher,
     at: CommandPosition,
-    command: &[u8],
+    command: &UsersCommand,
     view: &StateView<'_>,
     part: AppliedPart,
 ) -> Result<(CommandWrites, Result<CommandOutcome, CommandRefusal>), ApplyError> {
-    let command = decode_command(command).inspect_err(|refusal| {
-        if refusal.code == UsersRefusal::Newer {
-            CommandDecodeError::Newer.halt_if_newer(at, view);
-        }
-    })?;
     let now = UnixMillis(command.at_ms);
     let mut batch = CommandBatch::new(cipher, view, at);
     let restored_until = match part {
@@ -125,7 +129,8 @@ pub(crate) fn apply_command(
             | Change::Census(_)
             | Change::Shop(_)
             | Change::Statement(_)
-            | Change::HomeLearning(_),
+            | Change::HomeLearning(_)
+            | Change::Shared(_),
         )
         | None => Err(CommandRefusal::unknown_change().into()),
     };
@@ -181,7 +186,7 @@ fn change_user(
         return record_events(batch, &user, linked, context, now);
     }
     erasure.check_not_erased_since(asked_at)?;
-    let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, origin, now)?;
+    let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, origin, None, now)?;
     // An answer of staff is no use by the user.
     if !matches!(&body, Body::Complaint(row) if row.complaint.iter().all(|it| it.text.is_empty())) {
         writer.note_use(now);
@@ -245,7 +250,6 @@ struct ChangeContext<'a> {
 fn record_events(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-
     events: &LinkedEvents,
     ChangeContext { proposed_key, origin, erasure, asked_at }: ChangeContext<'_>,
     now: UnixMillis,
@@ -274,7 +278,8 @@ fn record_events(
             ..CommandOutcome::default()
         });
     }
-    let mut writer = UserWriter::open_or_create(batch, user, proposed_key, origin, now)?;
+    let items = user_events::list_added_items(&remaining);
+    let mut writer = UserWriter::open_or_create(batch, user, proposed_key, origin, items, now)?;
     // Facts alone are a use too, or nothing would ever end them.
     if remaining.is_empty() {
         writer.note_use(now);

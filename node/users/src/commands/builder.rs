@@ -16,7 +16,7 @@ use bailiwick_proto::store::{
     AggregateBody, AggregateEvents, BasketChange, CensusRow, ChangeOrigin, ComplaintRow,
     ErasePerson, ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow,
     MovingProfile, NoteErased, PersonBody, PersonChange, ResetPerson, ResidentHome, RevenueChange,
-    Sealed, SliceNote, TallyChange, UsersCommand, WrappedKey,
+    Sealed, SharedCommands, SliceNote, TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -539,4 +539,10 @@ impl CommandBuilder {
         };
         Pinned::new(self.cipher.home().clone(), command.encode_to_vec().into())
     }
+}
+
+/// Joins changes of users and aggregate events into one command. The leader gives it its time. It needs log version 16.
+pub fn share_commands<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Bytes {
+    let change = Some(Change::Shared(SharedCommands { parts: parts.map(Vec::from).collect() }));
+    UsersCommand { format: FORMAT, at_ms: 0, tenant: DEFAULT_TENANT, change }.encode_to_vec().into()
 }

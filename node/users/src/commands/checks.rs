@@ -2,9 +2,10 @@
 
 use std::ops::Bound;
 
+use bailiwick_proto::store::UsersCommand;
 use bailiwick_proto::store::users_command::Change;
 
-use super::apply::{decode_command, parse_user_key};
+use super::apply::{decode_command, decode_part, parse_user_key};
 use super::builder::CommandBuildError;
 use crate::crypto::UserKey;
 use crate::read::{RowReader, UserReadError};
@@ -26,7 +27,16 @@ const BUCKET_SAMPLE_END: u16 = 32 * SAMPLE_END;
 ///
 /// If a leader let a command under an unknown key into the log, every replica that lacks the key would stop.
 pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBuildError> {
-    match decode_command(command)?.change {
+    check_keys(cipher, decode_command(command)?)
+}
+
+fn check_keys(cipher: &RowCipher, command: UsersCommand) -> Result<(), CommandBuildError> {
+    match command.change {
+        Some(Change::Shared(shared)) => {
+            for part in &shared.parts {
+                check_keys(cipher, decode_part(part, command.at_ms)?)?;
+            }
+        }
         Some(Change::Person(change)) => {
             let user = parse_user_key(&change.row_key)?;
             let key = change.key.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;

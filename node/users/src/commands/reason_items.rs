@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_core::ids::ItemId;
 use bailiwick_proto::store::ProfileRow;
 
 use super::user_writer::UserWriter;
@@ -45,8 +46,14 @@ pub(super) fn trim_reason_items(
             }
         }
     }
+    // An unread item comes from an earlier command, which has found it in the history.
+    let read_items = writer.list_read_items().cloned();
+    let is_read = |item: &ItemId| read_items.as_ref().is_none_or(|it| it.contains(item.as_str()));
     for bucket in writer.buckets.values_mut() {
         for reason in bucket.events.iter_mut().filter_map(|event| event.reason.as_mut()) {
+            if !reason.item.as_ref().is_some_and(is_read) {
+                continue;
+            }
             let removed = reason.item.take_if(|item| !history.contains(item.as_str()));
             bucket.is_changed |= removed.is_some();
             record.reason_items.extend(reason.item.as_ref().map(ToString::to_string));

@@ -1,6 +1,6 @@
 //! Events that are linked to their user.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_proto::store::{ChangeOrigin, LinkedEvents};
@@ -12,7 +12,9 @@ use super::user_orders::UserOrders;
 use super::user_writer::UserWriter;
 use crate::rows::blocks::BlockedItemsBuilder;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::event::{EventKind, UserEvent, check_event_count};
+use crate::rows::event::{
+    EventKind, ProfileSection, UserEvent, check_event_count, profile_section,
+};
 use crate::rows::facts::merge_facts;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::profile::ProfileBuilder;
@@ -55,6 +57,22 @@ pub(super) fn without_erased(
     let dedup_hashes = erased.iter().filter_map(|event| erasure.event_hash_key(event));
     dedup_hashes.into_iter().try_for_each(|dedup_hash| batch.put(dedup_hash, Vec::new()))?;
     Ok(remaining)
+}
+
+/// Returns the items that the events name, if they only add to the profile. An opinion or an undo may take an item out.
+pub(super) fn list_added_items(events: &[UserEvent]) -> Option<BTreeSet<String>> {
+    let mut items = BTreeSet::new();
+    for event in events {
+        let is_observed = profile_section(event.kind) == ProfileSection::Behavior;
+        if !is_observed && event.kind != EventKind::Impression {
+            return None;
+        }
+        if is_observed {
+            items.insert(event.item.to_string());
+        }
+        items.extend(event.reason_item().map(ItemId::to_string));
+    }
+    Some(items)
 }
 
 /// Returns the time of each item's last block or unblock, for a command that may be older.

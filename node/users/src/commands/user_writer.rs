@@ -3,8 +3,8 @@
 //! From log version 10 on, changes gather in the record and in buckets, and [`UserWriter::finish`] writes them. Before
 //! that version each value has a row of its own, and is written at once.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_proto::store::{
@@ -25,7 +25,8 @@ use crate::rows::counters::{LinkedCount, count_linked_user, day_of, uncount_user
 use crate::rows::departures::note_departure;
 use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
 use crate::rows::outcome::ApplyError;
-use crate::rows::record::StoredUserRecord;
+use crate::rows::profile::ProfileBuilder;
+use crate::rows::record::{RecordDetail, StoredUserRecord};
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind};
 use crate::rows::tombstone::{tombstone_key, tombstone_to_choices};
@@ -55,28 +56,69 @@ pub(super) struct UserWriter {
     /// The times of the items that have come without an event.
     moved_times: BTreeMap<String, i64>,
     pub(super) origin: ChangeOrigin,
+    read_items: ReadItems,
+}
+
+/// The part of a user's profile that a command has read.
+enum ReadItems {
+    /// The record has all items.
+    Record,
+    /// The record, and these items of the long profile. That row stays as it is.
+    Named(BTreeSet<String>),
+    /// The record, and the whole long profile.
+    Joined,
 }
 
 impl UserWriter {
+    fn new(user: &UserKey, key: DataKey, wrapped_key: WrappedKey) -> Self {
+        Self {
+            user: *user,
+            key,
+            wrapped_key,
+            record: None,
+            stored_record: None,
+            buckets: BTreeMap::new(),
+            moved_times: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
+            read_items: ReadItems::Record,
+        }
+    }
+
     /// Opens a stored user as the rows are. Returns `None` if there is none.
     pub(super) fn open(
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
     ) -> Result<Option<Self>, ApplyError> {
+        Self::open_for_items(batch, user, None)
+    }
+
+    /// Does the same for a command that only adds to the entries of these items, if it names any.
+    fn open_for_items(
+        batch: &CommandBatch<'_, '_>,
+        user: &UserKey,
+        items: Option<BTreeSet<String>>,
+    ) -> Result<Option<Self>, ApplyError> {
         let Some(row) = batch.get(&UsersRowKind::Key.user_row_key(user)) else {
             return Ok(None);
         };
-        let (wrapped_key, key, record) = batch.cipher.open_key_row(user, &row, true)?;
-        Ok(Some(Self {
-            user: *user,
-            key,
-            wrapped_key,
-            stored_record: record.clone(),
-            record,
-            buckets: BTreeMap::new(),
-            moved_times: BTreeMap::new(),
-            origin: ChangeOrigin::Request,
-        }))
+        let (wrapped_key, key, mut record) =
+            batch.cipher.open_key_row(user, &row, RecordDetail::Counts)?;
+        let mut writer = Self::new(user, key, wrapped_key);
+
+        if let Some(record) = &mut record
+            && record.has_long_profile
+        {
+            let items =
+                items.filter(|items| record.has_room_for(items.len()) && !record.has_event_rows);
+            let long = batch.get_sealed(&writer.key, &writer.row_key(UsersRowKind::LongProfile))?;
+            record.add_long_profile(
+                long.unwrap_or_default(),
+                RecordDetail::Counts,
+                items.as_ref(),
+            )?;
+            writer.read_items = items.map_or(ReadItems::Joined, ReadItems::Named);
+        }
+        Ok(Some(Self { stored_record: record.clone(), record, ..writer }))
     }
 
     /// Opens a user whose record is damaged. The key still opens the other rows.
@@ -87,27 +129,20 @@ impl UserWriter {
         let row = batch.get(&UsersRowKind::Key.user_row_key(user));
         let wrapped_key = RowCipher::decode_wrapped_key(&row.unwrap_or_default())?;
         let key = batch.cipher.unwrap_data_key(user, &wrapped_key)?;
-        Ok(Self {
-            user: *user,
-            key,
-            wrapped_key,
-            record: None,
-            stored_record: None,
-            buckets: BTreeMap::new(),
-            moved_times: BTreeMap::new(),
-            origin: ChangeOrigin::Request,
-        })
+        Ok(Self::new(user, key, wrapped_key))
     }
 
-    /// Opens a user in the form of the log's version. The proposed key becomes that of a new user.
+    /// Opens a user in the form of the log's version. The proposed key becomes that of a new user. A command that
+    /// only adds to the entries of some items names them in `added_items`.
     pub(super) fn open_or_create(
         batch: &mut CommandBatch<'_, '_>,
         user: &UserKey,
         proposed_key: ProposedKey,
         origin: ChangeOrigin,
+        added_items: Option<BTreeSet<String>>,
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
-        let mut writer = match Self::open(batch, user)? {
+        let mut writer = match Self::open_for_items(batch, user, added_items)? {
             Some(mut stored) if batch.log_version() >= LogVersion::EXPIRY => {
                 stored.convert(batch, now).map(|_| stored)?
             }
@@ -152,16 +187,7 @@ impl UserWriter {
             }
             record.created_ms = now.0;
         }
-        let new = Self {
-            user: *user,
-            key,
-            wrapped_key,
-            record,
-            stored_record: None,
-            buckets: BTreeMap::new(),
-            moved_times: BTreeMap::new(),
-            origin: ChangeOrigin::Request,
-        };
+        let new = Self { record, ..Self::new(user, key, wrapped_key) };
         let row = KeyRow { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
         batch.put_plain(new.row_key(UsersRowKind::Key), &row).map(|()| new)
     }
@@ -202,6 +228,14 @@ impl UserWriter {
     /// Returns whether some events may have rows of their own.
     pub(super) fn has_event_rows(&self) -> bool {
         self.record.as_ref().is_none_or(|record| record.has_event_rows)
+    }
+
+    /// Returns the items of which the record has all entries. `None` stands for all items.
+    pub(super) fn list_read_items(&self) -> Option<&BTreeSet<String>> {
+        match &self.read_items {
+            ReadItems::Named(items) => Some(items),
+            ReadItems::Record | ReadItems::Joined => None,
+        }
     }
 
     /// Notes that the user did something at that time.
@@ -436,44 +470,17 @@ impl UserWriter {
         now: UnixMillis,
     ) -> Result<(), ApplyError> {
         let Some(mut record) = self.record.take() else { return Ok(()) };
+        if matches!(self.read_items, ReadItems::Joined) {
+            record.profile = ProfileBuilder::new(Some(record.profile)).fit_limits();
+        }
         trim_reason_items(batch, &mut self, &mut record)?;
-        for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
-            batch.delete(bucket_key(&self.user, *bound));
-            for (bound, row) in split_bucket(&self.key, *bound, &bucket.events) {
-                if !row.kinds.is_empty() {
-                    batch.put_sealed(&self.key, bucket_key(&self.user, bound), &row)?;
-                }
-            }
-        }
-        record.drop_unlisted_counts();
-        if batch.log_version() >= LogVersion::EVENT_DAYS {
-            record.backdate_counts();
-        }
-        // A person counts under the account alone, however many guests it has.
-        if record.role == UserRole::Guest && batch.log_version() >= LogVersion::COUNT_RELEASE {
-            record.counted_days.clear();
-        }
-        // A renamed id adds its items to those of its newest id when counts are released.
-        if record.newest_id.is_some() {
-            record.counted_days.clear();
-        }
-        // Nor do late events count at a home that the user has left.
-        if batch.log_version() >= LogVersion::ROW_OWNERS
-            && record.consent.as_ref().is_some_and(|row| row.left_ms != 0)
-        {
-            record.counted_days.clear();
-        }
-        if batch.log_version() >= LogVersion::PERSONS {
-            let events = self.buckets.values().flat_map(|bucket| &bucket.events);
-            let events = events.map(|event| (event.item.as_str(), event.at.0));
-            let moved = self.moved_times.iter().map(|(item, at_ms)| (item.as_str(), *at_ms));
-            record.date_each_older_item(self.stored_record.as_ref(), events.chain(moved));
-        } else {
-            record.date_older_items(self.stored_record.as_ref());
-        }
+        self.write_buckets(batch)?;
+        record.settle_counts(batch.log_version());
+        self.date_older_items(&mut record, batch.log_version());
         if Some(&record) == self.stored_record.as_ref() {
             return Ok(());
         }
+
         if let Some(before) = &self.stored_record
             && batch.log_version() >= LogVersion::CHOICE_RECORD
         {
@@ -492,9 +499,60 @@ impl UserWriter {
         if outbox::has_younger_age(self.stored_record.as_ref(), &record) {
             outbox::queue_for_holders(batch, &self.user, now)?;
         }
+        self.write_record(batch, record)
+    }
+
+    fn write_buckets(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
+        for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
+            batch.delete(bucket_key(&self.user, *bound));
+            for (bound, row) in split_bucket(&self.key, *bound, &bucket.events) {
+                if !row.kinds.is_empty() {
+                    batch.put_sealed(&self.key, bucket_key(&self.user, bound), &row)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn date_older_items(&self, record: &mut StoredUserRecord, log_version: LogVersion) {
+        let before = self.stored_record.as_ref();
+        if log_version < LogVersion::PERSONS {
+            return record.date_older_items(before);
+        }
+        // The oldest item may have left the list since the long profile was written.
+        if matches!(self.read_items, ReadItems::Joined) {
+            record.older_days.clear();
+            record.older_ms.take_if(|_| record.profile.older.is_empty());
+        }
+
+        let older_ms = record.older_ms;
+        let events = self.buckets.values().flat_map(|bucket| &bucket.events);
+        let events = events.map(|event| (event.item.as_str(), event.at.0));
+        let moved = self.moved_times.iter().map(|(item, at_ms)| (item.as_str(), *at_ms));
+        record.date_each_older_item(before, events.chain(moved));
+        // The unread items may be older than these.
+        if record.has_long_profile {
+            record.older_ms = older_ms;
+        }
+    }
+
+    fn write_record(
+        self,
+        batch: &mut CommandBatch<'_, '_>,
+        mut record: StoredUserRecord,
+    ) -> Result<(), ApplyError> {
+        let long_key = self.row_key(UsersRowKind::LongProfile);
+        let is_long = batch.log_version() >= LogVersion::LONG_PROFILES && !record.has_room_for(0);
+        match self.read_items {
+            ReadItems::Named(_) => {}
+            _ if is_long => batch.put_sealed(&self.key, long_key, &record.take_long_profile())?,
+            ReadItems::Joined => batch.delete(long_key),
+            ReadItems::Record => {}
+        }
+
         let at = self.row_key(UsersRowKind::Key);
-        let record = Some(batch.seal(&self.key, &at, &record.to_row())?);
-        batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head: record })
+        let head = Some(batch.seal(&self.key, &at, &record.to_row())?);
+        batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head })
     }
 
     /// Changes the counters from those of the stored record to `after`.

@@ -7,6 +7,7 @@ use bailiwick_proto::v1;
 use super::{RowReader, UserReadError, UserRows, scan_all};
 use crate::RowCipher;
 use crate::crypto::UserKey;
+use crate::rows::record::RecordDetail;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::UsersRowKind;
 
@@ -45,7 +46,7 @@ pub fn read_complaints(
     user: &UserKey,
 ) -> Result<Pinned<Vec<v1::Complaint>>, UserReadError> {
     let mut found = Vec::new();
-    if let Some(rows) = UserRows::open(reader, cipher, user)? {
+    if let Some(rows) = UserRows::open(reader, cipher, user, RecordDetail::Choices)? {
         for (key, value) in rows.read_rows(UsersRowKind::Complaint)? {
             found.extend(rows.open_row::<ComplaintRow>(&key, &value)?.complaint);
         }

@@ -11,6 +11,7 @@ use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
 use crate::crypto::UserKey;
 use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
 use crate::rows::event::{event_row_key, hash_event_id};
+use crate::rows::record::RecordDetail;
 use crate::rows::schema::UsersRowKind;
 use crate::{EventKind, RowCipher, UserEvent};
 
@@ -63,7 +64,7 @@ impl<'a> EventReader<'a> {
         cipher: &'a RowCipher,
         user: &UserKey,
     ) -> Result<Self, UserReadError> {
-        Ok(Self { cipher, rows: UserRows::open(reader, cipher, user)? })
+        Ok(Self { cipher, rows: UserRows::open(reader, cipher, user, RecordDetail::Choices)? })
     }
 
     pub(super) fn from_rows(rows: UserRows<'a>) -> Self {

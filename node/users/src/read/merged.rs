@@ -7,6 +7,7 @@ use bailiwick_raft::types::LogVersion;
 use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
 use crate::RowCipher;
 use crate::crypto::UserKey;
+use crate::rows::record::RecordDetail;
 use crate::rows::schema::UsersRowKind;
 
 /// The users that were merged with one user.
@@ -36,7 +37,7 @@ pub fn read_merged_users(
     if reader.get(&UsersRowKind::Merged.user_row_key(user))?.is_none() {
         return Ok(MergedUsers::default());
     }
-    let rows = UserRows::open(reader, cipher, user)?;
+    let rows = UserRows::open(reader, cipher, user, RecordDetail::Choices)?;
     let Some(rows) = rows else { return Ok(MergedUsers::default()) };
     let MergedRow { account, guests, first_guest, is_renamed, renamed_ms, .. } =
         rows.read_row(UsersRowKind::Merged)?.unwrap_or_default();

@@ -6,7 +6,7 @@ use bailiwick_proto::store::{Interaction, MovingProfile};
 
 use super::{RowReader, UserReadError, UserRows, read_any_tombstone};
 use crate::crypto::UserKey;
-use crate::rows::schema::UsersRowKind;
+use crate::rows::record::RecordDetail;
 use crate::rows::tombstone::find_forgotten_at;
 use crate::{EventKind, RowCipher};
 
@@ -17,12 +17,8 @@ pub fn read_moving_profile(
     user: &UserKey,
 ) -> Result<Pinned<MovingProfile>, UserReadError> {
     let forgotten_at = read_any_tombstone(reader, user)?.as_ref().and_then(find_forgotten_at);
-    // Other readers skip the days of older items.
-    let key_row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
-    let record = match key_row.map(|row| cipher.open_key_row(user, &row, true)).transpose()? {
-        Some((_, _, Some(record))) => record,
-        _ => UserRows::open(reader, cipher, user)?.map(|rows| rows.record).unwrap_or_default(),
-    };
+    let rows = UserRows::open(reader, cipher, user, RecordDetail::Counts)?;
+    let record = rows.map(|rows| rows.record).unwrap_or_default();
     let build_entry = |item: &str, at_ms, kind: EventKind| Interaction {
         item: item.to_owned(),
         at_ms,
@@ -51,7 +47,9 @@ pub fn has_events_before(
     user: &UserKey,
     time: UnixMillis,
 ) -> Result<bool, UserReadError> {
-    let Some(UserRows { record, .. }) = UserRows::open(reader, cipher, user)? else {
+    let Some(UserRows { record, .. }) =
+        UserRows::open(reader, cipher, user, RecordDetail::Profile)?
+    else {
         return Ok(false);
     };
     let entries = record.entries().chain(&record.profile.follows).map(|entry| entry.at_ms);
@@ -64,8 +62,7 @@ pub fn read_counted_items(
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Pinned<Vec<String>>, UserReadError> {
-    let key_row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
-    let opened = key_row.map(|row| cipher.open_key_row(user, &row, true)).transpose()?;
-    let record = opened.and_then(|(_, _, record)| record).unwrap_or_default();
+    let rows = UserRows::open(reader, cipher, user, RecordDetail::Counts)?;
+    let record = rows.map(|rows| rows.record).unwrap_or_default();
     Ok(Pinned::new(cipher.home().clone(), record.counted_days.into_keys().collect()))
 }

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::RowCipher;
 use crate::crypto::UserKey;
+use crate::rows::record::RecordDetail;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::UsersRowKind;
 
@@ -46,7 +47,9 @@ pub fn read_sealed_name(
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Sealed>, UserReadError> {
-    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
+    let Some(rows) = UserRows::open(reader, cipher, user, RecordDetail::Choices)? else {
+        return Ok(None);
+    };
     let of_merge = rows.read_row::<MergedRow>(UsersRowKind::Merged)?.and_then(|row| row.name);
     Ok(of_merge.or(rows.read_row::<SlicesRow>(UsersRowKind::Slices)?.and_then(|row| row.name)))
 }
@@ -57,7 +60,9 @@ pub fn read_move_notes(
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<SlicesRow, UserReadError> {
-    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(SlicesRow::default()) };
+    let Some(rows) = UserRows::open(reader, cipher, user, RecordDetail::Choices)? else {
+        return Ok(SlicesRow::default());
+    };
     Ok(rows.read_row(UsersRowKind::Slices)?.unwrap_or_default())
 }
 

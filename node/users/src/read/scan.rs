@@ -13,6 +13,7 @@ use super::{
 };
 use crate::crypto::{EntropySource, UserKey};
 use crate::rows::counters::drop_expired_users;
+use crate::rows::record::RecordDetail;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{UsersRowKind, is_row_expired};
 use crate::{RetentionLimits, RowCipher, StoredRequestFacts};
@@ -69,7 +70,13 @@ impl<'a> UserScan<'a> {
             let user = UsersRowKind::Key.read_user_part(&row.key);
             let user = user.map_or(UserKey::from_bytes([u8::MAX; 32]), |(user, _)| user);
             self.after = Some(user);
-            let rows = UserRows::from_key_row(self.reader, self.cipher, &user, &row.value);
+            let rows = UserRows::from_key_row(
+                self.reader,
+                self.cipher,
+                &user,
+                &row.value,
+                RecordDetail::Profile,
+            );
             let open = |rows: UserRows<'a>| read(ScannedUser { facts: rows.read_facts()?, rows });
             match rows.and_then(|rows| rows.map(open).transpose()) {
                 Ok(Some(found)) => return Ok(Some((user, found))),
@@ -95,14 +102,10 @@ impl ScannedUser<'_> {
     /// Returns whether an earlier release has left a merged guest in the counters. Any command takes it out.
     fn is_counted_guest(&self) -> bool {
         let UserRows { reader, cipher, person, record, .. } = &self.rows;
-        let read_with_counts = || {
-            let row = reader.get(&UsersRowKind::Key.user_row_key(person)).ok()??;
-            let (_, _, record) = cipher.open_key_row(person, &row, true).ok()?;
-            record
-        };
         record.role == UserRole::Guest
             && reader.log_version() >= LogVersion::COUNT_RELEASE
-            && read_with_counts().is_some_and(|record| !record.counted_days.is_empty())
+            && UserRows::open(reader, cipher, person, RecordDetail::Counts)
+                .is_ok_and(|rows| rows.is_some_and(|rows| !rows.record.counted_days.is_empty()))
     }
 
     /// Draws a new data key for the user, if the present one is of an earlier epoch.

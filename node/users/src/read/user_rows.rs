@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{BlockedItem, RowReader, TrainingProfile, UserReadError, read_wrapped_key, scan_all};
 use crate::crypto::{DataKey, SealError, UserKey};
-use crate::rows::record::StoredUserRecord;
+use crate::rows::record::{RecordDetail, StoredUserRecord};
 use crate::rows::schema::{UsersRowKind, VersionedRow};
 use crate::{ConsentState, RowCipher, StoredRequestFacts};
 
@@ -27,9 +27,10 @@ impl<'a> UserRows<'a> {
         reader: &'a RowReader,
         cipher: &'a RowCipher,
         user: &UserKey,
+        detail: RecordDetail,
     ) -> Result<Option<Self>, UserReadError> {
-        let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
-        row.map_or(Ok(None), |row| Self::from_key_row(reader, cipher, user, &row))
+        let Some(row) = reader.get(&UsersRowKind::Key.user_row_key(user))? else { return Ok(None) };
+        Self::from_key_row(reader, cipher, user, &row, detail)
     }
 
     pub(super) fn from_key_row(
@@ -37,31 +38,32 @@ impl<'a> UserRows<'a> {
         cipher: &'a RowCipher,
         user: &UserKey,
         row: &[u8],
+        detail: RecordDetail,
     ) -> Result<Option<Self>, UserReadError> {
-        let (wrapped_key, key, record) = cipher.open_key_row(user, row, false)?;
-        let mut rows = Self {
-            reader,
-            cipher,
-            person: *user,
-            key,
-            wrapped_key,
-            record: StoredUserRecord::default(),
-        };
-        if let Some(record) = record {
-            return Ok(Some(Self { record, ..rows }));
+        let (wrapped_key, key, record) = cipher.open_key_row(user, row, detail)?;
+        let has_record = record.is_some();
+        let record = record.unwrap_or_default();
+        let mut rows = Self { reader, cipher, person: *user, key, wrapped_key, record };
+        if !has_record {
+            rows.record = StoredUserRecord {
+                consent: rows.read_row(UsersRowKind::Consent)?,
+                facts: rows.read_row(UsersRowKind::Facts)?.and_then(|row: FactsRow| row.facts),
+                profile: rows.read_row(UsersRowKind::Profile)?.unwrap_or_default(),
+                has_event_rows: true,
+                ..StoredUserRecord::default()
+            };
+        } else if rows.record.has_long_profile && detail != RecordDetail::Choices {
+            let long = rows.read_row(UsersRowKind::LongProfile)?.unwrap_or_default();
+            rows.record.add_long_profile(long, detail, None)?;
+        } else {
+            return Ok(Some(rows));
         }
-        rows.record = StoredUserRecord {
-            consent: rows.read_row(UsersRowKind::Consent)?,
-            facts: rows.read_row(UsersRowKind::Facts)?.and_then(|row: FactsRow| row.facts),
-            profile: rows.read_row(UsersRowKind::Profile)?.unwrap_or_default(),
-            has_event_rows: true,
-            ..StoredUserRecord::default()
-        };
-        // A conversion between these reads would look like a user who never refused.
+
+        // A command between these reads could look like a user who never refused, or who has no history.
         if reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
             Ok(Some(rows))
         } else {
-            Self::open(reader, cipher, user)
+            Self::open(reader, cipher, user, detail)
         }
     }
 

@@ -6,6 +6,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::failure::FailureCode;
 use bailiwick_proto::store::{EventRow, LineOutcome, UsersOutcome, UsersRefusal};
+use bytes::Bytes;
 use prost::Message as _;
 
 use super::consent::ConsentState;
@@ -171,6 +172,12 @@ pub struct CommandOutcome {
 }
 
 impl CommandOutcome {
+    /// Returns the encoded outcome of each part of a shared command.
+    pub fn split_shared(outcome: &[u8]) -> Vec<Bytes> {
+        let parts = UsersOutcome::decode(outcome).unwrap_or_default().parts;
+        parts.into_iter().map(Bytes::from).collect()
+    }
+
     /// Decodes an outcome.
     ///
     /// # Errors

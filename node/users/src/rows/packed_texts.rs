@@ -3,6 +3,8 @@
 //! Each text is a varint of its length times 4 plus its form, and then its bytes. Nothing is compressed, since replicas
 //! must stay byte-equal across the versions of a library.
 
+use std::borrow::Cow;
+
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use prost::encoding::{decode_varint, encode_varint};
 
@@ -24,7 +26,6 @@ fn bytes_to_text(form: u64, bytes: &[u8]) -> Option<String> {
             Some(text)
         }
         BASE64 => Some(BASE64URL_NOPAD.encode(bytes)),
-        PLAIN => String::from_utf8(bytes.to_vec()).ok(),
         _ => None,
     }
 }
@@ -37,7 +38,8 @@ fn pack(text: &str, form: u64) -> Option<(u64, Vec<u8>)> {
         _ => return None,
     };
     let bytes = bytes.ok()?;
-    (bytes_to_text(form, &bytes)? == text).then_some((form, bytes))
+    // The other forms decode only the one text that they encode.
+    (form != UUID || bytes_to_text(form, &bytes)? == text).then_some((form, bytes))
 }
 
 /// Appends a text to a column.
@@ -55,8 +57,17 @@ pub(super) fn push_text(column: &mut Vec<u8>, text: &str) {
 
 /// Takes the first text from a column. Returns `None` at its end, or if it is malformed.
 pub(super) fn take_text(column: &mut &[u8]) -> Option<String> {
+    borrow_text(column).map(Cow::into_owned)
+}
+
+/// Does the same without a copy, if the text is stored as it is.
+pub(super) fn borrow_text<'a>(column: &mut &'a [u8]) -> Option<Cow<'a, str>> {
     let tag = decode_varint(column).ok()?;
-    bytes_to_text(tag & 3, column.split_off(..usize::try_from(tag >> 2).ok()?)?)
+    let bytes = column.split_off(..usize::try_from(tag >> 2).ok()?)?;
+    match tag & 3 {
+        PLAIN => str::from_utf8(bytes).ok().map(Cow::Borrowed),
+        form => bytes_to_text(form, bytes).map(Cow::Owned),
+    }
 }
 
 /// Returns each time as the difference to the one before.

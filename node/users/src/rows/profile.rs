@@ -163,10 +163,12 @@ impl ProfileBuilder {
     }
 
     /// Returns the row to write, sorted and within its limits. Returns `None` if nothing changed.
-    pub(crate) fn into_row(mut self) -> Option<ProfileRow> {
-        if !self.changed {
-            return None;
-        }
+    pub(crate) fn into_row(self) -> Option<ProfileRow> {
+        self.changed.then(|| self.fit_limits())
+    }
+
+    /// Returns that row, also if nothing changed.
+    pub(crate) fn fit_limits(mut self) -> ProfileRow {
         self.row.format = FORMAT;
         // Showings have room of their own, so that they displace nothing that the user did.
         let mut showings = std::mem::take(&mut self.row.showings);
@@ -179,13 +181,13 @@ impl ProfileBuilder {
             dropped.extend(remove_oldest(&mut self.row));
         }
         self.record_dropped_items(dropped, previous);
-        Some(ProfileRow { showings, ..self.row })
+        ProfileRow { showings, ..self.row }
     }
 
     /// Records the ids of items whose entries were dropped, now or in `previous` commands. The newest ids are
     /// kept, as far as the row has room.
     fn record_dropped_items(&mut self, mut dropped: Vec<Interaction>, previous: Vec<String>) {
-        dropped.sort_by(|a, b| compare_age(b, a));
+        sort_newest_first(&mut dropped);
         let row = &self.row;
         let mut listed: BTreeSet<String> =
             row.explicit.iter().chain(&row.behaviour).map(|entry| entry.item.clone()).collect();
@@ -304,8 +306,12 @@ fn compare_age(a: &Interaction, b: &Interaction) -> Ordering {
 
 /// Sorts the entries newest first and cuts the list to `most`. Returns the entries that were cut off.
 fn truncate_to_newest(part: &mut Vec<Interaction>, most: usize) -> Vec<Interaction> {
-    part.sort_by(|a, b| compare_age(b, a));
+    sort_newest_first(part);
     part.split_off(most.min(part.len()))
+}
+
+pub(super) fn sort_newest_first(part: &mut [Interaction]) {
+    part.sort_by(|a, b| compare_age(b, a));
 }
 
 fn remove_oldest(row: &mut ProfileRow) -> Option<Interaction> {

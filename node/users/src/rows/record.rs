@@ -6,24 +6,17 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    ConsentRow, DecisionFacts, FurthestPlay, HeadRow, Interaction, PackedProfile, ProfileRow,
-    UserRole,
+    ConsentRow, DecisionFacts, HeadRow, Interaction, ProfileRow, UserRole,
 };
 use bailiwick_raft::types::LogVersion;
 
 use super::consent::ConsentState;
 use super::counters::{LinkedCount, day_of, progress_to_unplayed};
 use super::event::{EventKind, is_skip};
-use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::schema::FORMAT;
 use super::showings::expire_showings;
 use crate::UserAnswer as _;
 use crate::crypto::UserKey;
-
-const KIND_BITS: u64 = 0x0f;
-const IS_BOUGHT_AGAIN: u64 = 0x10;
-const HAS_BOUGHT_MS: u64 = 0x20;
-const OTHER_KINDS_SHIFT: u32 = 6;
 
 /// The times before which a user's data expire, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +25,17 @@ pub struct RetentionLimits {
     pub events_before_ms: i64,
     /// Older entries of the profile expire. If the user did nothing since, the whole profile does.
     pub unused_before_ms: i64,
+}
+
+/// The part of a record that is decoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RecordDetail {
+    /// All but the profile, which stays empty.
+    Choices,
+    /// The profile too.
+    Profile,
+    /// Also what only a writer needs: the days of counts and of older items, and the items of reasons.
+    Counts,
 }
 
 /// An opened record. [`HeadRow`] describes its fields.
@@ -60,6 +64,8 @@ pub(crate) struct StoredUserRecord {
     pub(crate) undone_ms: Option<i64>,
     pub(crate) expired_undo_ms: Option<i64>,
     pub(crate) newest_id: Option<UserKey>,
+    /// True if the user's long profile has items that `profile` lacks.
+    pub(crate) has_long_profile: bool,
 }
 
 impl StoredUserRecord {
@@ -67,9 +73,10 @@ impl StoredUserRecord {
         self.profile.explicit.iter().chain(&self.profile.behaviour)
     }
 
-    /// Returns whether the record has what training reads, whatever the law says.
+    /// Returns whether the record has what training reads, whatever the law says. Unread items may have it.
     pub(crate) fn can_teach(&self) -> bool {
-        self.facts.is_some() && self.entries().any(|entry| entry.weight > 0.0)
+        self.facts.is_some()
+            && (self.has_long_profile || self.entries().any(|entry| entry.weight > 0.0))
     }
 
     /// Returns whether a user with a history has got another role, or other facts that decide about training.
@@ -181,7 +188,7 @@ impl StoredUserRecord {
         });
     }
 
-    fn list_earlier_purchases(&self) -> impl Iterator<Item = i64> {
+    pub(super) fn list_earlier_purchases(&self) -> impl Iterator<Item = i64> {
         self.entries().flat_map(|entry| entry.earlier_bought_ms.iter().copied())
     }
 
@@ -224,9 +231,27 @@ impl StoredUserRecord {
         counts
     }
 
+    /// Ends the counts that the user no longer adds to, and gives the others their day.
+    pub(crate) fn settle_counts(&mut self, log_version: LogVersion) {
+        // A person counts under the account alone, however many guests it has.
+        let is_guest = self.role == UserRole::Guest && log_version >= LogVersion::COUNT_RELEASE;
+        // Nor do late events count at a home that the user has left.
+        let has_left = log_version >= LogVersion::ROW_OWNERS
+            && self.consent.as_ref().is_some_and(|row| row.left_ms != 0);
+        // A renamed id adds its items to those of its newest id when counts are released.
+        if is_guest || has_left || self.newest_id.is_some() {
+            return self.counted_days.clear();
+        }
+
+        self.drop_unlisted_counts();
+        if log_version >= LogVersion::EVENT_DAYS {
+            self.backdate_counts();
+        }
+    }
+
     /// Moves each count back that is later than its item's last event. An undo leaves such a count, and earlier releases
     /// counted an imported event on the day of its import.
-    pub(crate) fn backdate_counts(&mut self) {
+    fn backdate_counts(&mut self) {
         let mut last_days = BTreeMap::new();
         for entry in self.profile.explicit.iter().chain(&self.profile.behaviour) {
             if entry.weight > 0.0 {
@@ -242,7 +267,7 @@ impl StoredUserRecord {
     }
 
     /// Ends the counts of items that have left the profile, or of which only a skip is left.
-    pub(crate) fn drop_unlisted_counts(&mut self) {
+    fn drop_unlisted_counts(&mut self) {
         let observed =
             self.profile.behaviour.iter().filter(|it| it.play.is_none() || it.weight > 0.0);
         let entries = self.profile.explicit.iter().chain(observed);
@@ -270,155 +295,34 @@ impl StoredUserRecord {
             undone_ms: self.undone_ms,
             expired_undo_ms: self.expired_undo_ms,
             newest_id: self.newest_id.map(|key| key.as_bytes().into()),
+            has_long_profile: self.has_long_profile,
         }
     }
 
-    fn pack_profile(&self) -> PackedProfile {
-        let entries = || self.entries().chain(&self.profile.follows);
-        let mut packed = PackedProfile {
-            explicit: self.profile.explicit.len() as u32,
-            behaviour: self.profile.behaviour.len() as u32,
-            times: times_to_steps(entries().map(|entry| entry.at_ms)),
-            weights: entries().map(|entry| entry.weight).collect(),
-            bought_ms: entries().filter_map(|entry| entry.bought_ms).collect(),
-            older_days: times_to_steps(self.older_days.iter().copied()),
-            earlier_bought_ms: times_to_steps(self.list_earlier_purchases()),
-            showings: self.profile.showings.clone(),
-            ..PackedProfile::default()
-        };
-        if !packed.earlier_bought_ms.is_empty() {
-            let repeated = self.entries().filter(|entry| entry.is_bought_again);
-            packed.earlier_counts.extend(repeated.map(|it| it.earlier_bought_ms.len() as u32));
-        }
-        let plays = || (0..).zip(entries()).filter_map(|(place, entry)| Some((place, entry.play?)));
-        (packed.play_places, packed.play_progress) =
-            plays().map(|(place, play)| (place, play.progress)).unzip();
-        packed.play_times = times_to_steps(plays().map(|(_, play)| play.at_ms));
-        for entry in entries() {
-            let kind = entry.kind.parse().map_or(0, |kind: EventKind| kind as u64 + 1);
-            let again = if entry.is_bought_again { IS_BOUGHT_AGAIN } else { 0 };
-            let bought = entry.bought_ms.map_or(0, |_| HAS_BOUGHT_MS);
-            packed
-                .kinds
-                .push(kind | again | bought | u64::from(entry.other_kinds) << OTHER_KINDS_SHIFT);
-            packed.counted_days.push(self.counted_days.get(&entry.item).map_or(0, |day| day + 1));
-        }
-        for (place, item) in list_packed_items(&self.profile).enumerate() {
-            push_text(&mut packed.items, item);
-            if self.reason_items.contains(item) {
-                packed.reason_bits.resize(place / 8 + 1, 0);
-                if let Some(byte) = packed.reason_bits.last_mut() {
-                    *byte |= 1 << (place % 8);
-                }
-            }
-        }
-        packed
-    }
-
-    /// Returns the record of a row, or `None` if it is malformed. Only a writer needs the days of counts and older
-    /// items.
-    pub(crate) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
+    /// Returns the record of a row, or `None` if it is malformed.
+    pub(crate) fn from_row(row: HeadRow, detail: RecordDetail) -> Option<Self> {
         let role = row.role();
         let newest_id = row.newest_id.as_deref().map(<[u8; 32]>::try_from).transpose().ok()?;
-        let newest_id = newest_id.map(UserKey::from_bytes);
-        let packed = row.profile.unwrap_or_default();
-        let mut counted_days = BTreeMap::new();
-        let items = &mut &packed.items[..];
-        let mut bought = packed.bought_ms.iter().copied();
-        let mut earlier_counts = packed.earlier_counts.iter();
-        let mut earlier_times = steps_to_times(&packed.earlier_bought_ms);
-        let columns = packed.kinds.iter().zip(&packed.weights).zip(&packed.counted_days);
-        let entries =
-            columns.zip(steps_to_times(&packed.times)).map(|(((kinds, weight), day), at_ms)| {
-                let item = take_text(items)?;
-                if has_counts {
-                    counted_days.extend(day.checked_sub(1).map(|day| (item.clone(), day)));
-                }
-                let kind = (kinds & KIND_BITS)
-                    .checked_sub(1)
-                    .and_then(|number| EventKind::ALL.get(number as usize));
-                let is_bought_again = kinds & IS_BOUGHT_AGAIN != 0;
-                let earlier_count = if is_bought_again { earlier_counts.next() } else { None };
-                let earlier_count = earlier_count.map_or(0, |count| *count as usize);
-                Some(Interaction {
-                    item,
-                    weight: *weight,
-                    at_ms,
-                    kind: kind.map_or("", |kind| kind.as_str()).to_owned(),
-                    other_kinds: (kinds >> OTHER_KINDS_SHIFT) as u32,
-                    bought_ms: (kinds & HAS_BOUGHT_MS != 0).then(|| bought.next()).flatten(),
-                    is_bought_again,
-                    earlier_bought_ms: earlier_times.by_ref().take(earlier_count).collect(),
-                    play: None,
-                })
-            });
-        let mut entries = entries.collect::<Option<Vec<_>>>()?;
-        let plays = packed.play_progress.iter().zip(steps_to_times(&packed.play_times));
-        for (place, (&progress, at_ms)) in packed.play_places.iter().zip(plays) {
-            entries.get_mut(*place as usize)?.play = Some(FurthestPlay { progress, at_ms });
-        }
-        let mut entries = entries.into_iter();
-        let profile = ProfileRow {
-            format: FORMAT,
-            explicit: entries.by_ref().take(packed.explicit as usize).collect(),
-            behaviour: entries.by_ref().take(packed.behaviour as usize).collect(),
-            follows: entries.collect(),
-            older: std::iter::from_fn(|| take_text(items)).collect(),
-            showings: packed.showings,
-        };
-        let mut reason_items = BTreeSet::new();
-        if has_counts {
-            let bits = packed
-                .reason_bits
-                .iter()
-                .flat_map(|byte| (0..8).map(move |bit| byte & (1_u8 << bit) != 0));
-            let named = list_packed_items(&profile).zip(bits).filter(|(_, is_named)| *is_named);
-            reason_items.extend(named.map(|(item, _)| item.clone()));
-        }
-        let HeadRow {
-            consent,
-            facts,
-            used_ms,
-            oldest_ms,
-            expired_upto,
-            expired_oldest_ms,
-            has_event_rows,
-            converted_upto,
-            older_ms,
-            created_ms,
-            restated_ms,
-            interests_ms,
-            undone_ms,
-            expired_undo_ms,
-            ..
-        } = row;
+        let items = Self::unpack_profile(row.profile.unwrap_or_default(), detail, |_| true)?;
         Some(Self {
-            consent,
-            facts,
-            profile,
-            counted_days,
-            reason_items,
-            used_ms,
-            oldest_ms,
-            expired_upto,
-            expired_oldest_ms,
-            has_event_rows,
-            converted_upto,
-            older_ms,
-            older_days: steps_to_times(if has_counts { &packed.older_days } else { &[] }).collect(),
+            consent: row.consent,
+            facts: row.facts,
+            used_ms: row.used_ms,
+            oldest_ms: row.oldest_ms,
+            expired_upto: row.expired_upto,
+            expired_oldest_ms: row.expired_oldest_ms,
+            has_event_rows: row.has_event_rows,
+            converted_upto: row.converted_upto,
+            older_ms: row.older_ms,
             role,
-            created_ms,
-            restated_ms,
-            interests_ms,
-            undone_ms,
-            expired_undo_ms,
-            newest_id,
+            created_ms: row.created_ms,
+            restated_ms: row.restated_ms,
+            interests_ms: row.interests_ms,
+            undone_ms: row.undone_ms,
+            expired_undo_ms: row.expired_undo_ms,
+            newest_id: newest_id.map(UserKey::from_bytes),
+            has_long_profile: row.has_long_profile,
+            ..items
         })
     }
-}
-
-/// Lists the items of a profile in the order of [`PackedProfile`].
-fn list_packed_items(profile: &ProfileRow) -> impl Iterator<Item = &String> {
-    let entries = profile.explicit.iter().chain(&profile.behaviour).chain(&profile.follows);
-    entries.map(|entry| &entry.item).chain(&profile.older)
 }

@@ -10,7 +10,7 @@ use bailiwick_proto::store::{
 };
 use prost::Message as _;
 
-use super::record::StoredUserRecord;
+use super::record::{RecordDetail, StoredUserRecord};
 use super::schema::{FORMAT, SEALED_NAME_MARK, UsersRowKind, VersionedRow, counter_key_to_item};
 use crate::crypto::{DataKey, DomainSecret, KeyRing, RowNonce, SealContext, SealError, UserKey};
 
@@ -265,14 +265,14 @@ impl RowCipher {
         &self,
         user: &UserKey,
         row: &[u8],
-        has_counts: bool,
+        detail: RecordDetail,
     ) -> Result<(WrappedKey, DataKey, Option<StoredUserRecord>), SealError> {
         let KeyRow { key, head: record, .. } = decode_row(row)?;
         let wrapped = key.ok_or(SealError::Malformed { what: KeyRow::WHAT })?;
         let key = self.unwrap_data_key(user, &wrapped)?;
         let open = |sealed| {
             let row = decode_row(&key.open_row(&self.key_context(user), &sealed)?)?;
-            StoredUserRecord::from_row(row, has_counts)
+            StoredUserRecord::from_row(row, detail)
                 .ok_or(SealError::Malformed { what: HeadRow::WHAT })
         };
         let record = record.map(open).transpose()?;

@@ -45,6 +45,8 @@ pub enum UsersRowKind {
     Interests = b'i',
     /// user -> `ProfileRow`*
     Profile = b'p',
+    /// user -> `LongProfileRow`*: the profile of a user with many items. The record has the newest changes.
+    LongProfile = b'H',
     /// user, part -> `BlocksRow`*
     Blocks = b'b',
     /// user -> `SlicesRow`*
@@ -118,12 +120,13 @@ pub enum UsersRowKind {
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
         Self::Interests,
         Self::Profile,
+        Self::LongProfile,
         Self::Blocks,
         Self::Slices,
         Self::Event,
@@ -164,6 +167,7 @@ impl UsersRowKind {
             | Self::Facts
             | Self::Interests
             | Self::Profile
+            | Self::LongProfile
             | Self::Blocks
             | Self::Slices
             | Self::Event
@@ -328,6 +332,7 @@ roots! {
     SlicesRow: "a slices row",
     EventRow: "an event row",
     HeadRow: "a head",
+    LongProfileRow: "a long profile",
     BucketRow: "a bucket of events",
     ScanRow: "the row of the scan",
     DeparturesRow: "the row of departures",

@@ -64,6 +64,7 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         | Kind::Facts
         | Kind::Interests
         | Kind::Profile
+        | Kind::LongProfile
         | Kind::Blocks
         | Kind::Slices
         | Kind::Event

@@ -138,6 +138,8 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
     replica.group.log_version = written_by;
     a_whole_life(&mut replica, "p0");
     let alice = test_user_key("p0");
+    let view = |number: u32| test_event(&format!("v{number}"), &number.to_string(), "view");
+    replica.record_events("p0", &(0..100).map(view).collect::<Vec<_>>());
     if written_by >= LogVersion::RIGHTS {
         let guests = vec![test_user_key("guest").as_bytes().to_vec()];
         let merged = MergedRow { guests, ..MergedRow::default() };

@@ -154,8 +154,11 @@ fn describe_parameters(operation: Operation) -> Vec<Value> {
         operation,
         Operation::Recommend | Operation::RecordEvents | Operation::CreateToken
     ) || operation.grpc_service().ends_with(".Person");
-    let has_place =
-        is_for_user || matches!(operation, Operation::RecommendBatch | Operation::ListEdges);
+    let has_place = is_for_user
+        || matches!(
+            operation,
+            Operation::RecommendBatch | Operation::RecordEventsBatch | Operation::ListEdges
+        );
     let user_headers: &[&str] = if is_for_user { &USER_HEADERS } else { &[] };
     let place_headers: &[&str] = if has_place { &PLACE_HEADERS } else { &[] };
     let headers = user_headers
