@@ -22,7 +22,7 @@ fn pick_linking_home(dice: &mut ChaCha8Rng) -> UserHome {
 }
 
 impl<H: ShopHost> Shop<H> {
-    async fn grant_consent(&self, users: &[&ShopCaller]) -> Option<()> {
+    pub(super) async fn grant_consent(&self, users: &[&ShopCaller]) -> Option<()> {
         for user in users {
             self.demand(user, Route::PutConsent, "", json!({"consent": "granted"})).await?;
         }
@@ -31,14 +31,14 @@ impl<H: ShopHost> Shop<H> {
     }
 
     /// Records a like. `None` unless it is stored with its user.
-    async fn like_item(&self, user: &ShopCaller, id: &str, item: &str) -> Option<()> {
+    pub(super) async fn like_item(&self, user: &ShopCaller, id: &str, item: &str) -> Option<()> {
         let events = json!({"events": [{"id": id, "item": item, "kind": "like"}]});
         let answer = self.demand(user, Route::RecordEvents, "", events).await?;
         text_at(&answer, "/stored").starts_with("linked@").then_some(())
     }
 
     /// Notes that one of these users must have the event of an item.
-    fn note_event(&self, item: &str, holders: &[(&str, UserHome)]) {
+    pub(super) fn note_event(&self, item: &str, holders: &[(&str, UserHome)]) {
         let holders = holders.iter().map(|(name, home)| ((*name).to_owned(), *home)).collect();
         self.note_write(item, AcknowledgedWrite::Event { holders });
     }

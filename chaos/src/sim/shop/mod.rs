@@ -5,6 +5,7 @@
 //! what was acknowledged, and [`Shop::find_lost_writes`] looks for that afterwards.
 
 mod acknowledged;
+mod backends;
 pub(super) mod calls;
 mod catalog;
 mod crowd;
@@ -83,6 +84,10 @@ pub enum ShopTask {
     Import,
     /// Creates, uses and revokes a server key.
     Backend,
+    /// Sends the events of many users in one request.
+    Batch,
+    /// Moves a user to another id in another domain, by the keys of both shops.
+    KeyMove,
     /// Changes the law and its keys.
     Law,
     /// Trains models, and rolls one back.
@@ -91,8 +96,16 @@ pub enum ShopTask {
 
 impl ShopTask {
     /// The tasks of apps and backends.
-    pub const OF_APPS: [Self; 6] =
-        [Self::Catalog, Self::Crowd, Self::Merge, Self::Move, Self::Import, Self::Backend];
+    pub const OF_APPS: [Self; 8] = [
+        Self::Catalog,
+        Self::Crowd,
+        Self::Merge,
+        Self::Move,
+        Self::Import,
+        Self::Backend,
+        Self::Batch,
+        Self::KeyMove,
+    ];
     /// The tasks of staff. They change `control`.
     pub const OF_STAFF: [Self; 2] = [Self::Law, Self::Learning];
 }
@@ -108,6 +121,10 @@ struct ShopRecord {
     violations: Vec<PromiseViolation>,
     /// The last round of each task. A later run goes on from there, so its journeys have new users.
     rounds: BTreeMap<ShopTask, u64>,
+    /// The API key that a domain's backend keeps.
+    keys: BTreeMap<UserHome, String>,
+    /// The round whose user is released for a move, and has not arrived yet.
+    released_round: Option<u64>,
 }
 
 /// A shop on one cluster.
@@ -159,6 +176,8 @@ impl<H: ShopHost> Shop<H> {
                 ShopTask::Move => self.move_user(round, &mut dice).await,
                 ShopTask::Import => self.import_events(round, &mut dice).await,
                 ShopTask::Backend => self.use_server_key(round, &mut dice).await,
+                ShopTask::Batch => self.send_batch(round, &mut dice).await,
+                ShopTask::KeyMove => self.move_by_keys(round, &mut dice).await,
                 ShopTask::Law => self.change_law(round).await,
                 ShopTask::Learning => self.train_models(round).await,
             };

@@ -68,7 +68,10 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     FieldException { routes: EXPORTS, fields: &["revision", "node"] },
     FieldException { routes: ERASURES, fields: &["revision", "node"] },
     FieldException { routes: CHOICES, fields: &["revision"] },
-    FieldException { routes: &[RecordEvents, PutInterests, Reset], fields: &["revision"] },
+    FieldException {
+        routes: &[RecordEvents, RecordEventsBatch, PutInterests, Reset],
+        fields: &["revision"],
+    },
     FieldException {
         routes: &[PutItems, PatchItems, PatchItem, DeleteItem, ResizeVectors, PutRow, DeleteRow],
         fields: &["revision"],

@@ -256,6 +256,17 @@ impl SecretPerson {
         }
         let events = events.iter().map(|it| add_fields(it, fields.map_or(&none, |it| &it.app)));
         let body = json!({"events": events.collect::<Value>()});
+        if let Some((user, home)) = &caller.named_user
+            && !world.step.is_multiple_of(2)
+        {
+            let entry =
+                json!({"user": user, "home": home.place, "age_band": "18+", "request": body});
+            let batch = json!({"requests": [entry]});
+            let answer =
+                world.offer(&world.backend(None, *home), Route::RecordEventsBatch, batch).await;
+            let answer = answer.and_then(|batch| batch.pointer("/answers/0").cloned());
+            return Ok(answer_to_fate(&answer.unwrap_or_default(), *home));
+        }
         let mut answer = world.call(&caller, Route::RecordEvents, "", &body).await;
         if answer.status == StatusCode::TEMPORARY_REDIRECT {
             caller.edge = home.domain;

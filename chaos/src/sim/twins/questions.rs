@@ -135,6 +135,13 @@ impl ObserverClues {
                 json!({"requests": requests})
             }
             Route::RecordEvents => json!({"events": self.guess_orders()}),
+            Route::RecordEventsBatch => {
+                let request = json!({"events": self.guess_orders()});
+                let requests = [place, other_place].map(
+                    |home| json!({"user": PERSON_ID, "home": home, "age_band": "18+", "request": request}),
+                );
+                json!({"requests": requests})
+            }
             Route::ImportEvents => {
                 let to_line = |event| event_to_line(&event, PERSON_ID, self.home, "granted");
                 let view = json!({"id": self.step.to_string(), "kind": "view", "item": COMMON_ITEM, "former": {"person": PERSON_ID}});
