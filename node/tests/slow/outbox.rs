@@ -6,6 +6,7 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::Consent;
 use bailiwick_node::service::UserShard;
+use bailiwick_node::upkeep::ScanOrder;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{
     CommandOutcome, ConsentPatch, GUESTS_MAX, UserErasure, UserRecord, read,
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
 
+use crate::retention::pass_days;
 use crate::world::{HOMES, TestCluster, request, until};
 
 const US: &str = "us-east-1";
@@ -367,5 +369,24 @@ async fn a_refusal_whose_request_broke_off_and_an_erasure_reach_1000_guests() {
     erase(&world, "anna").await;
     until("the erasure is delivered", || list_waiting(&world).is_empty()).await;
     assert!(guests.iter().all(|name| read_record(&world, US, name).is_none()));
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_guest_s_refusal_expires_only_while_its_account_lists_it() {
+    let world = TestCluster::with_one_node().await;
+    for guest in ["listed", "detached"] {
+        send_event(&world, guest, US, build_event("like")).await;
+        log_in(&world, guest, "anna").await;
+    }
+    choose(&world, "anna", "withdrawn").await;
+    until("the refusal is delivered", || list_waiting(&world).is_empty()).await;
+    let dropped_guest = Some(locate(&world, US, "detached").0.as_bytes().into());
+    link(&world, "anna", MergedRow { dropped_guest, ..Default::default() }).await;
+
+    pass_days(&world, 800).await;
+    world.services(US).operator.upkeep.expire(ScanOrder::NowByThisClock).await.unwrap();
+    assert!(read_record(&world, US, "listed").is_none());
+    assert!(has_withdrawn(&world, US, "detached"));
     world.stop().await;
 }

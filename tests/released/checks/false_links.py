@@ -69,6 +69,10 @@ def check_false_links(program: Program, release: Release, folder: Path) -> Fault
             yield from finalize_upgrade(program, folder)
             yield from check_profiling(backend, LOGGED_IN, "home")
             yield from compare_values("guests", 1, len(account.get("/v1/me/export")["guests"]))
+
+            # A separated customer is still an account, so no login takes their history along.
+            stranger = name_customer(backend, REFUSER).require("POST", "/v1/tokens", {})["token"]
+            account.require("POST", "/v1/me/merge", {"token": stranger}, status=403)
             yield from check_exports(backend, [name for name in others if name != LOGGED_IN])
 
 
