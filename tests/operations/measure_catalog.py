@@ -53,7 +53,7 @@ def load(node, items):
     print(f"{items} items: loaded, {describe_memory(node)}", flush=True)
     node.running["node"].kill()
     began = time.monotonic()
-    node.start("node")
+    node.start("node", node.port)
     seconds = time.monotonic() - began
     eventually(lambda: node.processes[0].cpu_percent(5) < 20, 3600)
     print(f"{items} items: ready {seconds:.0f} s after a kill, {describe_memory(node)}", flush=True)

@@ -86,7 +86,7 @@ def compact_and_restart(node, users):
     )
     node.running["node"].kill()
     began = time.monotonic()
-    node.start("node")
+    node.start("node", node.port)
     print(f"{users} users: ready {time.monotonic() - began:.1f} s after a kill", flush=True)
 
 

@@ -31,8 +31,8 @@ class OneNode:
         if is_new:
             options = self.login.init_options()
             self.operate("init", "--cluster", "shop", *options[:-1], f"{options[-1]},import")
-        self.start("node", "--port", port)
-        self.start("router", "--port", self.router_port, "--location", "US-CA")
+        self.start("node", port)
+        self.start("router", self.router_port, "--location", "US-CA")
         self.connection = http.client.HTTPConnection("127.0.0.1", self.router_port)
 
     @property
@@ -43,15 +43,17 @@ class OneNode:
         command = [PROGRAM, "cluster", *map(str, words), "--domain", "us"]
         return subprocess.check_output(command, cwd=self.folder, text=True).strip()
 
-    def start(self, role, *words):
-        home = self.folder / role
+    def start(self, role, port, *words, name=None):
+        name = name or role
+        home = self.folder / name
         command = [PROGRAM, role, "--config", home / "etc" / f"{role}.toml"]
         if not home.exists():
             words = ["--region", "us-west", "--host", "127.0.0.1", "--role", role, *words]
+            words += ["--port", port]
             line = eventually(lambda: self.operate("invite", *words))
             command = [PROGRAM, "join", line, "--dir", home / "etc", "--data-dir", home / "data"]
-        self.running[role] = Process(command, self.folder / f"{role}.log")
-        admin = self.port + 200 if role == "node" else self.router_port + 1000
+        self.running[name] = Process(command, self.folder / f"{name}.log")
+        admin = port + (200 if role == "node" else 1000)
         eventually(lambda: call(f"http://127.0.0.1:{admin}/readyz")[0] == 200, 600)
 
     def send(self, method, path, body, token):
