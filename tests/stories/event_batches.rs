@@ -4,8 +4,9 @@ use bailiwick_cli_client::ApiClient;
 use bailiwick_tests::catalog::item_id;
 use serde_json::{Value, json};
 
-use crate::backend::with_headers;
-use crate::backend::{call, connect, create_known_key, expect, expect_refusal, name_adult};
+use crate::backend::{
+    call, connect, create_known_key, expect, expect_refusal, name_adult, with_headers,
+};
 
 const BATCH: &str = "POST /v1/events/batch";
 
@@ -96,33 +97,30 @@ async fn each_entry_gets_its_own_answer_and_a_second_batch_counts_nothing() {
 #[tokio::test]
 async fn an_entry_is_decided_as_a_single_request_with_its_headers() {
     let backend = connect("us", &create_known_key("queue-law", "us").await).await;
-    let cases: [(&str, Value, &[(&str, &str)]); 4] = [
-        ("adult", json!({"age_band": "18+"}), &[("x-user-age-band", "18+")]),
-        ("child", json!({"age_band": "0-11"}), &[("x-user-age-band", "0-11")]),
-        (
-            "signal",
-            json!({"age_band": "18+", "gpc": true}),
-            &[("x-user-age-band", "18+"), ("sec-gpc", "1")],
-        ),
-        (
-            "traveler",
-            json!({"age_band": "18+", "jurisdiction": "DE"}),
-            &[("x-user-age-band", "18+"), ("x-client-jurisdiction", "DE")],
-        ),
+    let cases = [
+        ("adult", "18+", None),
+        ("child", "0-11", None),
+        ("signal", "18+", Some(("gpc", json!(true), ("sec-gpc", "1")))),
+        ("traveler", "18+", Some(("jurisdiction", json!("DE"), ("x-client-jurisdiction", "DE")))),
     ];
     let mut outcomes = std::collections::BTreeSet::new();
-    for (name, mut entry, headers) in cases {
-        let request = json!({"events": [build_view("1")]});
-        let user = with_headers(
-            &backend,
-            &[("x-user", &format!("single-{name}")), ("x-user-home", "US-CA")],
-        );
-        let (_, single) =
-            call(&with_headers(&user, headers), "POST /v1/events", request.clone()).await;
+    for (name, age_band, further) in cases {
+        let events = json!([build_view("1")]);
+        let user = format!("single-{name}");
+        let mut headers = vec![
+            ("x-user", user.as_str()),
+            ("x-user-home", "US-CA"),
+            ("x-user-age-band", age_band),
+        ];
+        let mut entry = build_entry(&format!("batched-{name}"), "US-CA", events.clone());
+        entry["age_band"] = json!(age_band);
+        if let Some((field, value, header)) = further {
+            entry[field] = value;
+            headers.push(header);
+        }
 
-        entry["user"] = json!(format!("batched-{name}"));
-        entry["home"] = json!("US-CA");
-        entry["request"] = request;
+        let client = with_headers(&backend, &headers);
+        let (_, single) = call(&client, "POST /v1/events", json!({"events": events})).await;
         let batched = summarize(&send_batch(&backend, &[entry]).await[0]);
         assert_eq!(batched, summarize(&single), "{name}");
         outcomes.insert(batched);

@@ -78,7 +78,7 @@ pub async fn run(args: &SoakArgs) -> Result<ScenarioReport, ChaosError> {
 struct SoakRun {
     server: ShiftedServer,
     shop: ShopBackend,
-    /// What each day so far has sent.
+    /// The traffic of each day so far.
     traffic: Vec<DayTraffic>,
     figures: Vec<DayFigures>,
 }
