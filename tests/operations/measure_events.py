@@ -117,8 +117,8 @@ def start_etcd(folder, size, stack):
 
     def find_leader():
         for port in ports:
-            status, member = call(f"http://127.0.0.1:{port}/v3/maintenance/status", "POST", {})
-            if status == 200 and member.get("leader") == member["header"]["member_id"]:
+            metrics = call(f"http://127.0.0.1:{port}/metrics")[1]
+            if "etcd_server_is_leader 1" in metrics:
                 return port
         return None
 
