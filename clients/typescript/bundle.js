@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { build, transformSync } from "esbuild";
 import { minify } from "terser";
 
-const TARGET = "../../pages/assets/row.js";
+const TARGET = "../../crates/pages/assets/row.js";
 /** Every page of a shop loads the script. */
 const BYTES_MAX = 45_300;
 const BANNER = `// Generated from clients/typescript/src/row/script.ts by \`npm run build\`. Do not edit.
@@ -32,6 +32,6 @@ if (text.length > BYTES_MAX) throw new Error(`row.js has ${text.length} bytes, o
 if (!process.argv.includes("--check")) {
   writeFileSync(TARGET, text);
 } else if (readFileSync(TARGET, "utf8") !== text) {
-  console.error("pages/assets/row.js is out of date: run `npm run build` in clients/typescript");
+  console.error("crates/pages/assets/row.js is out of date: run `npm run build` in clients/typescript");
   process.exit(1);
 }

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 
-const FOLDER = "../../languages/texts";
+const FOLDER = "../../crates/languages/texts";
 
 const languages = readdirSync(FOLDER).map((file) => file.replace(".json", ""));
 const texts = Object.entries(JSON.parse(readFileSync(`${FOLDER}/en.json`, "utf8")));

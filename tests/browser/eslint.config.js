@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import globals from "globals";
 
 export default [
-  { ignores: ["pages/assets/row.js"] },
+  { ignores: ["crates/pages/assets/row.js"] },
   js.configs.recommended,
   {
     languageOptions: { globals: globals.browser },
@@ -13,5 +13,5 @@ export default [
       "no-restricted-properties": ["error", { property: "innerHTML", message: "Text must stay text." }],
     },
   },
-  { files: ["tests/*/*.js", "examples/web/server.js"], languageOptions: { globals: globals.node } },
+  { files: ["tests/*/*.js", "clients/examples/web/server.js"], languageOptions: { globals: globals.node } },
 ];

@@ -149,7 +149,7 @@ test("a wrong file gets a clear answer, and a title stays text", async () => {
   assert.match(await chooseFile(form, "bestellungen.csv", writeOrders(1, 2)), /seems to hold events.*step 2/);
   const gigabytes = Buffer.concat(Array(2048).fill(gzipSync(Buffer.alloc(1 << 20, "a"))));
   assert.match(await chooseFile(form, "artikel.csv.gz", gigabytes), /unpacks to more than/);
-  const zip = readFileSync(new URL("../../import/tests/files/orders.xlsx", import.meta.url));
+  const zip = readFileSync(new URL("../../crates/import/tests/files/orders.xlsx", import.meta.url));
   zip.writeUInt32LE(4e9, zip.indexOf("PK\x01\x02") + 24); // the unpacked size of its first part
   assert.match(await chooseFile(form, "artikel.zip", zip), /too large to read/);
   const large = join(createFolder(), "gross.csv");

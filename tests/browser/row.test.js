@@ -1,4 +1,4 @@
-// Uses `<bailiwick-row>` on the pages of examples/web, which are on another origin than the cluster.
+// Uses `<bailiwick-row>` on the pages of clients/examples/web, which are on another origin than the cluster.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -26,7 +26,7 @@ before(async () => {
     .at(-1);
   usEdge = (await call("GET", "/v1/edges")).edges.find(({ domain }) => domain === "us").url;
   const env = { BAILIWICK_KEY: key, EDGE: cluster.edge, PORT: "0" };
-  server = spawn(process.execPath, ["../../examples/web/server.js"], { env, stdio: ["ignore", "pipe", "inherit"] });
+  server = spawn(process.execPath, ["../../clients/examples/web/server.js"], { env, stdio: ["ignore", "pipe", "inherit"] });
   shop = String(await once(server.stdout, "data")).match(/http:[^/]*\/\/[^/]+/)[0];
   browser = await launchBrowser();
 });
@@ -457,7 +457,7 @@ test("an older browser shows the row, in the page's language inside a shadow roo
   assert.ok(await page.locator("bailiwick-row").evaluate(async (row) => (await row.client.api.GET("/v1/edges")).data));
 });
 
-const readTexts = (language) => JSON.parse(readFileSync(`../../languages/texts/${language}.json`, "utf8"));
+const readTexts = (language) => JSON.parse(readFileSync(`../../crates/languages/texts/${language}.json`, "utf8"));
 
 /** Fails if a page or its row has a part of an English text, also as a label. */
 async function assertNoEnglish(page) {

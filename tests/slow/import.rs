@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::BINARY;
 
-const PRODUCTS: &str = include_str!("../../import/tests/files/products_export.csv");
+const PRODUCTS: &str = include_str!("../../crates/import/tests/files/products_export.csv");
 const ORDERS: &str = "\
 Order no.;Customer;SKU;Product name;Country;State;Consent;Date
 1;anna;WT-MOSS;Throw;Germany;;granted;YESTERDAY

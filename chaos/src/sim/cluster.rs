@@ -79,7 +79,7 @@ macro_rules! packs {
         [$((
             $name,
             include_str!(concat!("../../../deploy/policies/", $name, ".toml")),
-            include_str!(concat!("../../../core/tests/first_release/packs/", $name, ".toml")),
+            include_str!(concat!("../../../crates/core/tests/first_release/packs/", $name, ".toml")),
         )),*]
     };
 }

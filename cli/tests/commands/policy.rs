@@ -237,7 +237,7 @@ fn a_table_from_excel_is_tested_outside_a_checkout() {
 #[test]
 fn converted_packs_are_sound_and_overwrite_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let old = root().join("core/tests/first_release/packs");
+    let old = root().join("crates/core/tests/first_release/packs");
     let convert = ["convert", old.to_str().unwrap(), "--out", "new"];
     for args in [&convert[..], &["check", "new"], &["fmt", "--check", "new"]] {
         let (code, found) = run_json(dir.path(), args);

@@ -81,7 +81,7 @@ def test_the_manual_runs(cluster, key, monkeypatch):
 
 def test_the_example_runs_again_and_again(cluster, key):
     for _ in range(4):
-        output = run_python(cluster, key, REPOSITORY / "examples/backend/shop.py")
+        output = run_python(cluster, key, REPOSITORY / "clients/examples/backend/shop.py")
         assert re.search(f"stored: {STORED_IN_EU}", output), output
         for line in ("at login: 1", "\nmail to anna", "no mail to carl"):
             assert line in output, output
@@ -115,7 +115,7 @@ def test_a_killed_consumer_loses_nothing_and_counts_nothing_twice(cluster, key, 
     queue, offset = tmp_path / "queue", tmp_path / "queue.offset"
     queue.write_text("\n".join([*lines, '{"user": "half a li']))
 
-    words = [REPOSITORY / "examples/backend/consumer.py", queue]
+    words = [REPOSITORY / "clients/examples/backend/consumer.py", queue]
     env = os.environ | {"BAILIWICK_URL": cluster.eu, "BAILIWICK_KEY": key}
     with subprocess.Popen([sys.executable, *words], env=env) as consumer:
         eventually(offset.exists, 60)

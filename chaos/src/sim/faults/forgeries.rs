@@ -24,7 +24,7 @@ fn encode_control(change: Change) -> Vec<u8> {
 
 /// Returns a pack by which Germans live in `us`.
 pub(super) fn takeover_pack() -> PutPack {
-    let lax = include_str!("../../../../core/tests/first_release/packs/US.toml");
+    let lax = include_str!("../../../../crates/core/tests/first_release/packs/US.toml");
     PutPack {
         source: lax
             .replace("pack = \"US\"", "pack = \"EU-DE\"")

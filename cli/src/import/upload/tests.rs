@@ -101,7 +101,7 @@ async fn a_refusal_offers_the_columns_and_a_choice_answers_it() {
 
 #[tokio::test]
 async fn a_workbook_is_read_without_a_copy() {
-    let file = include_bytes!("../../../../import/tests/files/orders.xlsx");
+    let file = include_bytes!("../../../../crates/import/tests/files/orders.xlsx");
     let (report, _) = upload_orders(file, json!({"stores": false})).await;
     assert_eq!(report.problem, None);
     assert!(report.format.contains("workbook") && !report.first_rows.is_empty());
