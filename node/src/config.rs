@@ -79,7 +79,7 @@ pub struct RawConfig {
     #[schemars(extend("default" = StoreOptions::default().cache_bytes))]
     pub state_cache_bytes: Option<u64>,
     /// The log entries between two snapshots of a group, at least 10. Fewer shorten a start and cost more writes.
-    /// A snapshot also follows 32 MiB of changes.
+    /// A snapshot also follows 16 MiB of changes.
     #[schemars(extend("default" = SNAPSHOT_EVERY_DEFAULT))]
     pub snapshot_every: Option<u64>,
     /// The size at which the log begins a new file, at least 64 KiB. The log frees room a whole file at a time.

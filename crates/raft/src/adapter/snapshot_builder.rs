@@ -23,8 +23,9 @@ use crate::types::{SnapshotMeta, TypeConfig};
 const SMALL_SNAPSHOT_BYTES: u64 = 64 << 20;
 /// A larger one may copy this many bytes for each byte of new commands and changed rows.
 const COPIED_BYTES_PER_LOGGED: u64 = 4;
-/// From this many bytes on, a snapshot is due however few entries the log has.
-const LARGE_LOG_BYTES: u64 = 32 << 20;
+/// From this many bytes on, a snapshot is due however few entries the log has. A start reads all records that have
+/// changed since the snapshot, so this bounds its time.
+const LARGE_LOG_BYTES: u64 = 16 << 20;
 
 /// Returns whether the log has grown enough to pay for a copy of the whole state. With a copy after a fixed number of
 /// entries, ten times the data would take a hundred times the work.
