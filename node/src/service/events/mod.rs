@@ -121,14 +121,15 @@ impl PendingEvents {
 
     /// Checks that all members of the group know the kinds of the events.
     fn check_kinds(&self) -> Result<(), Failure> {
-        let version_needed = |event: &UserEvent| match event.kind {
-            EventKind::Undo => LogVersion::UNDO,
-            EventKind::Cart | EventKind::Unblock => LogVersion::INSTRUCTIONS,
-            _ => LogVersion::FIRST,
-        };
-        self.events
-            .iter()
-            .try_for_each(|event| self.shard.group.require_log_version(version_needed(event)))
+        for event in &self.events {
+            let version = match event.kind {
+                EventKind::Undo => LogVersion::UNDO,
+                EventKind::Cart | EventKind::Unblock => LogVersion::INSTRUCTIONS,
+                _ => LogVersion::FIRST,
+            };
+            self.shard.group.require_log_version(version)?;
+        }
+        Ok(())
     }
 }
 
@@ -426,7 +427,7 @@ impl EventService {
         pending: &PendingEvents,
         decision: &Decision,
     ) -> Result<v1::RecordEventsResponse, RecordError> {
-        let placement = self.place_batch(decision, &pending.events);
+        let mut placement = self.place_batch(decision, &pending.events);
         let mut is_guest_slice = false;
         match &placement {
             EventPlacement::None | EventPlacement::Aggregate => {}
@@ -461,7 +462,9 @@ impl EventService {
         } else {
             None
         };
-        let placement = stored.late_placement.take().into_iter().fold(placement, Ord::max);
+        if let Some(late_placement) = stored.late_placement.take() {
+            placement = placement.max(late_placement);
+        }
         let mut response = build_response(&placement, &outcome, revision);
         if stored.has_lost_instructions {
             let error = "blocks and dislikes did not reach the home's store; \

@@ -55,7 +55,9 @@ pub(super) fn without_erased(
         |event: &UserEvent| erasure.is_past(event, arrival, |key| batch.contains_key(key));
     let (erased, remaining): (Vec<_>, Vec<_>) = events.into_iter().partition(is_erased);
     let dedup_hashes = erased.iter().filter_map(|event| erasure.event_hash_key(event));
-    dedup_hashes.into_iter().try_for_each(|dedup_hash| batch.put(dedup_hash, Vec::new()))?;
+    for dedup_hash in dedup_hashes {
+        batch.put(dedup_hash, Vec::new())?;
+    }
     Ok(remaining)
 }
 
