@@ -1,6 +1,7 @@
 //! Short attacks on real processes, links and disks: kills under load, domains that are cut off, and a power cut of a
 //! whole cluster.
 
+use std::io::Write as _;
 use std::process::{Command, Output};
 
 fn chaos(arguments: &[&str]) -> Output {
@@ -19,7 +20,8 @@ fn skipped(test: &str, message: &str, done: &Output) -> bool {
     let stderr = String::from_utf8_lossy(&done.stderr);
     let why = stderr.lines().find(|line| line.contains(message));
     if let Some(why) = why {
-        println!("SKIP {test}: {why}");
+        // The test harness would capture `eprintln!`.
+        writeln!(std::io::stderr(), "SKIP {test}: {why}").unwrap();
     }
     why.is_some()
 }
