@@ -21,7 +21,8 @@ fn skipped(test: &str, message: &str, done: &Output) -> bool {
     let why = stderr.lines().find(|line| line.contains(message));
     if let Some(why) = why {
         // The test harness would capture `eprintln!`.
-        writeln!(std::io::stderr(), "SKIP {test}: {why}").unwrap();
+        let line = format!("SKIP {test}: {why}\n");
+        std::io::stderr().write_all(line.as_bytes()).unwrap();
     }
     why.is_some()
 }
