@@ -8,11 +8,13 @@ import signal
 import tempfile
 import time
 import unittest
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
 from harness import (
+    NEW_KEY_STATUSES,
     PROGRAM,
     Load,
     Login,
@@ -21,6 +23,7 @@ from harness import (
     check_status,
     erase_user,
     eventually,
+    mint_with_key,
     put_items,
     require,
     run_to_end,
@@ -258,6 +261,47 @@ class Forwarding(GrowingDomain):
         require(f"{EDGE}/v1/me/consent", "PUT", {"consent": "granted"}, token)
         self.wake_n3()
         self.assertFalse(require(f"{EDGE}/v1/me/export", token=token).get("events"))
+
+
+class Batches(GrowingDomain):
+    def send_batch(self, key, event):
+        """Sends the event for 200 users. Returns how many entries got each kind of answer."""
+        request = {"events": [{"id": event, "kind": "view", "item": "i1"}]}
+        entry = {"home": "EU-DE", "age_band": "18+", "request": request}
+        body = {"requests": [entry | {"user": f"p{person}"} for person in range(200)]}
+        answers = require(f"{EDGE}/v1/events/batch", "POST", body, key)["answers"]
+        self.assertEqual([answer for answer in answers if answer.get("error")], [])
+        return Counter((answer["stored"], answer["duplicates"]) for answer in answers)
+
+    def test_a_shard_without_a_quorum_buffers_its_entries_and_holds_up_no_other(self):
+        self.start_three_nodes()
+        for number in range(3, 6):
+            self.add_node(number)
+        self.wait_until_spread(6)
+        key = self.run_program("key", "create", "queue", "--quota", "100000").split()[-1]
+        eventually(lambda: mint_with_key(EDGE, key, "kim", late=NEW_KEY_STATUSES))
+        shards = [{it["node"] for it in group["members"]} for group in self.list_groups()]
+        lost = sorted(next(shard for shard in shards if "n0" not in shard))[1:]
+        for host in lost:
+            self.net.processes[host].kill()
+
+        # A shard that has lost only its leader buffers too, until it has elected another.
+        def send_new_event():
+            event = str(time.time_ns())
+            answers = self.send_batch(key, event)
+            return answers.keys() == {("linked@eu", 0), ("buffer@eu", 0)} and event
+
+        event = eventually(send_new_event)
+        self.assertIn(("buffer@eu", 0), self.send_batch(key, event))
+
+        for host in lost:
+            self.net.join(host, self.lines[host])
+        eventually(lambda: not list(self.folder.glob("n?/data/buffer/*")))
+        for person in range(0, 200, 5):
+            token = self.login.mint(f"p{person}")
+            export = eventually(partial(require, f"{EDGE}/v1/me/export", token=token))
+            self.assertEqual([own["id"] for own in export["events"]].count(event), 1)
+        eventually(lambda: self.send_batch(key, event) == {("linked@eu", 1): 200})
 
 
 class Division(GrowingDomain):
