@@ -12,6 +12,14 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
+# The document leaves this type open, because some generators drop the values of a union.
+ATTRIBUTE_TYPES = [
+    {"type": "string"},
+    {"type": "number"},
+    {"type": "array", "items": {"type": "string"}},
+    {"type": "null"},
+]
+
 
 def allow_unknown_fields(schema: dict[str, Any]) -> dict[str, Any]:
     """Lets a model pass a misspelled field on to the router, which names it. It would drop it."""
@@ -34,6 +42,7 @@ class GeneratorHook(BuildHookInterface):  # type: ignore[type-arg]
         with tempfile.TemporaryDirectory() as scratch:
             text = (root.parent / "openapi.json").read_text(encoding="utf-8")
             document = json.loads(text, object_hook=allow_unknown_fields)
+            document["components"]["schemas"]["AttributeValue"] = {"anyOf": ATTRIBUTE_TYPES}
             Path(scratch, "openapi.json").write_text(json.dumps(document))
             env = os.environ | {"PATH": path, "RUFF_NO_CACHE": "true"}
             subprocess.run(command, cwd=scratch, env=env, check=True)

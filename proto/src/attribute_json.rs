@@ -122,15 +122,13 @@ impl JsonSchema for AttributeValue {
         "AttributeValue".into()
     }
 
+    /// Names the types that a value can't have. For a union of the others, OpenAPI Generator writes an empty class
+    /// in PHP, Kotlin and Swift, which drops the value. For this form it takes the language's type for any JSON.
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "description": "A text, a number or a list of texts. In a change, `null` removes the attribute.",
-            "anyOf": [
-                { "type": "string" },
-                { "type": "number" },
-                { "type": "array", "items": { "type": "string" } },
-                { "type": "null" },
-            ],
+            "not": { "type": ["boolean", "object"] },
+            "items": { "type": "string" },
         })
     }
 }

@@ -16,6 +16,10 @@ export async function checkPurposes(): Promise<string | null | undefined> {
   return (await client.api.GET("/v1/me/consent")).data?.purposes?.advertising;
 }
 
+export function checkAttributes(): string | number | string[] | null | undefined {
+  return list.items[0]?.attributes["price"];
+}
+
 export async function checkTypes(row: BailiwickRow): Promise<number | undefined> {
   // @ts-expect-error The route does not exist.
   await row.client.api.GET("/v1/nothing");
