@@ -7,6 +7,7 @@ import { after, before, test } from "node:test";
 
 import { auditPage, launchBrowser, openPage } from "./browser.js";
 import { createFolder, runDev, startCluster } from "./cluster.js";
+import { press } from "./shop.js";
 
 const folder = createFolder();
 let cluster, browser;
@@ -19,11 +20,6 @@ after(() => Promise.all([browser?.close(), cluster?.stop()]));
 const visit = (t, path = "/", options = {}) => openPage(t, browser, cluster.shop + path, options);
 const readTitles = (page) => page.locator(".card h3").allTextContents();
 const assertText = async (page, selector, pattern) => assert.match(await page.locator(selector).textContent(), pattern);
-
-async function press(page, name) {
-  await page.getByRole("button", { name, exact: true }).click();
-  await page.locator("#shop:not([aria-busy])").waitFor();
-}
 
 test("everybody gets a list with reasons, and different tastes share few items", async (t) => {
   const page = await visit(t);

@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 
 import { launchBrowser } from "./browser.js";
 import { createFolder, startCluster } from "./cluster.js";
+import { press } from "./shop.js";
 
 const PICTURE = fileURLToPath(new URL("../../docs/pictures/two-places.png", import.meta.url));
 const HALF = { width: 500, height: 900 };
@@ -16,12 +17,16 @@ const PLACES = [
   { name: "Germany", law: /Not without your consent/, reason: /popular/ },
 ];
 
-/** Leaves three items and three steps of the law, so that the text is legible in a README. It changes no word. */
+/** Leaves the regions, three items and three steps of the law, so that the text is legible in a README. It changes no word. */
 const EXCERPT_STYLE = `
-  .masthead, .intro, .controls, .liked, .actions, .badge, .narrow-only, .card .label, .card:nth-child(n + 4),
+  .masthead, .intro, #fold, .controls, .switches, .aisles, .liked, .actions, .badge, .narrow-only, .card .label, .card:nth-child(n + 4),
   .law h2, .law details, .steps cite, .steps p + p, .steps > li:nth-child(n + 4) { display: none; }
   body { padding: 0; }
-  .window { gap: 0.4rem; margin: 0; padding: 1.25rem; }
+  #shop { padding: 1.25rem; }
+  #regions { margin: 0; }
+  #regions li { min-height: 4.4rem; gap: 0.2rem; font-size: 0.875rem; }
+  .stops { font-size: 0.8125rem; }
+  .window { gap: 0.4rem; }
   .cards { grid-template-columns: repeat(3, 1fr); gap: 0.8rem; }
   .cover { box-shadow: none; }
   .reason { min-height: 2.8em; font-size: 0.875rem; }
@@ -30,22 +35,17 @@ const EXCERPT_STYLE = `
   .steps > li:nth-child(3) { border-color: transparent; }
 `;
 
-async function press(page, name) {
-  await page.getByRole("button", { name, exact: true }).click();
-  await page.locator("#shop:not([aria-busy])").waitFor();
-}
-
-/** Returns a picture of Maya's list in one place. She gives no answer to the question for consent. */
+/** Returns a picture of Maya's list in one place. It changes none of her choices, so a new demo shows the same. */
 async function capturePlace(browser, shop, place) {
   const page = await browser.newPage({ viewport: HALF, deviceScaleFactor: SCALE, bypassCSP: true });
   await page.goto(shop);
   await page.locator("#fold summary").click();
-  for (const name of [/^Maya/, place.name, "No answer"]) await press(page, name);
+  for (const name of [/^Maya/, place.name]) await press(page, name);
   await page.reload();
   assert.match(await page.locator(".steps").textContent(), place.law);
   assert.match(await page.locator(".reason").first().textContent(), place.reason);
   await page.addStyleTag({ content: EXCERPT_STYLE });
-  return page.locator(".window").screenshot();
+  return page.locator("#shop").screenshot();
 }
 
 async function saveSideBySide(browser, halves) {

@@ -168,6 +168,25 @@ test("abroad, lists come from the nearest edge, and a page that closes still rep
   assert.deepEqual(actions.sort(), ["purchase", "view"]);
 });
 
+test("a Californian who consents in Germany is told that only her visit counts, by the row and by My data", async (t) => {
+  const texts = readTexts("en");
+  const token = runDev(folder, "token", "--sub", "carla", "--home", "US-CA").stdout.trim();
+  const send = (edge, method, path, body) =>
+    fetch(edge + path, { method, headers: { Authorization: `Bearer ${token}` }, body: JSON.stringify(body) });
+  assert.ok((await send(usEdge, "PUT", "/v1/me/consent", { consent: "granted" })).ok);
+  const page = await openRowFor(t, { token, home_edge: usEdge }, "en");
+  assert.equal((await readList(page)).decision.profile_source, "visitor_slice");
+  assert.equal(await page.locator("[part=note]").textContent(), texts["row.visit_only"]);
+
+  assert.ok((await send(cluster.edge, "POST", "/v1/events", { events: [{ id: "1", item: "sea-1", kind: "like" }] })).ok);
+  await waitUntil(
+    async () => (await send(usEdge, "GET", "/v1/me/export")).json(),
+    ({ visitor_slices }) => visitor_slices.includes("eu"),
+  );
+  await page.goto(`${usEdge}/me?lang=en#${token}`);
+  await page.getByText("Your history stays in your home region, so only your visit counts there.").waitFor();
+});
+
 test("a client that does not know its home follows the redirect with its token", async (t) => {
   await chooseForAnna("granted");
   const page = await visit(t, "/account");
@@ -585,4 +604,15 @@ test("My data counts 100,000 impressions without their repeats, and says what is
   const reasons = [texts["reason.you_liked"].replace("{title}", title), texts["reason.your_history"], texts["data.no_reason"]];
   assert.deepEqual((await page.locator("#shown p").allTextContents()).slice(0, 3), reasons);
   assert.equal(await page.locator("#shown bdi").first().textContent(), `gone (${texts["data.deleted_item"]})`);
+});
+
+test("My data does not tell a choice as the person's that a node only assumed", async (t) => {
+  const texts = readTexts("en");
+  const events = [{ kind: "impression", item: "sea-1", at: "2026-01-01T12:00:00Z", log_id: "1" }];
+  const decisions = [{ log_id: "1", reason_codes: ["CONSENT_MISSING", "HOME_UNREACHABLE", "USER_OFF"] }];
+  const json = { ...(await exportAnna()), events, decisions, guests: [] };
+  const page = await createPage(t, { locale: "en-GB" });
+  await page.route("**/v1/me/export", (route) => route.fulfill({ json }));
+  await page.goto((await call("POST", "/v1/tokens", {}, ANNA)).data_page);
+  assert.equal(await page.locator("#shown small").textContent(), `1 January 2026 · ${texts["code.HOME_UNREACHABLE"]}`);
 });

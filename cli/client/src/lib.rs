@@ -9,6 +9,7 @@
 //! | `args`, `token_source` | the shared flags, and the origin of a token |
 //! | `dev`, `serve_folder` | the folders of the two local clusters |
 //! | `learning` | starts a training run, and waits for its model |
+//! | `residency` | the audit that searches each domain for the others' personal data |
 //! | `staff_key` | the file with a person's signing key |
 
 mod api;
@@ -17,6 +18,7 @@ pub mod dev;
 mod error;
 pub mod learning;
 mod pinned_certificate;
+pub mod residency;
 mod response;
 mod retry;
 mod serve_folder;

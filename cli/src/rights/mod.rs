@@ -8,6 +8,7 @@ mod user;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use bailiwick_cli_client::residency::ResidencyError;
 use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_demo::dev::DevError;
@@ -27,6 +28,8 @@ pub(crate) enum RightsError {
     Client(#[from] ClientError),
     #[error(transparent)]
     Dev(#[from] DevError),
+    #[error(transparent)]
+    Residency(#[from] ResidencyError),
     #[error("the output can't be written: {0}")]
     Output(#[from] io::Error),
     #[error("{0}")]

@@ -6,6 +6,7 @@ import { build, buildAction, find } from "./elements.js";
 const LISTED_MAX = 20;
 const DEEDS = ["view", "like", "rate", "purchase", "play", "cart", "follow"];
 const PURPOSES = ["advertising", "notification"];
+const CHOICE_CODES = /^(BASIS_|CONSENT_|PARENTAL_|USER_OFF)/;
 
 const language = document.documentElement.lang;
 const texts = JSON.parse(find("#my-data").dataset.texts);
@@ -119,11 +120,18 @@ function showLikes(data, liked, deeds) {
   offerInterests(chosen, data.consent.refusals_only);
 }
 
+/** Returns a decision's reasons. If home did not tell the user's choices, the codes about them were only assumed. */
+function describeDecision({ reason_codes }) {
+  const isAssumed = reason_codes.includes("HOME_UNREACHABLE") && reason_codes.includes("USER_OFF");
+  const codes = isAssumed ? reason_codes.filter((code) => !CHOICE_CODES.test(code)) : reason_codes;
+  return codes.map((code) => texts[`code.${code}`]).join(" ");
+}
+
 function showImpressions(data, impressions) {
   const decisions = new Map(data.decisions.map((decision) => [decision.log_id, decision]));
   const rows = impressions.map((impression) => {
     const { item, at, log_id } = impression;
-    const law = decisions.get(log_id)?.reason_codes.map((code) => texts[`code.${code}`]).join(" ");
+    const law = decisions.has(log_id) && describeDecision(decisions.get(log_id));
     const contest = async () => {
       contested = { item, log_id };
       find("#contested").textContent = formatText("about", { title: titleOf(item) });

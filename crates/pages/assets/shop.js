@@ -45,6 +45,8 @@ document.addEventListener("submit", async (event) => {
   event.preventDefault();
   if (form.ariaBusy) return;
   form.ariaBusy = "true";
+  // A switch or the audit takes seconds.
+  if (event.submitter?.dataset.progress) notice.textContent = event.submitter.dataset.progress;
   try {
     await postForm(form, event.submitter);
   } catch {

@@ -10,6 +10,8 @@ impl Icon {
     pub(crate) const BLOCK: Self = Self("M4 4a5.6 5.6 0 0 0 8 8 5.6 5.6 0 0 0-8-8l8 8");
     pub(crate) const CHECK: Self = Self("m4 8.5 3 3 5-6.5");
     pub(crate) const DASH: Self = Self("M4.5 8h7");
+    pub(crate) const DATABASE: Self =
+        Self("M3 4a5 2 0 0 0 10 0A5 2 0 0 0 3 4v8a5 2 0 0 0 10 0V4M3 8a5 2 0 0 0 10 0");
     pub(crate) const PLAY: Self = Self("M5 3v10l8-5z");
 }
 

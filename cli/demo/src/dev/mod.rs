@@ -35,7 +35,7 @@ use bailiwick_router::FileImporter;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::dataset_summary::DatasetSummary;
-use self::runtime::{RunningCluster, wait};
+use self::runtime::{RegionSwitches, RunningCluster, wait};
 use self::shop::Shop;
 use self::state_lock::StateLock;
 
@@ -90,13 +90,14 @@ async fn run_cluster(args: RunArgs, importer: FileImporter) -> Result<(), DevErr
         None => plan::prepare_cluster(&layout, &args)?,
     };
     args.backup.iter().try_for_each(|folder| backup::save_keys(&layout, folder))?;
-    let shop = Shop::new(&layout, &plan)?;
+    let switches = RegionSwitches::default();
+    let shop = Shop::new(&layout, &plan, switches.clone())?;
     let progress = create_spinner("starting nodes and routers");
-    let running = RunningCluster::start(&plan, &args, &shop, importer).await?;
+    let mut running = RunningCluster::start(&plan, &args, &shop, importer).await?;
     let serving = prepare_and_announce(&args, &layout, &plan, &shop, data, &progress, began);
     let served = tokio::select! {
         Err(error) = serving => Err(error),
-        reason = running.wait_fatal_error() => Err(DevError::Ended(reason)),
+        Err(error) = running.follow_switches(&plan, &switches) => Err(error),
         never = backup::follow_keys(&layout, args.backup.as_ref()) => match never {},
         () = stop.cancelled() => Ok(()),
     };

@@ -43,7 +43,8 @@ export function createControls(
     const hasSession = client.hasDeviceHistory && decision.granted.includes("ses");
     return { settings: hasSession ? [createSwitch(!client.isOptedOut)] : [], question: [] };
   }
-  if (can_store_consent === false) return none;
+  // Without home and a receipt, the node has only assumed the user's choices, so no control may show them.
+  if (can_store_consent === false || (has("HOME_UNREACHABLE") && has("USER_OFF"))) return none;
   const isPersonal = decision.granted.some((signal) => PERSONAL_SIGNALS.includes(signal));
   const isBasisMet = decision.reason_codes.some((code) => code.startsWith("BASIS_"));
   const hasDeclined = has("CONSENT_REFUSED") || has("CONSENT_WITHDRAWN");

@@ -256,7 +256,7 @@ export class BailiwickRow extends BaseElement {
     this.#body.hidden = !list?.items.length;
     this.dataset.state = this.#body.hidden ? "empty" : list?.is_kept ? "kept" : "ready";
     this.#heading.textContent = this.#texts.chooseHeading(list);
-    this.#note.textContent = list?.is_kept ? this.#texts.get("row.kept") : "";
+    this.#note.textContent = list ? this.#texts.chooseNote(list) : "";
     this.#cards.replaceChildren();
     this.#controls.replaceChildren();
     this.#footer.replaceChildren();

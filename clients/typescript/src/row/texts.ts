@@ -71,6 +71,13 @@ export class RowTexts {
     return (key in ENGLISH ? undefined : this.find(key)) ?? this.find(`row.heading_${kind}`);
   }
 
+  /** Returns the sentence above the cards, which says why they are not what the user may expect. */
+  chooseNote({ is_kept, notices, decision }: List): string {
+    if (is_kept) return this.get("row.kept");
+    if (notices.some(({ key }) => key === "home_unreachable")) return this.get("row.home_unreachable");
+    return decision?.profile_source === "visitor_slice" ? this.get("row.visit_only") : "";
+  }
+
   explain(reasons: Schemas["Why"][]): string {
     const why = chooseReason(reasons);
     return why ? (this.find(`reason.${why.key}`, why.values) ?? why.text) : "";

@@ -25,11 +25,14 @@ fn render_head(view: &ShopView) -> Markup {
         .list-head {
             div {
                 h2 #list tabindex="-1" { (view.heading) }
-                p.muted { (view.summary) " " a.narrow-only href="#law" { "See why" } }
+                p.muted {
+                    span #summary { (view.summary) }
+                    @if !view.steps.is_empty() { " " a.narrow-only href="#law" { "See why" } }
+                }
             }
             @if !view.liked.is_empty() {
                 .liked {
-                    span.label { "Liked" }
+                    span.label { (view.liked_label) }
                     @for card in &view.liked {
                         span role="img" aria-label=(card.title) title=(card.title) { (render_cover(card)) }
                     }

@@ -4,12 +4,14 @@ mod controls;
 mod items;
 mod law;
 mod navigation;
+mod regions;
 mod subject;
 mod view;
 
 use maud::html;
 pub use view::{
-    CardRow, ChoiceButton, ItemCard, LawStep, PageLink, PageSubject, ProductDetails, ShopView,
+    AuditResult, CardRow, ChoiceButton, ItemCard, LawStep, PageLink, PageSubject, ProductDetails,
+    RegionCard, ShopView,
 };
 
 use crate::assets::SHOP_SCRIPT;
@@ -26,12 +28,16 @@ pub fn render_shop(view: &ShopView) -> String {
         // A product or a cart comes first on its page, so only a screen reader gets the heading there.
         .intro[is_home].spoken[!is_home] {
             h1 { "One shop, " em { "under the law of each place." } }
-            p { "Like, block, refuse or travel. The cluster on your machine ranks again, and says why." }
+            p { "Like, refuse, travel or cut a region off. The cluster on your machine ranks again, and says why." }
         }
         form #shop .home[is_home] method="post" action=(view.address) {
             @for (name, value) in &view.hidden_fields { input type="hidden" name=(name) value=(value); }
             (controls::render_controls(view))
-            .window { (items::render_list(view)) (law::render_law(view)) }
+            (regions::render_regions(view))
+            .window {
+                (items::render_list(view))
+                @if !view.steps.is_empty() { (law::render_law(view)) }
+            }
         }
         // Forms can't nest. The fields of these two stand inside the shop's form, and name them.
         form #prices action="/" {}
@@ -87,6 +93,9 @@ mod tests {
                 notes: vec![text()],
                 cards: vec![card.clone()],
             }],
+            regions: vec![RegionCard { stored_data: Some(text()), ..RegionCard::default() }],
+            request_path: text(),
+            audit: Some(AuditResult { is_passed: false, summary: text(), findings: vec![text()] }),
             liked: vec![card.clone()],
             blocked: vec![card],
             footnotes: vec![text()],

@@ -25,6 +25,12 @@ pub struct ShopView {
     pub consents: Vec<ChoiceButton>,
     /// The settings that are on or off.
     pub switches: Vec<ChoiceButton>,
+    /// The regions of the cluster.
+    pub regions: Vec<RegionCard>,
+    /// The sentences that tell the way of this page's request through the regions.
+    pub request_path: String,
+    /// The result of the residency audit, if the last click ran it.
+    pub audit: Option<AuditResult>,
     /// The heading of the list.
     pub heading: String,
     /// A sentence on how the list was ranked.
@@ -33,11 +39,13 @@ pub struct ShopView {
     pub notice: String,
     /// The lists.
     pub rows: Vec<CardRow>,
+    /// The label of `liked`, which says whether the ranking has read them.
+    pub liked_label: &'static str,
     /// The newest items that the person liked.
     pub liked: Vec<ItemCard>,
     /// The items that the person blocked.
     pub blocked: Vec<ItemCard>,
-    /// The steps of the decision.
+    /// The steps of the decision. Empty if no region has answered.
     pub steps: Vec<LawStep>,
     /// The shell commands that ask for the same list.
     pub command: String,
@@ -71,6 +79,30 @@ pub struct ProductDetails {
     pub link: Option<String>,
     /// False if it is sold out or hidden.
     pub is_available: bool,
+}
+
+/// A region. Its switch sends its domain in the field `cut`, or in `restore` if it is cut off.
+#[derive(Debug, Clone, Default)]
+pub struct RegionCard {
+    pub domain: String,
+    pub name: String,
+    pub node_count: usize,
+    /// True if its nodes are stopped.
+    pub is_cut: bool,
+    /// The stops that the request made here, each with its number in the whole path.
+    pub stops: Vec<(usize, &'static str)>,
+    /// The person's data that it stores, such as "Lena's data".
+    pub stored_data: Option<String>,
+}
+
+/// The result of the residency audit. Its button sends the field `audit`.
+#[derive(Debug, Clone, Default)]
+pub struct AuditResult {
+    pub is_passed: bool,
+    /// What the audit did, or why it did not run.
+    pub summary: String,
+    /// The leaks, and the parts that were not done.
+    pub findings: Vec<String>,
 }
 
 /// A link to a page of the shop.
@@ -137,7 +169,7 @@ pub struct LawStep {
     /// The reason for the answer.
     pub detail: String,
     /// Kinds of data, each with whether the ranking may read it.
-    pub signals: Vec<(&'static str, bool)>,
+    pub signals: Vec<(String, bool)>,
     /// The provisions that the packs cite.
     pub citations: Vec<String>,
     /// True if this step holds something back.

@@ -3,8 +3,10 @@
 pub(super) mod in_process;
 mod loopback;
 pub(super) mod processes;
+mod switches;
 pub(super) mod wait;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +14,11 @@ use bailiwick_base::TaskSupervisor;
 use bailiwick_router::FileImporter;
 
 use super::shop::Shop;
-use super::{ClusterPlan, DevError, RunArgs};
+use super::{ClusterPlan, DevError, DomainPlan, RunArgs};
+pub(super) use switches::RegionSwitches;
+
+/// The nodes of a region that is cut off stop within this time.
+const CUT_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(super) struct RunningCluster {
     members: ClusterMembers,
@@ -50,13 +56,25 @@ impl RunningCluster {
         Ok(Self { members, port_tasks })
     }
 
-    /// Waits until a node in this process has failed for good. One in a process of its own is started again.
-    pub(super) async fn wait_fatal_error(&self) -> String {
-        match &self.members {
-            ClusterMembers::InProcess(cluster) => {
-                cluster.tasks.wait_fatal_error().await.to_string()
+    /// Stops and starts the nodes of each domain as its switch says. Returns only when a node has failed for good.
+    pub(super) async fn follow_switches(
+        &mut self,
+        plan: &ClusterPlan,
+        switches: &RegionSwitches,
+    ) -> Result<Infallible, DevError> {
+        loop {
+            let change = tokio::select! {
+                change = switches.wait_for_change() => change,
+                reason = self.members.wait_fatal_error() => return Err(DevError::Ended(reason)),
+            };
+            for domain in plan.domains.iter().filter(|it| it.router.domain == change.domain) {
+                if change.is_cut {
+                    self.members.stop_nodes(domain).await;
+                } else {
+                    self.members.restart_nodes(domain).await?;
+                }
             }
-            ClusterMembers::ChildProcesses(_) => std::future::pending().await,
+            switches.confirm_change(&change);
         }
     }
 
@@ -67,6 +85,28 @@ impl RunningCluster {
 }
 
 impl ClusterMembers {
+    /// Waits until a node in this process has failed for good. One in a process of its own is started again.
+    async fn wait_fatal_error(&self) -> String {
+        match self {
+            Self::InProcess(cluster) => cluster.tasks.wait_fatal_error().await.to_string(),
+            Self::ChildProcesses(_) => std::future::pending().await,
+        }
+    }
+
+    async fn stop_nodes(&mut self, domain: &DomainPlan) {
+        match self {
+            Self::InProcess(cluster) => cluster.stop_nodes(domain, CUT_TIMEOUT).await,
+            Self::ChildProcesses(processes) => processes.stop_nodes(domain, CUT_TIMEOUT).await,
+        }
+    }
+
+    async fn restart_nodes(&mut self, domain: &DomainPlan) -> Result<(), DevError> {
+        match self {
+            Self::InProcess(cluster) => cluster.restart_nodes(domain).await,
+            Self::ChildProcesses(processes) => processes.start_nodes(domain),
+        }
+    }
+
     pub(super) async fn stop(self, grace: Duration) {
         match self {
             Self::InProcess(cluster) => cluster.stop(grace).await,

@@ -1,5 +1,6 @@
 //! Runs each node and router as its own process.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -11,14 +12,18 @@ use tokio::time::sleep;
 
 use crate::dev::error::DevError;
 use crate::dev::netns::Netns;
-use crate::dev::plan::{ClusterPlan, DOMAINS};
+use crate::dev::plan::{ClusterPlan, DOMAINS, DomainPlan};
 
 const WORKERS_ENV_VAR: &str = "TOKIO_WORKER_THREADS";
 /// The pause before a process that ended by itself is started again.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 
 pub(in crate::dev) struct ChildProcesses {
+    binary: PathBuf,
+    no_restart: bool,
     tasks: TaskSupervisor,
+    /// The children of `tasks` that run each domain's nodes, by domain.
+    node_tasks: BTreeMap<String, TaskSupervisor>,
 }
 
 /// A process to run.
@@ -36,34 +41,38 @@ pub(in crate::dev) fn start(
 ) -> Result<ChildProcesses, DevError> {
     let binary =
         std::env::current_exe().map_err(DevError::io_error("find", Path::new("this program")))?;
-    let nodes = plan.nodes().map(|n| ProcessSpec {
-        subcommand: "node",
-        config: n.config.clone(),
-        dir: n.dir.clone(),
-        netns: n.netns.clone(),
-    });
+    let mut processes = ChildProcesses {
+        binary,
+        no_restart,
+        tasks: TaskSupervisor::new(),
+        node_tasks: BTreeMap::new(),
+    };
+    for domain in &plan.domains {
+        processes.start_nodes(domain)?;
+    }
     let routers = plan.routers().map(|r| ProcessSpec {
         subcommand: "router",
         config: r.config.clone(),
         dir: r.dir.clone(),
         netns: r.netns.clone(),
     });
-    start_processes(&binary, nodes.chain(routers), no_restart)
+    start_processes(&processes.binary, routers, no_restart, &processes.tasks)?;
+    Ok(processes)
 }
 
 fn start_processes(
     binary: &Path,
     jobs: impl Iterator<Item = ProcessSpec>,
     no_restart: bool,
-) -> Result<ChildProcesses, DevError> {
-    let tasks = TaskSupervisor::new();
+    tasks: &TaskSupervisor,
+) -> Result<(), DevError> {
     for job in jobs {
         let child = spawn_process(binary, &job)?;
         let name = job.dir.display().to_string();
         let stop = tasks.cancellation_token();
         tasks.spawn(name, supervise_process(binary.to_owned(), job, child, stop, no_restart));
     }
-    Ok(ChildProcesses { tasks })
+    Ok(())
 }
 
 /// Gives each process the cores of one domain. With a worker for every core, idle workers mostly wake each other.
@@ -138,12 +147,35 @@ async fn supervise_process(
     }
 }
 
+/// Stops the processes of `tasks`. Those that still run after `grace` are killed.
+async fn stop_processes(tasks: &TaskSupervisor, grace: Duration) {
+    for process in tasks.shutdown(grace).await {
+        tracing::warn!(%process, "a process did not stop in time and was killed");
+    }
+}
+
 impl ChildProcesses {
-    /// Stops the processes. Those that still run after `grace` are killed.
-    pub(super) async fn stop(self, grace: Duration) {
-        for process in self.tasks.shutdown(grace).await {
-            tracing::warn!(%process, "a process did not stop in time and was killed");
+    pub(super) fn start_nodes(&mut self, domain: &DomainPlan) -> Result<(), DevError> {
+        let nodes = domain.nodes.iter().map(|node| ProcessSpec {
+            subcommand: "node",
+            config: node.config.clone(),
+            dir: node.dir.clone(),
+            netns: node.netns.clone(),
+        });
+        let tasks = self.tasks.child(&domain.router.domain);
+        start_processes(&self.binary, nodes, self.no_restart, &tasks)?;
+        self.node_tasks.insert(domain.router.domain.clone(), tasks);
+        Ok(())
+    }
+
+    pub(super) async fn stop_nodes(&mut self, domain: &DomainPlan, grace: Duration) {
+        if let Some(tasks) = self.node_tasks.remove(&domain.router.domain) {
+            stop_processes(&tasks, grace).await;
         }
+    }
+
+    pub(super) async fn stop(self, grace: Duration) {
+        stop_processes(&self.tasks, grace).await;
     }
 }
 
@@ -176,10 +208,11 @@ mod tests {
         let subcommand = script.display().to_string().leak();
         let job = ProcessSpec { subcommand, config: dir.clone(), dir, netns: None };
         let jobs = std::iter::once(job);
-        let running = start_processes(Path::new("/bin/sh"), jobs, false).unwrap();
+        let tasks = TaskSupervisor::new();
+        start_processes(Path::new("/bin/sh"), jobs, false, &tasks).unwrap();
         let id = fs::read_to_string(folder.path().join("pid")).unwrap();
         wait_until_running(&id, true).await;
-        running.stop(Duration::from_millis(50)).await;
+        stop_processes(&tasks, Duration::from_millis(50)).await;
         wait_until_running(&id, false).await;
     }
 }

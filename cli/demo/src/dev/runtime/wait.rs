@@ -10,10 +10,14 @@ use serde::Deserialize;
 use tokio::time::sleep;
 
 use crate::dev::error::DevError;
-use crate::dev::plan::ClusterPlan;
+use crate::dev::plan::{ClusterPlan, DomainPlan};
 
 /// A cluster that needs longer than this has a fault.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
+/// A healthy start passes through states such as "no peer answers". So their advice is shown only after this time.
+const ADVICE_DELAY: Duration = Duration::from_secs(30);
+/// A region that was cut off serves again within this time.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -41,7 +45,9 @@ pub(in crate::dev) async fn wait_until_ready(
             progress.set_message(format!("{} of {all} are ready", all - waiting.len()));
             continue;
         }
-        progress.set_message(format!("{name}: {}", pending.join(", ")));
+        if began.elapsed() > ADVICE_DELAY {
+            progress.set_message(format!("{name}: {}", pending.join(", ")));
+        }
         if began.elapsed() > READY_TIMEOUT {
             let pending = format!("{name}: {}", pending.join(", "));
             return Err(DevError::NotReady { after: READY_TIMEOUT, pending });
@@ -61,6 +67,32 @@ pub(in crate::dev) async fn wait_until_ready(
         }
     }
     Ok(())
+}
+
+/// Waits until the running domains serve together, after one has started again. Returns false if that takes too long.
+pub(in crate::dev) async fn wait_until_rejoined(running: &[&DomainPlan]) -> bool {
+    let rejoined = async {
+        for domain in running {
+            while !has_rejoined(domain, running).await.unwrap_or(false) {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    tokio::time::timeout(RETURN_TIMEOUT, rejoined).await.is_ok()
+}
+
+/// Returns whether a domain's nodes are ready, and its router reaches every running domain.
+async fn has_rejoined(domain: &DomainPlan, running: &[&DomainPlan]) -> Result<bool, ClientError> {
+    for node in &domain.nodes {
+        if !fetch_pending(node.admin_address).await.is_empty() {
+            return Ok(false);
+        }
+    }
+    let listed: v1::ListEdgesResponse =
+        ApiClient::new(&domain.router.url())?.get("/v1/edges").await?;
+    Ok(running.iter().all(|other| {
+        listed.edges.iter().any(|edge| edge.domain == other.router.domain && !edge.is_down)
+    }))
 }
 
 /// A router is ready with its first packs, and learns of later ones within a second.

@@ -1,11 +1,13 @@
 //! Turns a click into a request to the cluster, and the answer into a sentence.
 
+use bailiwick_cli_client::ClientError;
+use bailiwick_pages::shop::AuditResult;
 use bailiwick_proto::v1;
 
-use super::ShopError;
 use super::form::FormFields;
 use super::visit::ShopVisit;
 use super::wording::{name_domain, name_place};
+use super::{ShopEdge, ShopError, audit, regions};
 
 #[derive(Default)]
 pub(super) struct ClickOutcome {
@@ -13,12 +15,45 @@ pub(super) struct ClickOutcome {
     pub(super) sentence: String,
     /// The revision of the write, which the next list must include.
     pub(super) revision: Option<String>,
+    pub(super) audit: Option<AuditResult>,
+    /// True if the sentence is the whole notice. Otherwise the notice also says how the list has changed.
+    pub(super) is_whole_notice: bool,
+}
+
+impl ClickOutcome {
+    fn from_sentence(sentence: String) -> Self {
+        Self { sentence, ..Self::default() }
+    }
+
+    /// The outcome of a write whose region is cut off. No other region may take it instead.
+    fn from_cut(edge: &ShopEdge) -> Self {
+        let region = name_domain(&edge.domain);
+        let sentence =
+            format!("Nothing was stored, because this belongs in {region}, which is cut off.");
+        Self { sentence, is_whole_notice: true, ..Self::default() }
+    }
 }
 
 pub(super) async fn apply_click(
     visit: &ShopVisit<'_>,
     form: &FormFields,
 ) -> Result<ClickOutcome, ShopError> {
+    for (field, is_cut) in [("cut", true), ("restore", false)] {
+        if let Some(domain) = form.get(field) {
+            let sentence = regions::set_switch(visit.shop, domain, is_cut).await?;
+            return Ok(ClickOutcome::from_sentence(sentence));
+        }
+    }
+    if form.get("audit").is_some() {
+        let audit = audit::run_audit(visit.shop).await?;
+        let verdict = if audit.is_passed { "has passed" } else { "has not passed" };
+        return Ok(ClickOutcome {
+            sentence: format!("The residency audit {verdict}."),
+            revision: None,
+            audit: Some(audit),
+            is_whole_notice: true,
+        });
+    }
     if !visit.is_customer {
         for kind in ["like", "block", "unblock", "cart", "undo"] {
             if let Some(item) = form.get(kind) {
@@ -37,7 +72,7 @@ pub(super) async fn apply_click(
         (None, Some(_)) => "You no longer send the Global Privacy Control.".to_owned(),
         (None, None) => String::new(),
     };
-    Ok(ClickOutcome { sentence, revision: None })
+    Ok(ClickOutcome::from_sentence(sentence))
 }
 
 async fn record_event(
@@ -45,6 +80,15 @@ async fn record_event(
     kind: &str,
     item: &str,
 ) -> Result<ClickOutcome, ShopError> {
+    // A block goes home, since it must hold in every region.
+    let edge = match kind {
+        "block" | "unblock" => visit.home_edge,
+        _ => visit.find_event_edge(&visit.resolve_default_law(visit.edge)),
+    };
+    if visit.shop.is_cut(edge) {
+        return Ok(ClickOutcome::from_cut(edge));
+    }
+
     let event = v1::Event {
         id: format!("shop-{}", jiff::Timestamp::now().as_nanosecond()),
         item: item.to_owned(),
@@ -53,11 +97,20 @@ async fn record_event(
         ..v1::Event::default()
     };
     let request = v1::RecordEventsRequest { events: vec![event], receipt: None };
-    let answer: v1::RecordEventsResponse = visit.home_client.post("/v1/events", &request).await?;
+    let answer: v1::RecordEventsResponse =
+        match visit.connect_edge(edge)?.post("/v1/events", &request).await {
+            // Staff have changed the packs, and the event now belongs at home.
+            Err(ClientError::Redirect { .. }) => {
+                visit.connect_edge(visit.home_edge)?.post("/v1/events", &request).await?
+            }
+            answer => answer?,
+        };
     let title = visit.fetch_item(item).await.title;
     Ok(ClickOutcome {
         sentence: describe_event(kind, &title, &answer.stored),
         revision: answer.revision,
+        audit: None,
+        is_whole_notice: matches!(kind, "cart" | "undo"),
     })
 }
 
@@ -81,9 +134,13 @@ async fn change_consent(
     visit: &ShopVisit<'_>,
     form: &FormFields,
 ) -> Result<ClickOutcome, ShopError> {
+    if visit.shop.is_cut(visit.home_edge) {
+        return Ok(ClickOutcome::from_cut(visit.home_edge));
+    }
+
     let consent = form.get("consent");
     let toggle = form.get("toggle");
-    let mut client = visit.home_client.clone();
+    let mut client = visit.connect_edge(visit.home_edge)?;
     if consent == Some("parental") {
         let child = &visit.person;
         client = client
@@ -103,5 +160,8 @@ async fn change_consent(
         Some("off") => "Personalization is off.",
         _ => "You took your answer back.",
     };
-    Ok(ClickOutcome { sentence: sentence.to_owned(), revision: answer.revision })
+    Ok(ClickOutcome {
+        revision: answer.revision,
+        ..ClickOutcome::from_sentence(sentence.to_owned())
+    })
 }

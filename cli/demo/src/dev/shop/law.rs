@@ -1,26 +1,33 @@
 //! The steps of the law. They retell the node's decision; the shop decides nothing, and only looks up citations.
 
 use bailiwick_core::policy::{
-    ApplicableLaw, ClosedEnum as _, RequestFacts, Service, Signal, StepTopic, describe_reason,
+    ApplicableLaw, ClosedEnum as _, ReasonCode, RequestFacts, Service, Signal, SignalSet,
+    StepTopic, describe_reason,
 };
 use bailiwick_pages::shop::LawStep;
 use bailiwick_proto::v1;
 
+use super::ranking::{EdgeAnswer, has_reason, is_visit_only};
 use super::visit::ShopVisit;
 use super::wording::{name_domain, name_place, name_signal};
 
-pub(super) fn explain_steps(
-    visit: &ShopVisit<'_>,
-    law: &ApplicableLaw,
-    decision: &v1::Decision,
-    node: &v1::ServedBy,
-) -> Vec<LawStep> {
+pub(super) async fn explain_steps(visit: &ShopVisit<'_>, answer: &EdgeAnswer<'_>) -> Vec<LawStep> {
+    let decision = &answer.decision;
+    let law = visit.fetch_law(answer.edge, decision).await;
+    let mut basis = explain_basis(decision);
+    if !has_reason(decision, ReasonCode::JurisdictionUnknown) && !are_choices_assumed(decision) {
+        basis.citations = cite_age_rules(visit, &law);
+    }
+
+    // A like is not sent on to the next edge, so the law of the person's own place decides where it goes.
+    let event_edge = visit.find_event_edge(&visit.resolve_default_law(visit.edge));
+    let cut_domain = visit.shop.is_cut(event_edge).then_some(event_edge.domain.as_str());
     vec![
-        explain_places(law, decision),
-        LawStep { citations: cite_age_rules(visit, law), ..explain_basis(decision) },
+        explain_places(visit, answer, &law),
+        basis,
         explain_signals(decision),
-        explain_ranking(decision, node),
-        explain_storage(decision),
+        explain_ranking(decision, &answer.node, &visit.home_edge.domain),
+        explain_storage(decision, cut_domain),
     ]
 }
 
@@ -30,28 +37,66 @@ fn join_reasons(decision: &v1::Decision, topic: StepTopic) -> String {
     reasons.filter(|reason| reason.0 == topic).map(|reason| reason.1).collect::<Vec<_>>().join(" ")
 }
 
-fn explain_places(law: &ApplicableLaw, decision: &v1::Decision) -> LawStep {
-    let mut places = Vec::from([&law.home, &law.location].map(|rules| {
-        rules.resolution.as_pack().map_or("the strictest rules", |pack| name_place(pack.pack()))
-    }));
+/// Returns whether the node could read the person's choices neither at home nor from a receipt. It then decides as if
+/// personalization were off. A switch that is really off needs no profile, and so comes without `HOME_UNREACHABLE`.
+fn are_choices_assumed(decision: &v1::Decision) -> bool {
+    has_reason(decision, ReasonCode::HomeUnreachable)
+        && has_reason(decision, ReasonCode::PersonalizationOff)
+}
+
+fn explain_places(visit: &ShopVisit<'_>, answer: &EdgeAnswer<'_>, law: &ApplicableLaw) -> LawStep {
+    let packs: Vec<&str> = answer.decision.packs.iter().map(|pack| pack.pack.as_str()).collect();
+    let mut places = Vec::new();
+    let mut has_lapsed_pack = false;
+    for rules in [&law.home, &law.location] {
+        match rules.resolution.as_pack().map(|pack| pack.pack()) {
+            Some(place) if packs.contains(&place.as_str()) => places.push(name_place(place)),
+            Some(_) => has_lapsed_pack = true,
+            None => {}
+        }
+    }
     places.dedup();
-    let packs: Vec<&str> = decision.packs.iter().map(|pack| pack.pack.as_str()).collect();
+    if has_reason(&answer.decision, ReasonCode::JurisdictionUnknown) {
+        places.push(if places.is_empty() { "The strictest rules" } else { "the strictest rules" });
+    }
+
+    let mut detail = if has_lapsed_pack {
+        "A silent region may have changed its law, so the strictest rules take its place."
+            .to_owned()
+    } else {
+        join_reasons(&answer.decision, StepTopic::Law)
+    };
+    if answer.edge.domain != visit.edge.domain {
+        let place = name_place(&answer.edge.location);
+        detail = format!("The edge that answered takes the request as made in {place}. {detail}");
+    }
     LawStep {
         question: "Whose law applies?",
         answer: places.join(" and "),
-        detail: join_reasons(decision, StepTopic::Law),
+        detail,
         citations: vec![format!("Policy packs: {}", packs.join(", "))],
+        is_limiting: has_lapsed_pack,
         ..LawStep::default()
     }
 }
 
 fn explain_basis(decision: &v1::Decision) -> LawStep {
-    let switch = join_reasons(decision, StepTopic::Switch);
-    let is_off = !switch.is_empty();
+    let is_off = has_reason(decision, ReasonCode::PersonalizationOff);
+    let answer = if are_choices_assumed(decision) {
+        "Not while your home can’t tell your choices".to_owned()
+    } else if is_off {
+        join_reasons(decision, StepTopic::Switch)
+    } else {
+        join_reasons(decision, StepTopic::Basis)
+    };
+    let mut detail = join_reasons(decision, StepTopic::Age);
+    if has_reason(decision, ReasonCode::HomeUnreachable) && !is_off {
+        detail.push_str(" Your choices come from a signed consent receipt, since home is silent.");
+    }
     LawStep {
         question: "May the shop use your profile?",
-        answer: if is_off { switch } else { join_reasons(decision, StepTopic::Basis) },
-        detail: join_reasons(decision, StepTopic::Age),
+        answer,
+        detail,
         is_limiting: is_off || !decision.reason_codes.iter().any(|code| code.starts_with("BASIS_")),
         ..LawStep::default()
     }
@@ -72,24 +117,37 @@ fn cite_age_rules(visit: &ShopVisit<'_>, law: &ApplicableLaw) -> Vec<String> {
     citations
 }
 
+fn is_granted(decision: &v1::Decision, signal: Signal) -> bool {
+    decision.granted.iter().any(|code| code == signal.as_str())
+}
+
 fn explain_signals(decision: &v1::Decision) -> LawStep {
-    let is_granted = |signal: Signal| decision.granted.iter().any(|code| code == signal.as_str());
+    let mut signals = Vec::new();
+    for &signal in Signal::ALL {
+        let is_local = is_visit_only(decision)
+            && SignalSet::STORED.contains(signal)
+            && is_granted(decision, signal);
+        let place = if is_local { " here" } else { "" };
+        signals.push((format!("{}{place}", name_signal(signal)), is_granted(decision, signal)));
+    }
+    if is_visit_only(decision) {
+        signals.push(("your history at home".to_owned(), false));
+    }
+
+    let scope = if is_visit_only(decision) { ", of your visit only" } else { "" };
     LawStep {
         question: "What may the ranking read?",
-        answer: format!("{} of {} kinds of data", decision.granted.len(), Signal::ALL.len()),
+        answer: format!("{} of {} kinds of data{scope}", decision.granted.len(), Signal::ALL.len()),
         detail: join_reasons(decision, StepTopic::Signals),
-        signals: Signal::ALL
-            .iter()
-            .map(|&signal| (name_signal(signal), is_granted(signal)))
-            .collect(),
-        is_limiting: !is_granted(Signal::Behavior),
+        signals,
+        is_limiting: is_visit_only(decision) || !is_granted(decision, Signal::Behavior),
         ..LawStep::default()
     }
 }
 
-fn explain_ranking(decision: &v1::Decision, node: &v1::ServedBy) -> LawStep {
+fn explain_ranking(decision: &v1::Decision, node: &v1::ServedBy, home_domain: &str) -> LawStep {
     let obstacle = join_reasons(decision, StepTopic::Ranking);
-    let place = if decision.profile_read == "home" { "At home, in" } else { "In" };
+    let place = if node.domain == home_domain { "At home, in" } else { "In" };
     LawStep {
         question: "Where is the list made?",
         answer: format!("{place} {}", name_domain(&node.domain)),
@@ -99,12 +157,24 @@ fn explain_ranking(decision: &v1::Decision, node: &v1::ServedBy) -> LawStep {
     }
 }
 
-fn explain_storage(decision: &v1::Decision) -> LawStep {
-    let may_link = decision.granted.iter().any(|code| code == Signal::Explicit.as_str());
+/// `cut_domain` is the domain that would take a like, if it is cut off.
+fn explain_storage(decision: &v1::Decision, cut_domain: Option<&str>) -> LawStep {
+    let question = "What happens to a like?";
+    if let Some(domain) = cut_domain {
+        return LawStep {
+            question,
+            answer: format!("Not stored while {} is cut off", name_domain(domain)),
+            detail: "No other region may take it.".to_owned(),
+            is_limiting: true,
+            ..LawStep::default()
+        };
+    }
+
+    let may_link = is_granted(decision, Signal::Explicit);
     let store = if may_link { &decision.linked_store } else { &decision.event_store };
     let (class, domain) = store.split_once('@').unwrap_or((store, ""));
     LawStep {
-        question: "What happens to a like?",
+        question,
         answer: match class {
             "linked" => format!("Stored in {}, encrypted", name_domain(domain)),
             "buffer" => format!("Held in {}, encrypted", name_domain(domain)),
@@ -134,8 +204,26 @@ mod tests {
         assert_eq!(basis.answer, "Not without your guardian");
         assert!(basis.is_limiting && basis.detail.contains("minors"));
         assert!(
-            explain_ranking(&decision, &v1::ServedBy::default()).detail.contains("Home does not")
+            explain_ranking(&decision, &v1::ServedBy::default(), "eu")
+                .detail
+                .contains("Home does not")
         );
-        assert_eq!(explain_storage(&decision).answer, "Held in Europe, encrypted");
+        assert_eq!(explain_storage(&decision, None).answer, "Held in Europe, encrypted");
+    }
+
+    #[test]
+    fn only_a_switch_that_the_person_set_is_told_as_theirs() {
+        for (codes, expected) in [
+            (&["BASIS_FREE", "USER_OFF"][..], "No, you switched it off"),
+            (
+                &["BASIS_FREE", "HOME_UNREACHABLE", "USER_OFF"],
+                "Not while your home can’t tell your choices",
+            ),
+            (&["BASIS_CONSENT", "HOME_UNREACHABLE"], "Yes, you consented"),
+        ] {
+            let reason_codes = codes.iter().map(|&code| code.to_owned()).collect();
+            let decision = v1::Decision { reason_codes, ..v1::Decision::default() };
+            assert_eq!(explain_basis(&decision).answer, expected);
+        }
     }
 }

@@ -4,6 +4,7 @@
 
 mod actions;
 mod aisle;
+mod audit;
 mod cards;
 mod controls;
 mod covers;
@@ -11,19 +12,24 @@ mod form;
 mod guard;
 mod law;
 mod people;
+mod ranking;
+mod regions;
 mod routes;
+mod summary;
 mod visit;
 mod window;
 mod wording;
 
 use std::sync::{Arc, OnceLock};
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
 use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_core::policy::PackSet;
 
 use super::dataset_summary::DatasetSummary;
-use super::{ClusterPlan, DevError, load};
+use super::runtime::RegionSwitches;
+use super::{ClusterPlan, DevError, DomainPlan, load};
 use people::Shopper;
 
 /// The shop of one cluster.
@@ -32,15 +38,19 @@ pub(super) struct Shop {
     edges: Vec<ShopEdge>,
     tokens: DevTokenMinter,
     packs: PackSet,
+    switches: RegionSwitches,
+    /// The work that must finish even if its visitor leaves.
+    tasks: TaskSupervisor,
     /// Empty until the data set is loaded.
     content: OnceLock<ShopContent>,
 }
 
-/// A router. Travelling means asking another one.
+/// A region's router. Travelling means asking another one.
 struct ShopEdge {
     domain: String,
     location: bailiwick_core::ids::Jurisdiction,
     client: ApiClient,
+    plan: DomainPlan,
 }
 
 struct ShopContent {
@@ -70,13 +80,19 @@ enum ShopError {
 }
 
 impl Shop {
-    pub(super) fn new(layout: &StateLayout, plan: &ClusterPlan) -> Result<Arc<Self>, DevError> {
+    pub(super) fn new(
+        layout: &StateLayout,
+        plan: &ClusterPlan,
+        switches: RegionSwitches,
+    ) -> Result<Arc<Self>, DevError> {
         let mut edges = Vec::new();
-        for router in plan.routers() {
+        for domain in &plan.domains {
+            let router = &domain.router;
             edges.push(ShopEdge {
                 domain: router.domain.clone(),
                 location: router.jurisdiction()?,
                 client: ApiClient::new(&router.url())?,
+                plan: domain.clone(),
             });
         }
         Ok(Arc::new(Self {
@@ -84,8 +100,21 @@ impl Shop {
             edges,
             tokens: DevTokenMinter::open(layout)?,
             packs: load::read_packs(layout)?,
+            switches,
+            tasks: TaskSupervisor::new(),
             content: OnceLock::new(),
         }))
+    }
+
+    fn find_edge(&self, domain: &str) -> Result<&ShopEdge, ShopError> {
+        self.edges
+            .iter()
+            .find(|edge| edge.domain == domain)
+            .ok_or(ShopError::UnknownChoice("place"))
+    }
+
+    fn is_cut(&self, edge: &ShopEdge) -> bool {
+        self.switches.list_cut_domains().contains(&edge.domain)
     }
 
     /// Lets visitors in, once the cluster holds its data.

@@ -1,10 +1,11 @@
 //! One person at one place, with the clients that speak for that person.
 
-use bailiwick_cli_client::ApiClient;
-use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet};
+use bailiwick_cli_client::{ApiClient, ClientError};
+use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet, are_events_linked_at_home};
 use bailiwick_proto::v1;
 use http::{HeaderName, HeaderValue};
 use jiff::Timestamp;
+use jiff::civil::Date;
 use jiff::tz::TimeZone;
 
 use super::aisle::{Aisle, ShopPage};
@@ -19,26 +20,16 @@ pub(super) struct ShopVisit<'a> {
     /// True if the person is an imported customer, whose data the shop leaves as they are.
     pub(super) is_customer: bool,
     pub(super) aisle: Aisle,
+    /// The edge where the person is.
     pub(super) edge: &'a ShopEdge,
+    /// The edge of the person's home, which takes consent and blocks.
+    pub(super) home_edge: &'a ShopEdge,
     pub(super) sends_gpc: bool,
-    pub(super) law: ApplicableLaw,
-    /// The client of the edge where the person is.
-    pub(super) local_client: ApiClient,
-    /// The client of the home edge, which takes events and consent.
-    pub(super) home_client: ApiClient,
+    token: String,
 }
 
-fn find_edge<'a>(shop: &'a Shop, domain: &str) -> Result<&'a ShopEdge, ShopError> {
-    shop.edges.iter().find(|edge| edge.domain == domain).ok_or(ShopError::UnknownChoice("place"))
-}
-
-fn connect_edge(edge: &ShopEdge, token: &str, sends_gpc: bool) -> Result<ApiClient, ShopError> {
-    let client = edge.client.with_token(token)?;
-    if sends_gpc {
-        Ok(client.with_header(HeaderName::from_static("sec-gpc"), HeaderValue::from(1)))
-    } else {
-        Ok(client)
-    }
+fn read_today() -> Date {
+    Timestamp::now().to_zoned(TimeZone::UTC).date()
 }
 
 impl<'a> ShopVisit<'a> {
@@ -62,55 +53,77 @@ impl<'a> ShopVisit<'a> {
         };
         let is_customer = customer.is_some();
         let aisle = Aisle::read(query, form)?;
-        let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
-        let home_domain = shop.packs.resolve_law(&person.home, &person.home, today).home.domain;
+        let home_domain =
+            shop.packs.resolve_law(&person.home, &person.home, read_today()).home.domain;
         // A home whose pack has expired has no domain. Any edge then answers under the strictest rules.
         let home_edge =
-            find_edge(shop, home_domain.as_ref().map_or("eu", |domain| domain.as_str()))?;
+            shop.find_edge(home_domain.as_ref().map_or("eu", |domain| domain.as_str()))?;
         let edge = match form.get("place").or(kept_query.get("place")) {
-            Some(domain) => find_edge(shop, domain)?,
+            Some(domain) => shop.find_edge(domain)?,
             None => home_edge,
         };
         let sends_gpc = form.get("gpc").or(kept_query.get("gpc")) == Some("on");
         let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
-        let local_client = connect_edge(edge, &token, sends_gpc)?;
-        let home_client = connect_edge(home_edge, &token, sends_gpc)?;
-        let law = shop.packs.resolve_law(&person.home, &edge.location, today);
-        Ok(Self {
-            shop,
-            content,
-            person,
-            is_customer,
-            aisle,
-            edge,
-            sends_gpc,
-            law,
-            local_client,
-            home_client,
-        })
+        Ok(Self { shop, content, person, is_customer, aisle, edge, home_edge, sends_gpc, token })
     }
 
-    /// Fetches the packs behind a decision, if staff have replaced the default ones.
-    pub(super) async fn fetch_changed_law(&self, decision: &v1::Decision) -> Option<ApplicableLaw> {
+    /// Returns the person's client of an edge.
+    pub(super) fn connect_edge(&self, edge: &ShopEdge) -> Result<ApiClient, ClientError> {
+        let client = edge.client.with_token(&self.token)?;
+        if self.sends_gpc {
+            Ok(client.with_header(HeaderName::from_static("sec-gpc"), HeaderValue::from(1)))
+        } else {
+            Ok(client)
+        }
+    }
+
+    /// Returns the edge that takes the person's likes: home, unless the law keeps them where they were made.
+    pub(super) fn find_event_edge(&self, law: &ApplicableLaw) -> &'a ShopEdge {
+        if are_events_linked_at_home(law) { self.home_edge } else { self.edge }
+    }
+
+    /// Returns the law of the default packs for the person's requests at an edge.
+    pub(super) fn resolve_default_law(&self, edge: &ShopEdge) -> ApplicableLaw {
+        self.shop.packs.resolve_law(&self.person.home, &edge.location, read_today())
+    }
+
+    /// Returns the law behind a decision of an edge.
+    pub(super) async fn fetch_law(
+        &self,
+        edge: &ShopEdge,
+        decision: &v1::Decision,
+    ) -> ApplicableLaw {
+        let default_law = self.resolve_default_law(edge);
         let is_default = |used: &v1::PackRef| {
-            self.law.packs.iter().any(|own| *own.pack == used.pack && own.version == used.version)
+            default_law
+                .packs
+                .iter()
+                .any(|own| *own.pack == used.pack && own.version == used.version)
         };
         if decision.packs.iter().all(is_default) {
-            return None;
+            return default_law;
         }
-        let token = self.shop.tokens.mint_operator_token(&self.edge.location).ok()?;
-        let client = self.edge.client.with_token(&token).ok()?;
+        self.fetch_changed_law(edge, decision).await.unwrap_or(default_law)
+    }
+
+    /// Fetches the packs with which staff have replaced the default ones.
+    async fn fetch_changed_law(
+        &self,
+        edge: &ShopEdge,
+        decision: &v1::Decision,
+    ) -> Option<ApplicableLaw> {
+        let token = self.shop.tokens.mint_operator_token(&edge.location).ok()?;
+        let client = edge.client.with_token(&token).ok()?;
         let mut files = Vec::new();
         for v1::PackRef { pack, version, .. } in &decision.packs {
             let policy: v1::Policy =
                 client.get(&format!("/v1/policies/{pack}?version={version}")).await.ok()?;
             files.push(PackFile::parse(&policy.source).ok()?);
         }
-        let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
         Some(PackSet::compile(files).ok()?.resolve_law(
             &self.person.home,
-            &self.edge.location,
-            today,
+            &edge.location,
+            read_today(),
         ))
     }
 
@@ -138,7 +151,7 @@ impl<'a> ShopVisit<'a> {
     }
 
     /// Returns the shell commands that ask for the same list.
-    pub(super) fn format_command(&self, request: &serde_json::Value) -> String {
+    pub(super) fn format_command(&self, edge: &ShopEdge, request: &serde_json::Value) -> String {
         let Shopper { subject, home, age_band, .. } = &self.person;
         let subject = quote_for_shell(subject.as_str());
         let dir = quote_for_shell(&self.shop.layout.root().to_string_lossy());
@@ -146,7 +159,7 @@ impl<'a> ShopVisit<'a> {
         format!(
             "TOKEN=$(bailiwick dev token \\\n  --dir={dir} --sub={subject} \\\n  --home={home} --age={age_band})\n\
              curl {}/v1/recommendations \\\n  -H \"Authorization: Bearer $TOKEN\" \\\n  -d {}{gpc}",
-            self.local_client.address(),
+            edge.client.address(),
             quote_for_shell(&request.to_string())
         )
     }
@@ -154,7 +167,8 @@ impl<'a> ShopVisit<'a> {
     /// Fetches an item. One that can't be fetched or has no title, such as a deleted one, goes by its id.
     pub(super) async fn fetch_item(&self, id: &str) -> v1::Item {
         let path = format!("/v1/items/{}", encode_component(id));
-        let item: v1::Item = self.local_client.get(&path).await.unwrap_or_default();
+        let fetched = async { self.connect_edge(self.edge)?.get(&path).await };
+        let item: v1::Item = fetched.await.unwrap_or_default();
         let title = if item.title.is_empty() { id.to_owned() } else { item.title };
         v1::Item { item: id.to_owned(), title, ..item }
     }

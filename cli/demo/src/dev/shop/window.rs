@@ -1,16 +1,15 @@
-//! Asks the cluster for the rows of a page, and compares them with those that the visitor saw before.
+//! Builds the page from the cluster's answers, and compares its rows with those that the visitor saw before.
 
-use bailiwick_languages::Language;
 use bailiwick_pages::shop::{CardRow, ItemCard, LawStep, PageSubject, ShopView};
 use bailiwick_proto::v1;
-use serde_json::Value;
 
 use super::actions::ClickOutcome;
-use super::aisle::{ShopPage, set_field};
+use super::aisle::ShopPage;
 use super::cards::{fetch_cards, fetch_product};
 use super::form::FormFields;
+use super::ranking::{CarriedState, EdgeAnswer, RankedRow, is_visit_only, rank_page};
 use super::visit::ShopVisit;
-use super::{ShopError, controls, law, wording};
+use super::{ShopEdge, ShopError, controls, law, regions, summary, wording};
 use crate::data::is_positive_event;
 use crate::dev::dataset_summary::DatasetSummary;
 
@@ -23,42 +22,32 @@ pub(super) async fn build_view(
     click: ClickOutcome,
 ) -> Result<ShopView, ShopError> {
     // The list must come even if home is down. The steps of the law then say so.
-    let stored: v1::ExportResponse =
-        visit.home_client.get("/v1/me/export").await.unwrap_or_default();
+    let export = fetch_export(visit, visit.home_edge, "/v1/me/export").await;
+    let is_unknown_customer =
+        visit.is_customer && export.as_ref().is_some_and(|it| it.events.is_empty());
+    let stored = export.unwrap_or_default();
     // The last page's receipt keeps consent and blocks in force while home is down.
     let carried = if form.get("person").is_none() { form.get("receipt") } else { None };
     let receipt =
         stored.consent.as_ref().and_then(|consent| consent.receipt.as_deref()).or(carried);
-    let mut rows = Vec::new();
-    let mut first = None;
-    for (heading, mut request) in visit.aisle.list_requests() {
-        let command = visit.format_command(&request);
-        set_field(&mut request, "receipt", receipt);
-        set_field(&mut request, "revision", click.revision.clone());
-        let (row, answer) = fetch_row(visit, form, heading, &request).await?;
-        rows.push(row);
-        first.get_or_insert((command, answer));
-    }
-    let (command, answer) = first.unwrap_or_default();
-    let decision = answer.decision.unwrap_or_default();
-    let changed_law = visit.fetch_changed_law(&decision).await;
-    let law = changed_law.as_ref().unwrap_or(&visit.law);
-    let mut steps =
-        law::explain_steps(visit, law, &decision, &answer.served_by.unwrap_or_default());
-    for step in &mut steps {
-        step.is_changed = form.is_new_value("step", &step.answer);
-    }
-    let items: Vec<_> = rows.iter().flat_map(|row| &row.cards).collect();
+    let ranking =
+        rank_page(visit, CarriedState { receipt, revision: click.revision.as_deref() }).await?;
+
+    let list = match &ranking.answer {
+        Some(answer) => build_list(visit, form, answer, &stored).await,
+        None => ShopView { summary: describe_outage(visit).to_owned(), ..ShopView::default() },
+    };
+    let items: Vec<_> = list.rows.iter().flat_map(|row| &row.cards).collect();
+    let notice = if is_unknown_customer && click.sentence.is_empty() {
+        "No event of this customer is stored. Check the id, the home and the import's consent."
+            .to_owned()
+    } else if click.is_whole_notice || ranking.answer.is_none() {
+        click.sentence
+    } else {
+        describe_change(&click.sentence, &items, &list.steps)
+    };
     let shown = items.iter().map(|card| ("shown", card.item.clone()));
     let consent = if visit.is_customer { None } else { stored.consent.as_ref() };
-    let notice = match visit.is_customer && stored.events.is_empty() {
-        true => {
-            "No event of this customer is stored. Check the id, the home and the import's consent."
-                .into()
-        }
-        false if form.get("cart").or(form.get("undo")).is_some() => click.sentence,
-        false => describe_change(&click.sentence, &items, &steps),
-    };
 
     Ok(ShopView {
         address: visit.format_address(visit.aisle.page.clone()),
@@ -75,7 +64,7 @@ pub(super) async fn build_view(
         is_customer: visit.is_customer,
         address_fields: [visit.list_person_fields(), visit.aisle.list_fields()].concat(),
         hidden_fields: shown
-            .chain(steps.iter().map(|step| ("step", step.answer.clone())))
+            .chain(list.steps.iter().map(|step| ("step", step.answer.clone())))
             .chain(receipt.map(|receipt| ("receipt", receipt.to_owned())))
             .collect(),
         people: controls::list_people(visit),
@@ -87,36 +76,85 @@ pub(super) async fn build_view(
             visit.person.name,
             wording::name_place(&visit.edge.location)
         ),
-        summary: Language::ENGLISH
-            .find_text(&format!("variant.{}", decision.variant))
-            .unwrap_or_default()
-            .into(),
+        regions: regions::list_regions(visit, &ranking, &stored.visitor_slices),
+        request_path: regions::describe_path(visit, &ranking),
+        audit: click.audit,
         notice,
-        liked: fetch_cards(visit, &list_newest_likes(&stored.events)).await,
         blocked: fetch_cards(visit, stored.blocked.iter().take(BLOCKED_MAX)).await,
-        rows,
-        steps,
-        command,
-        decision_json: serde_json::to_string_pretty(&decision).unwrap_or_default(),
         footnotes: list_footnotes(&visit.content.summary),
+        ..list
     })
 }
 
-async fn fetch_row(
+/// Returns `None` if the edge's region does not answer.
+async fn fetch_export(
+    visit: &ShopVisit<'_>,
+    edge: &ShopEdge,
+    path: &str,
+) -> Option<v1::ExportResponse> {
+    visit.connect_edge(edge).ok()?.get(path).await.ok()
+}
+
+fn describe_outage(visit: &ShopVisit<'_>) -> &'static str {
+    if visit.shop.edges.iter().all(|edge| visit.shop.is_cut(edge)) {
+        "All regions are cut off, so no node can rank. The data are safe on their disks. Switch a region back on above."
+    } else {
+        "No node that may rank this request answers. If a region is cut off, switch it back on above. Otherwise reload."
+    }
+}
+
+/// Returns the parts of the page that need an answer: the rows, and their explanation.
+async fn build_list(
     visit: &ShopVisit<'_>,
     form: &FormFields,
-    heading: &'static str,
-    request: &Value,
-) -> Result<(CardRow, v1::RecommendResponse), ShopError> {
-    let answer: v1::RecommendResponse =
-        visit.local_client.post("/v1/recommendations", request).await?;
-    let mut cards = fetch_cards(visit, answer.items.iter().map(|ranked| &ranked.item)).await;
-    for (card, ranked) in cards.iter_mut().zip(&answer.items) {
+    answer: &EdgeAnswer<'_>,
+    stored: &v1::ExportResponse,
+) -> ShopView {
+    let mut rows = Vec::new();
+    for row in &answer.rows {
+        rows.push(build_row(visit, form, row).await);
+    }
+    let mut steps = law::explain_steps(visit, answer).await;
+    for step in &mut steps {
+        step.is_changed = form.is_new_value("step", &step.answer);
+    }
+
+    let (liked_label, likes) = if is_visit_only(&answer.decision) {
+        let slice = fetch_export(visit, answer.edge, "/v1/me/export/local").await;
+        ("Liked here", list_newest_likes(&slice.unwrap_or_default().events))
+    } else if answer.decision.profile_source == "home" {
+        ("Liked", list_newest_likes(&stored.events))
+    } else {
+        ("Liked, not used", list_newest_likes(&stored.events))
+    };
+    let requests = visit.aisle.list_requests();
+    let command = requests.first().map(|(_, request)| visit.format_command(answer.edge, request));
+    ShopView {
+        summary: summary::summarize_answer(answer, &visit.aisle),
+        liked_label,
+        liked: fetch_cards(visit, &likes).await,
+        rows,
+        steps,
+        command: command.unwrap_or_default(),
+        decision_json: serde_json::to_string_pretty(&answer.decision).unwrap_or_default(),
+        ..ShopView::default()
+    }
+}
+
+async fn build_row(visit: &ShopVisit<'_>, form: &FormFields, row: &RankedRow) -> CardRow {
+    let v1::RecommendResponse { items, notices, .. } = &row.response;
+    let mut cards = fetch_cards(visit, items.iter().map(|ranked| &ranked.item)).await;
+    for (card, ranked) in cards.iter_mut().zip(items) {
         card.reason = ranked.why.first().map(|why| why.text.clone()).unwrap_or_default();
         card.is_new = form.is_new_value("shown", &card.item);
     }
-    let notes = answer.notices.iter().map(|notice| notice.text.clone()).collect();
-    Ok((CardRow { heading, notes, cards }, answer))
+    // The summary and the steps already tell of a home that does not answer.
+    let notices = notices.iter().filter(|notice| notice.key != "home_unreachable");
+    CardRow {
+        heading: row.heading,
+        notes: notices.map(|notice| notice.text.clone()).collect(),
+        cards,
+    }
 }
 
 fn list_newest_likes(events: &[v1::Event]) -> Vec<String> {

@@ -24,16 +24,21 @@ pub(super) fn name_domain(domain: &str) -> &str {
     }
 }
 
+/// Returns a domain's name without an article, for a heading.
+pub(super) fn label_domain(domain: &str) -> &str {
+    name_domain(domain).trim_start_matches("the ")
+}
+
 pub(super) fn name_signal(signal: Signal) -> &'static str {
     match signal {
         Signal::Catalog => "the catalog",
         Signal::Aggregate => "popularity",
         Signal::Context => "this request",
-        Signal::Session => "this visit",
+        Signal::Session => "this session",
         Signal::Follows => "your follows",
         Signal::Explicit => "your likes",
-        Signal::Behavior => "your behaviour",
-        Signal::ThirdParty => "other sites",
+        Signal::Behavior => "your behavior",
+        Signal::ThirdParty => "third-party data",
         Signal::Sensitive => "sensitive traits",
     }
 }
