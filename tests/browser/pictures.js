@@ -24,7 +24,7 @@ const EXCERPT_STYLE = `
   body { padding: 0; }
   #shop { padding: 1.25rem; }
   #regions { margin: 0; }
-  #regions li { min-height: 4.4rem; gap: 0.2rem; font-size: 0.875rem; }
+  #regions li { min-height: 5rem; gap: 0.2rem; font-size: 0.875rem; }
   .stops { font-size: 0.8125rem; }
   .window { gap: 0.4rem; }
   .cards { grid-template-columns: repeat(3, 1fr); gap: 0.8rem; }
