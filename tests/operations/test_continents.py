@@ -2,6 +2,7 @@
 
 import json
 import os
+import random
 import re
 import shutil
 import statistics
@@ -270,6 +271,29 @@ class ThreeRegions(unittest.TestCase):
 
     def test_5_travelers_reach_home_across_160_ms_that_lose_a_twentieth(self):
         self.travel(round_trip=0.16, loss=0.05)
+
+    def test_5b_a_catalog_with_vectors_crosses_links_that_lose_a_twentieth(self):
+        draws = random.Random(1)
+        with (self.shop / "lamps.jsonl").open("w") as file:
+            for number in range(1000):
+                vector = [draws.gauss() for _ in range(384)]
+                print(json.dumps({"id": f"lamp-{number}", "title": "Lamp", "vector": vector}), file=file)
+
+        # Any majority has a node of `us` or `jp`, so each entry crosses such a link.
+        link = {"round_trip": 0.16, "loss": 0.05}
+        with self.net.change_links("jp", **link), self.net.change_links("us", **link):
+            began = time.monotonic()
+            printed = self.run_line("bailiwick import items lamps.jsonl --json")
+            print(f"\n  1,000 items in {time.monotonic() - began:.0f} s", flush=True)
+        self.assertEqual(json.loads(printed.splitlines()[-1])["upserted"], 1000)
+
+        self.wait_until_well(3)
+        with self.net.change_links("jp", loss=1), self.net.change_links("us", loss=1):
+            item = {"item": "lamp-0", "title": "Lantern"}
+            status, text = call(f"{EDGES['eu']}/v1/items", "PUT", item, self.keys["eu"])
+        self.assertEqual(status, 504, text)
+        self.assertRegex(text, r"the link from eu/\S+ to .*(us|jp)/.* is slow or down")
+        self.wait_until_well(3)
 
     def change_catalog(self, domain):
         item = {"item": f"new-{next(NUMBERS)}", "title": "Lamp"}

@@ -93,6 +93,7 @@ fn advise_on(error: &ClientError) -> &'static str {
             "; check the token, and that --router names a router of this version"
         }
         (_, ErrorKind::Invalid) => "",
+        (_, ErrorKind::Uncertain) => "; `bailiwick status` shows the nodes and their links",
         _ => "; check that the nodes run and have room on their disks",
     }
 }

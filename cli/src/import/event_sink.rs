@@ -1,6 +1,5 @@
 //! Splits events by home, and sends each to the router of its own domain.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use bailiwick_core::policy::AgeBand;
@@ -11,6 +10,7 @@ use indicatif::ProgressBar;
 
 use super::args::EventArgs;
 use super::batches::{BatchSink, find_file_line};
+use super::call_size::CallSize;
 use super::catalog_check::CatalogCheck;
 use super::error::{ImportError, ResumePoint};
 use super::event_part::{EventPart, PART_ROWS_MAX, SharedOrders};
@@ -21,12 +21,7 @@ use super::retrying_client::{ClusterClients, RetryingClient};
 
 /// The most rows of one call. They stay far below the limit of 64 MiB.
 const CALL_ROWS_MAX: usize = 5000;
-/// A call of this size that times out is repeated as it is: its size is not the cause.
 const CALL_ROWS_MIN: usize = 100;
-/// A timeout divides the size by this. Halving would not help, since a router passes on 1,000 rows at a time.
-const SHRINK_FACTOR: usize = 8;
-/// Each answer adds this many rows again, so one election does not slow the whole import.
-const GROWTH_ROWS: usize = 10;
 const SEVERAL_HOMES: &str = "the person's rows name homes in several domains; correct them, or use `--column home=` and --home";
 
 pub(super) struct EventSink {
@@ -39,8 +34,7 @@ pub(super) struct EventSink {
     part: EventPart,
     /// The first line of `part`, until all of it is sent.
     first_unsent_line: Option<u64>,
-    /// The size of a call. It shrinks after a timeout.
-    call_rows: Cell<usize>,
+    call_size: CallSize,
     pub(super) catalog: CatalogCheck,
     pub(super) stored: StoredEvents,
     pub(super) left_out: RowReport,
@@ -75,7 +69,7 @@ impl EventSink {
             first_unsent_part: (part_count > 1).then_some(args.from_part),
             part: EventPart::default(),
             first_unsent_line: None,
-            call_rows: Cell::new(CALL_ROWS_MAX),
+            call_size: CallSize::new(CALL_ROWS_MIN..=CALL_ROWS_MAX),
             catalog,
             stored: StoredEvents::default(),
             left_out: RowReport::default(),
@@ -155,7 +149,7 @@ impl EventSink {
         }
         let sending = by_domain
             .into_values()
-            .map(|(router, events)| send_events(router, events, &self.progress, &self.call_rows));
+            .map(|(router, events)| send_events(router, events, &self.progress, &self.call_size));
         for (answer, left_out) in
             futures::future::try_join_all(sending).await?.into_iter().flatten()
         {
@@ -229,23 +223,16 @@ async fn send_events(
     router: &RetryingClient,
     events: Vec<NumberedEvent>,
     progress: &ProgressBar,
-    call_rows: &Cell<usize>,
+    size: &CallSize,
 ) -> Result<Vec<(v1::ImportEventsResponse, RowReport)>, ImportError> {
     let mut answers = Vec::new();
     let mut unsent = events.as_slice();
     while !unsent.is_empty() {
-        let (call, rest) = unsent.split_at(find_call_end(unsent, call_rows.get()));
+        let (call, rest) = unsent.split_at(find_call_end(unsent, size.rows()));
         let rows = call.iter().map(|(_, event)| event);
-        let answer: Option<v1::ImportEventsResponse> = if call.len() > CALL_ROWS_MIN {
-            router.offer_lines(EVENTS_PATH, rows).await?
-        } else {
-            Some(router.send_lines(Method::POST, EVENTS_PATH, rows).await?)
-        };
-        let Some(answer) = answer else {
-            call_rows.set(CALL_ROWS_MIN.max(call.len() / SHRINK_FACTOR));
-            continue;
-        };
-        call_rows.set(CALL_ROWS_MAX.min(call_rows.get() + GROWTH_ROWS));
+        let answer: Option<v1::ImportEventsResponse> =
+            router.offer_lines(Method::POST, EVENTS_PATH, rows, size).await?;
+        let Some(answer) = answer else { continue };
         unsent = rest;
         let mut left_out = RowReport::default();
         for group in &answer.left_out {

@@ -9,6 +9,7 @@ use indicatif::ProgressBar;
 
 use super::args::{FileArgs, ItemArgs};
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
+use super::call_size::CallSize;
 use super::dev_variants;
 use super::error::ImportError;
 use super::full_export::{check_missing_share, hide_items, release_moved_skus};
@@ -18,11 +19,13 @@ use super::progress::{create_bar, with_spinner};
 use super::retrying_client::{ClusterClients, RetryingClient};
 
 pub(super) const ITEMS_PATH: &str = "/v1/items";
+const CALL_ROWS_MIN: usize = 10;
 
 pub(super) struct ItemSink {
     router: RetryingClient,
     progress: ProgressBar,
     replaces: bool,
+    call_size: CallSize,
     pub(super) upserted: u64,
     pub(super) refused: RowReport,
     warnings: RowReport,
@@ -31,7 +34,22 @@ pub(super) struct ItemSink {
 impl ItemSink {
     pub(super) fn new(router: RetryingClient, progress: ProgressBar, replaces: bool) -> Self {
         let (refused, warnings) = Default::default();
-        Self { router, progress, replaces, upserted: 0, refused, warnings }
+        let call_size = CallSize::new(CALL_ROWS_MIN..=Self::BATCH_ROWS);
+        Self { router, progress, replaces, call_size, upserted: 0, refused, warnings }
+    }
+
+    /// Returns `None` if the call has timed out, and smaller ones should follow.
+    async fn offer_rows(
+        &self,
+        rows: &[(u64, v1::PatchItemRequest)],
+    ) -> Result<Option<v1::PutItemsResponse>, ImportError> {
+        let patches = rows.iter().map(|(_, patch)| patch);
+        if self.replaces {
+            let items = patches.cloned().map(v1::Item::from);
+            self.router.offer_lines(Method::PUT, ITEMS_PATH, items, &self.call_size).await
+        } else {
+            self.router.offer_lines(Method::PATCH, ITEMS_PATH, patches, &self.call_size).await
+        }
     }
 }
 
@@ -41,23 +59,22 @@ impl BatchSink for ItemSink {
     const BATCH_ROWS: usize = 500;
 
     async fn send_batch(&mut self, rows: Vec<(u64, Self::Row)>) -> Result<(), ImportError> {
-        let patches = rows.iter().map(|(_, patch)| patch);
-        let answer: v1::PutItemsResponse = if self.replaces {
-            self.router
-                .send_lines(Method::PUT, ITEMS_PATH, patches.cloned().map(v1::Item::from))
-                .await?
-        } else {
-            self.router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?
-        };
-        self.upserted += u64::from(answer.upserted);
-        for (report, errors) in
-            [(&mut self.refused, answer.errors), (&mut self.warnings, answer.warnings)]
-        {
-            for own in &errors {
-                report.add_rows(1, find_file_line(&rows, own.line), &own.error);
+        let mut unsent = rows.as_slice();
+        while !unsent.is_empty() {
+            let (call, rest) = unsent.split_at(self.call_size.rows().min(unsent.len()));
+            let Some(answer) = self.offer_rows(call).await? else { continue };
+            unsent = rest;
+
+            self.upserted += u64::from(answer.upserted);
+            for (report, errors) in
+                [(&mut self.refused, answer.errors), (&mut self.warnings, answer.warnings)]
+            {
+                for own in &errors {
+                    report.add_rows(1, find_file_line(call, own.line), &own.error);
+                }
             }
+            self.progress.inc(call.len() as u64);
         }
-        self.progress.inc(rows.len() as u64);
         Ok(())
     }
 }

@@ -4,6 +4,7 @@
 
 mod args;
 mod batches;
+mod call_size;
 mod catalog_check;
 mod dev_variants;
 mod error;

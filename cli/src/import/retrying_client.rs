@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::args::FileArgs;
+use super::call_size::CallSize;
 use super::error::ImportError;
 use super::upload::UploadBrowser;
 
@@ -102,18 +103,26 @@ impl RetryingClient {
         self.call_router(method, path, JSON_LINES, encode_lines(lines)?).await
     }
 
-    /// Posts lines that the caller can divide. Returns `None` after a timeout, since the same call would time out again.
+    /// Sends lines that the caller can divide. After a timeout it shrinks `size`, and returns `None`.
     pub(super) async fn offer_lines<A: DeserializeOwned>(
         &self,
+        method: Method,
         path: &str,
-        lines: impl IntoIterator<Item: Serialize>,
+        lines: impl ExactSizeIterator<Item: Serialize>,
+        size: &CallSize,
     ) -> Result<Option<A>, ImportError> {
-        match self
-            .repeat_call(Method::POST, path, JSON_LINES, encode_lines(lines)?, is_timeout)
-            .await
-        {
-            Err(ImportError::Client(error)) if is_timeout(&error) => Ok(None),
-            answer => answer.map(Some),
+        let rows = lines.len();
+        let is_final = if size.can_divide(rows) { is_timeout } else { |_: &ClientError| false };
+        match self.repeat_call(method, path, JSON_LINES, encode_lines(lines)?, is_final).await {
+            Ok(answer) => {
+                size.note_answer();
+                Ok(Some(answer))
+            }
+            Err(ImportError::Client(error)) if is_final(&error) => {
+                size.note_timeout(rows);
+                Ok(None)
+            }
+            Err(error) => Err(error),
         }
     }
 

@@ -24,6 +24,7 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 use tonic::{Request, Response, Streaming};
 
+use super::caller::VerifiedCaller;
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
 use crate::service::grpc_service::grpc_service;
@@ -34,6 +35,26 @@ const LOST_LIMIT: &str =
 const LOST_VECTOR: &str = "the item lost its vector; list items with `include=vector` to put them back whole, or use PATCH";
 /// The longest vector that a replica applies before log version 15.
 const FORMER_VECTOR_VALUES_MAX: usize = 2048;
+
+/// The terms on which a caller changes the catalog.
+pub struct CatalogGrant {
+    /// Who gave the caller the scope. The command's proof names that.
+    allowed_by: String,
+    /// The time for which the caller waits for a change that is still under way.
+    time_max: Duration,
+}
+
+impl CatalogGrant {
+    /// Creates the terms of a caller without a deadline, who waits as long as for any write.
+    pub fn new(allowed_by: &str) -> Self {
+        Self { allowed_by: allowed_by.to_owned(), time_max: Duration::ZERO }
+    }
+
+    pub(super) fn from_caller(caller: &VerifiedCaller, scope: TokenScope) -> Result<Self, Failure> {
+        let time_max = caller.time_for_peers().unwrap_or_default();
+        Ok(Self { allowed_by: caller.describe_grant(scope)?, time_max })
+    }
+}
 
 /// Reads and changes the items of the catalog.
 pub struct CatalogService {
@@ -51,9 +72,9 @@ grpc_service!(
             request: Request<Streaming<v1::Item>>,
         ) -> RpcResult<v1::PutItemsResponse> {
             let (caller, stream) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
+            let grant = CatalogGrant::from_caller(&caller, TokenScope::CatalogWrite)?;
             let items = collect_stream(stream, "items", BATCH_ITEMS_MAX).await?;
-            Ok(Response::new(self.put_items(items, &allowed_by).await?))
+            Ok(Response::new(self.put_items(items, &grant).await?))
         }
 
         /// The catalog is the same for all apps of the cluster, so any token may read it.
@@ -86,9 +107,9 @@ grpc_service!(
             request: Request<Streaming<v1::PatchItemRequest>>,
         ) -> RpcResult<v1::PutItemsResponse> {
             let (caller, stream) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
+            let grant = CatalogGrant::from_caller(&caller, TokenScope::CatalogWrite)?;
             let patches = collect_stream(stream, "items", BATCH_PATCHES_MAX).await?;
-            Ok(Response::new(self.patch_items(patches, &allowed_by).await?))
+            Ok(Response::new(self.patch_items(patches, &grant).await?))
         }
 
         async fn resize_vectors(
@@ -96,11 +117,11 @@ grpc_service!(
             request: Request<v1::ResizeVectorsRequest>,
         ) -> RpcResult<v1::ResizeVectorsResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
+            let grant = CatalogGrant::from_caller(&caller, TokenScope::CatalogWrite)?;
             request.check()?;
             self.catalog_group()?.require_log_version(LogVersion::NEW_VECTOR_LENGTHS)?;
             let (committed, _) =
-                self.change_catalog(Change::ResizeVectors(request.dimensions), &allowed_by).await?;
+                self.change_catalog(Change::ResizeVectors(request.dimensions), &grant).await?;
             let revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
             Ok(Response::new(v1::ResizeVectorsResponse { revision: revision.unwrap_or_default() }))
         }
@@ -110,7 +131,7 @@ grpc_service!(
             request: Request<v1::PatchItemRequest>,
         ) -> RpcResult<v1::PatchItemResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
+            let grant = CatalogGrant::from_caller(&caller, TokenScope::CatalogWrite)?;
             let patch = validate::validate_patch(request.clone())?;
             self.check_barred_places(&patch.values)?;
             let group = self.catalog_group()?;
@@ -126,7 +147,7 @@ grpc_service!(
                     })
                 })?,
             };
-            let revision = self.change_one(change, &allowed_by, no_such_item).await?;
+            let revision = self.change_one(change, &grant, no_such_item).await?;
             Ok(Response::new(v1::PatchItemResponse { revision }))
         }
 
@@ -135,10 +156,10 @@ grpc_service!(
             request: Request<v1::DeleteItemRequest>,
         ) -> RpcResult<v1::DeleteItemResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let allowed_by = caller.describe_grant(TokenScope::CatalogWrite)?;
+            let grant = CatalogGrant::from_caller(&caller, TokenScope::CatalogWrite)?;
             let item = item_id(&request.item)?.to_string();
             let revision = self
-                .change_one(Change::DeleteItem(DeleteItem { item }), &allowed_by, no_such_item)
+                .change_one(Change::DeleteItem(DeleteItem { item }), &grant, no_such_item)
                 .await?;
             Ok(Response::new(v1::DeleteItemResponse { revision }))
         }
@@ -154,7 +175,7 @@ impl CatalogService {
     pub(super) async fn change_catalog(
         &self,
         change: Change,
-        allowed_by: &str,
+        grant: &CatalogGrant,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
         let group = self.catalog_group()?;
         if count_vector_values(&change) > FORMER_VECTOR_VALUES_MAX {
@@ -182,9 +203,10 @@ impl CatalogService {
             let message = "the catalog has no majority: too few of its nodes in all domains answer, and nothing was changed";
             return Err(Failure::unavailable(message).with_retry_after(Duration::from_secs(1)));
         }
-        let command = self.signer.add_proof(group.id(), command.encode_to_vec(), allowed_by);
-        let committed =
-            group.propose(command.into(), self.context.time_limits.write_timeout * 2).await?;
+        let command = self.signer.add_proof(group.id(), command.encode_to_vec(), &grant.allowed_by);
+        let within = self.context.time_limits.write_timeout * 2;
+        let proposed = group.propose_patiently(command.into(), within, grant.time_max).await;
+        let committed = proposed.map_err(|error| explain_failed_write(&group, error))?;
         let outcome = CatalogOutcome::decode(committed.outcome.clone()).map_err(Failure::broken)?;
         if outcome.refused.is_empty() {
             return Ok((committed, outcome));
@@ -219,9 +241,12 @@ impl CatalogService {
         let key = data_encoding::HEXLOWER.encode(user.as_bytes());
         let item = v1::Item { item: format!("users-eu-{key}"), ..v1::Item::default() };
         let rows = vec![catalog::record_to_row(validate::validate_item(item)?)];
-        self.change_catalog(Change::PutItems(PutItems { items: rows }), "a planted bug")
-            .await
-            .map(drop)
+        self.change_catalog(
+            Change::PutItems(PutItems { items: rows }),
+            &CatalogGrant::new("a planted bug"),
+        )
+        .await
+        .map(drop)
     }
 
     /// Checks items, converts each to its row, and stores the valid ones. Errors name the item by its place, from 1.
@@ -231,7 +256,7 @@ impl CatalogService {
     pub async fn put_items(
         &self,
         items: Vec<v1::Item>,
-        allowed_by: &str,
+        grant: &CatalogGrant,
     ) -> Result<v1::PutItemsResponse, Failure> {
         let mut upload = CheckedUpload::default();
         let rows = upload.check_lines(items, |item| {
@@ -242,13 +267,13 @@ impl CatalogService {
         if let Some(version) = rows.iter().map(log_version_needed).max() {
             self.catalog_group()?.require_log_version(version)?;
         }
-        self.store_upload(upload, Change::PutItems(PutItems { items: rows }), allowed_by).await
+        self.store_upload(upload, Change::PutItems(PutItems { items: rows }), grant).await
     }
 
     async fn patch_items(
         &self,
         patches: Vec<v1::PatchItemRequest>,
-        allowed_by: &str,
+        grant: &CatalogGrant,
     ) -> Result<v1::PutItemsResponse, Failure> {
         self.catalog_group()?.require_log_version(LogVersion::ATTRIBUTES)?;
         let mut upload = CheckedUpload::default();
@@ -257,20 +282,20 @@ impl CatalogService {
             self.check_barred_places(&patch.values)?;
             Ok((patch.values.list_warnings().collect(), catalog::patch_to_command(patch)))
         });
-        self.store_upload(upload, Change::PatchItems(PatchItems { patches }), allowed_by).await
+        self.store_upload(upload, Change::PatchItems(PatchItems { patches }), grant).await
     }
 
     async fn store_upload(
         &self,
         upload: CheckedUpload,
         change: Change,
-        allowed_by: &str,
+        grant: &CatalogGrant,
     ) -> Result<v1::PutItemsResponse, Failure> {
         let CheckedUpload { mut answer, lines } = upload;
         if lines.is_empty() {
             return Ok(answer);
         }
-        let (committed, outcome) = self.change_catalog(change, allowed_by).await?;
+        let (committed, outcome) = self.change_catalog(change, grant).await?;
         let at_line = |position: u32, error| v1::LineError {
             line: lines.get(position as usize).copied().unwrap_or_default(),
             error,
@@ -306,10 +331,10 @@ impl CatalogService {
     pub(super) async fn change_one(
         &self,
         change: Change,
-        allowed_by: &str,
+        grant: &CatalogGrant,
         missing: fn() -> Failure,
     ) -> Result<String, Failure> {
-        let (committed, mut outcome) = self.change_catalog(change, allowed_by).await?;
+        let (committed, mut outcome) = self.change_catalog(change, grant).await?;
         let invalid = outcome.refusals.pop().filter(|refusal| {
             refusal.code().or_from_released_text(&refusal.error) != FailureCode::NoSuchItem
         });
@@ -355,6 +380,16 @@ impl CheckedUpload {
         }
         rows
     }
+}
+
+fn explain_failed_write(group: &RaftGroup, error: GroupError) -> Failure {
+    let mut failure = Failure::from(error);
+    if failure.kind == ErrorKind::Uncertain
+        && let Some(links) = group.describe_slow_links()
+    {
+        failure.message = format!("{}: {links}", failure.message);
+    }
+    failure
 }
 
 fn list_changed_rows(change: &Change) -> Vec<&ItemRow> {

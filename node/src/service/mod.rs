@@ -38,7 +38,7 @@ pub use erasure::ErasureService;
 pub use events::{EventService, ImportService};
 pub(crate) use export::{DecisionFinder, ScanQueue};
 pub(crate) use grpc::MESSAGE_BYTES_MAX;
-pub use items::CatalogService;
+pub use items::{CatalogGrant, CatalogService};
 pub(crate) use law::LawRollout;
 pub use law::LawService;
 pub use learning::TrainingService;

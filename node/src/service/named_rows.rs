@@ -14,6 +14,7 @@ use bailiwick_proto::validate::{RowKind, parse_row_name, validate_row};
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
+use super::CatalogGrant;
 use super::CatalogService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
@@ -103,9 +104,9 @@ impl CatalogService {
         caller: &VerifiedCaller,
         change: Change,
     ) -> RpcResult<v1::ChangeRowResponse> {
-        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+        let grant = CatalogGrant::from_caller(caller, TokenScope::ItemsWrite)?;
         self.catalog_group()?.require_log_version(LogVersion::NAMED_ROWS)?;
-        let revision = self.change_one(change, &allowed_by, no_such_row).await?;
+        let revision = self.change_one(change, &grant, no_such_row).await?;
         Ok(Response::new(v1::ChangeRowResponse { revision, notices: Vec::new() }))
     }
 }

@@ -16,6 +16,7 @@ use bailiwick_proto::validate::{AttributeAccess, validate_shop};
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
+use super::CatalogGrant;
 use super::caller::VerifiedCaller;
 use super::desk::name_staff;
 use super::grpc::RpcResult;
@@ -63,11 +64,11 @@ grpc_service!(
             };
             // The catalog needs other domains. If it refuses, nothing has changed.
             if let Some(names) = shop.take_private_attributes() {
-                let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+                let grant = CatalogGrant::from_caller(&caller, TokenScope::ItemsWrite)?;
                 if names != self.items.list_private_attributes(&caller).await?.value {
                     change.fields.push("private_attributes".into());
                 }
-                self.items.put_private_attributes(names, &allowed_by).await?;
+                self.items.put_private_attributes(names, &grant).await?;
             }
             let has_history = first.group.require_log_version(LogVersion::SHOP_HISTORY).is_ok();
             let history = has_history.then(|| v1::ShopHistory { changes: vec![change] });
@@ -120,13 +121,13 @@ impl CatalogService {
     async fn put_private_attributes(
         &self,
         names: Vec<String>,
-        allowed_by: &str,
+        grant: &CatalogGrant,
     ) -> Result<(), Failure> {
         let group = self.catalog_group()?;
         group.require_log_version(LogVersion::PRIVATE_ATTRIBUTES)?;
         let row = PrivateAttributesRow { format: FORMAT, names };
         let change = catalog_command::Change::PutPrivateAttributes(row);
-        let (committed, _) = self.change_catalog(change, allowed_by).await?;
+        let (committed, _) = self.change_catalog(change, grant).await?;
         group.wait_applied(committed.log_index, self.context.time_limits.write_timeout).await?;
         Ok(())
     }

@@ -6,7 +6,6 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
-use futures::Stream;
 use openraft::entry::RaftPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -20,8 +19,6 @@ use crate::wal::{DurabilityCallback, LogEntry, LogError, LogPosition, WriteAhead
 
 /// The most bytes of entries in one replication request. Only a request with a single entry may have more.
 const REPLICATION_BYTES_MAX: usize = 1 << 20;
-/// The number of entries that are read at once for the state machine.
-const STREAM_BATCH_ENTRIES: u64 = 256;
 
 /// The log of one group. Clones share it.
 #[derive(Clone)]
@@ -130,15 +127,6 @@ impl GroupLog {
         }
         Ok(LogEntry { at: log_id_to_position(&entry.log_id), body: entry.encode() })
     }
-
-    /// Reads the next batch for [`RaftLogReader::entries_stream`]. Returns its entries and the range that is left.
-    fn read_next_batch(&self, range: Range<u64>) -> io::Result<Option<(Vec<Entry>, Range<u64>)>> {
-        let end = range.end.min(range.start.saturating_add(STREAM_BATCH_ENTRIES));
-        let entries = self.read(range.start..end, REPLICATION_BYTES_MAX)?;
-        let Some(last) = entries.last() else { return Ok(None) };
-        let next = last.log_id.index + 1;
-        Ok(Some((entries, next..range.end)))
-    }
 }
 
 impl RaftLogReader<TypeConfig> for GroupLog {
@@ -163,23 +151,6 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
         let vote = self.log.vote(&self.name)?;
         Ok(vote.map(Vote::decode).transpose()?)
-    }
-
-    async fn entries_stream<RB>(
-        &mut self,
-        range: RB,
-    ) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        use futures::stream::{self, StreamExt, TryStreamExt};
-
-        let log = self.clone();
-        // A member that is far behind applies a long log without all of it in memory at once.
-        let first = bounds_to_range(&range);
-        stream::try_unfold(first, move |left| futures::future::ready(log.read_next_batch(left)))
-            .map_ok(|entries| stream::iter(entries).map(Ok))
-            .try_flatten()
     }
 }
 

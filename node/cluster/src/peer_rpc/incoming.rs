@@ -30,6 +30,8 @@ use crate::replication::{HelloBuilder, PeerStatuses, RaftGroup, RaftGroups};
 
 /// The time limit of a command or read that a peer forwards.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// A forwarded command that crosses borders is waited for this long while the quorum answers. No caller waits longer.
+const FAR_PROPOSAL_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Receives the hello of a peer.
 pub type OnHello = Box<dyn Fn(&VerifiedPeer, Hello) + Send + Sync>;
@@ -195,7 +197,10 @@ impl PeerRpcHandler {
             &from.identity().to_node_location(),
             &propose.command,
         )?;
-        let done = group.propose_locally(propose.command.into(), REQUEST_TIMEOUT).await?;
+        let is_domestic = group.id().pinned_to().is_some();
+        let within_max = if is_domestic { REQUEST_TIMEOUT } else { FAR_PROPOSAL_TIME_MAX };
+        let proposal = group.propose_locally(propose.command.into(), within_max);
+        let done = group.wait_while_heard(REQUEST_TIMEOUT, proposal).await?;
         let answer = ProposeAnswer { log_index: done.log_index, outcome: done.outcome.into() };
         Ok(answer.encode_to_vec().into())
     }

@@ -3,6 +3,7 @@
 mod incoming;
 mod outgoing;
 mod retry_pause;
+mod stall;
 mod start;
 
 pub use incoming::{OnHello, PeerRpcHandler, PeerServices};

@@ -20,6 +20,7 @@ use bailiwick_raft::types::codec::Encode;
 use bailiwick_raft::types::{GroupMember, RaftId, TypeConfig};
 use bytes::Bytes;
 use futures::Stream;
+use futures::channel::mpsc;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use openraft::OptionalSend;
 use openraft::alias::VoteOf;
@@ -34,12 +35,15 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::retry_pause::RetryPause;
+use super::stall::{StalledStream, allow_time_for, watch_answers};
 use crate::authority::MessageGate;
 use crate::replication::wire::GroupFrame;
 use crate::replication::{LeaderSilence, SilentLeaderError, wire};
 
 /// The number of snapshot bytes in one frame.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
+/// The most bytes of a snapshot that may still be under way when the last frame is sent.
+const UNANSWERED_BYTES_MAX: u64 = 8 << 20;
 /// The time limit of a heartbeat, in intervals. openraft sends the peer no further heartbeat until this one has ended.
 const HEARTBEAT_INTERVALS_MAX: u32 = 2;
 
@@ -140,9 +144,12 @@ impl PeerNetworkClient {
         let opened =
             wire::open_stream(&self.mesh, &self.peer, RpcMethod::Append, &self.group).await;
         let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
-        let sending = self.send_appends(stream::iter([first]).chain(rest), sender);
+        // It holds a number for each request under way, and QUIC's window bounds those.
+        let (sizes, sent) = mpsc::unbounded();
+        let sending = self.send_appends(stream::iter([first]).chain(rest), sender, sizes);
         let failure = stream::once(sending).filter_map(|sent| ready(sent.err().map(Err)));
-        let answers = receive_append_answers(receiver).map(|it| self.check_append_answer(it));
+        let answers = watch_answers(Box::pin(receive_append_answers(receiver)), sent)
+            .map(|answer| self.check_append_answer(answer.map_err(|error| rpc_error(&error))?));
         Ok(stream::select(Box::pin(failure), Box::pin(answers)).boxed())
     }
 
@@ -150,10 +157,12 @@ impl PeerNetworkClient {
         &self,
         mut requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
         mut sender: AnySender,
+        sizes: mpsc::UnboundedSender<u64>,
     ) -> Result<(), RPCError<TypeConfig>> {
         while let Some(request) = requests.next().await {
             self.silence.check_sending().map_err(|error| rpc_error(&error))?;
             let body = message_target::add_target(self.target_id, &request.encode());
+            sizes.unbounded_send(body.len() as u64).map_err(|error| rpc_error(&error))?;
             self.new_frame(body).send(&mut sender).await.map_err(|error| rpc_error(&error))?;
         }
         sender.finish();
@@ -213,11 +222,15 @@ impl PeerNetworkClient {
             if chunk.is_empty() {
                 break;
             }
-            self.new_frame(chunk).send(&mut tx).await?;
+            let frame = self.new_frame(chunk);
+            let sent = timeout(allow_time_for(SNAPSHOT_CHUNK_BYTES), frame.send(&mut tx)).await;
+            sent.map_err(|_| StalledStream)??;
             reader = rest;
         }
         tx.finish();
-        let answer = rx.recv().await?.ok_or(SnapshotSendError::NoReply)?;
+        let answer =
+            timeout(allow_time_for(file.length.min(UNANSWERED_BYTES_MAX)), rx.recv()).await;
+        let answer = answer.map_err(|_| StalledStream)??.ok_or(SnapshotSendError::NoReply)?;
         Ok(SnapshotResponse::decode(answer)?)
     }
 
@@ -246,6 +259,8 @@ enum SnapshotSendError {
     Codec(#[from] bailiwick_raft::types::codec::CodecError),
     #[error(transparent)]
     Silent(#[from] SilentLeaderError),
+    #[error(transparent)]
+    Stalled(#[from] StalledStream),
     #[error("reading the snapshot was aborted")]
     ReadAborted(#[from] tokio::task::JoinError),
     #[error("the peer ended the stream without an answer")]

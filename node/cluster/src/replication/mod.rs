@@ -13,6 +13,7 @@ mod membership;
 mod quorum_loss;
 mod reads;
 mod recovery;
+mod slow_link;
 mod slowness;
 pub mod wire;
 

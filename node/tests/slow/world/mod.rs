@@ -16,6 +16,7 @@ use bailiwick_core::policy::{AgeBand, Service};
 use bailiwick_node::config::NodeConfig;
 use bailiwick_node::environment::{Environment, system_clock};
 use bailiwick_node::learning::RetrainingSchedule;
+use bailiwick_node::service::CatalogGrant;
 use bailiwick_node::start::{NodeComponents, NodeCore, NodeServices};
 use bailiwick_node_users::crypto::{EntropySource, PersonId, SealError, UserKey};
 use bailiwick_proto::caller::write_caller;
@@ -307,7 +308,12 @@ impl TestCluster {
         let any = self.alive().next().unwrap();
         let began = Instant::now();
         loop {
-            match self.services(any).items.put_items(items.clone(), "a test").await {
+            match self
+                .services(any)
+                .items
+                .put_items(items.clone(), &CatalogGrant::new("a test"))
+                .await
+            {
                 Ok(answer) => return assert_eq!(answer.errors, []),
                 Err(status) => {
                     assert!(began.elapsed() < Duration::from_secs(120), "{status:?}");
