@@ -140,6 +140,7 @@ impl CheckedRequest for v1::Row {
 
     fn version_needed(&self) -> CallVersion {
         match validate::validate_row(self) {
+            Ok(row) if row.has_language_switch() => CallVersion::NINTH,
             Ok(row) if row.has_feed_fields() => CallVersion::EIGHTH,
             _ if self.experiment.is_some() => CallVersion::SIXTH,
             _ => CallVersion::FIRST,

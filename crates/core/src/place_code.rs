@@ -108,6 +108,12 @@ impl Jurisdiction {
         codes
     }
 
+    /// Returns the canonical code of the place's country: `US` for `US-CA`, and `EU-DE` for `DE-BY`.
+    pub fn to_country(&self) -> String {
+        let place = self.to_canonical();
+        place.prefixes().filter(|code| *code != "EU").last().unwrap_or("EU").to_owned()
+    }
+
     /// Returns true if the code begins with that of a country or of the EU.
     pub fn has_country_code(&self) -> bool {
         let is_country = |code| matches!(code, "EU" | "UK") || find_country(code).is_some();

@@ -43,9 +43,9 @@ pub use lists::history::{TimedHistory, count_test_items};
 pub use lists::together::build_taste_lists;
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
-    CountedItem, DomainLists, DomainOrders, DomainSales, ItemSales, OrderCounts, OrderPair,
-    PartnerSums, PopularItem, PopularList, Purchase, RoughCounts, count_proven_users,
-    fade_purchase, split_orders, weigh_order_size,
+    CountedItem, CountryLanguages, DomainLists, DomainOrders, DomainSales, ItemSales,
+    LanguageReaders, OrderCounts, OrderPair, PartnerSums, PopularItem, PopularList, Purchase,
+    RoughCounts, count_proven_users, fade_purchase, split_orders, weigh_order_size,
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;
@@ -53,8 +53,8 @@ pub use math::select::{BestItems, top_items};
 pub use neighbors::ItemNeighbors;
 pub use neighbors::scores::NeighborScores;
 pub use review::{
-    GROUP_USERS_MIN, GroupComparison, HistorySplit, ProbeSampler, RankingQuality, TasteGroups,
-    UserComparison, compare_by_group,
+    GROUP_USERS_MIN, GroupComparison, HistorySplit, LanguageShares, ProbeSampler, RankingQuality,
+    TasteGroups, UserComparison, compare_by_group,
 };
 pub use scoring::catalog::{CatalogScorer, ScoreWeights, UserItems};
 pub use scoring::model::{EmbeddingModel, bf16_to_f32, f32_to_bf16};

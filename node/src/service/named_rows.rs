@@ -33,6 +33,9 @@ grpc_service!(
             if checked.has_feed_fields() {
                 self.catalog_group()?.require_log_version(LogVersion::ROW_GOALS)?;
             }
+            if checked.has_language_switch() {
+                self.catalog_group()?.require_log_version(LogVersion::LANGUAGES)?;
+            }
             let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
             if checked.list_arms().any(|arm| arm.fill.is_some())
                 || pins().any(|pin| !pin.with.is_empty())

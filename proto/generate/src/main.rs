@@ -36,6 +36,8 @@ const LATER_REQUEST_FIELDS: &[&str] = &[
     "Experiment.exploration",
     "Experiment.fatigue",
     "Experiment.distinct",
+    "Experiment.infer_language",
+    "Row.infer_language",
     "Row.distinct",
     "RecommendRequest.distinct",
     "Item.series",

@@ -974,6 +974,18 @@ pub struct SharedLists {
     /// The share of views that return to one of the user's last items.
     #[prost(float, optional, tag = "19")]
     pub return_rate: ::core::option::Option<f32>,
+    #[prost(message, repeated, tag = "20")]
+    pub readers: ::prost::alloc::vec::Vec<SharedReaders>,
+}
+/// The users of one country who read mostly one language.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedReaders {
+    #[prost(string, tag = "1")]
+    pub country: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub language: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub users: u32,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct SharedSales {

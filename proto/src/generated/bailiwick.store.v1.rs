@@ -738,6 +738,12 @@ pub struct StoredModelCard {
     /// The share of the domain's users in its sample, in whole percent. Absent if it reads them all.
     #[prost(uint32, optional, tag = "6")]
     pub sampled_percent: ::core::option::Option<u32>,
+    /// The share of each language's interactions that the model has not learned. Its successor is tested on no others.
+    #[prost(btree_map = "string, double", tag = "7")]
+    pub probe_shares: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f64,
+    >,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredGroupFigures {

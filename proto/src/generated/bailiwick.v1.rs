@@ -207,6 +207,11 @@ pub struct Row {
     #[prost(string, optional, tag = "13")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub distinct: ::core::option::Option<::prost::alloc::string::String>,
+    /// If false, a request without `context.language` prefers no language. By default it follows the languages of the user's
+    /// history or session, and else those of the country.
+    #[prost(bool, optional, tag = "14")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub infer_language: ::core::option::Option<bool>,
 }
 /// The goals of a row besides relevance. The four weights are 0 to 1, and so is their sum.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -273,6 +278,9 @@ pub struct Experiment {
     #[prost(string, optional, tag = "11")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub distinct: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, optional, tag = "12")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub infer_language: ::core::option::Option<bool>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

@@ -113,6 +113,8 @@ pub struct NamedRow {
     pub exploration: Option<Ratio>,
     /// Whether ignored items sink. Without it, the kind of service decides.
     pub fatigue: Option<bool>,
+    /// Whether a request without a language follows those of the user or the country. Without it, it does.
+    pub infer_language: Option<bool>,
     /// The items with fixed places.
     pub pins: Vec<RowPin>,
     /// The items with a higher score.
@@ -142,6 +144,12 @@ impl NamedRow {
                 || arm.distinct.is_some()
                 || arm.kind == RowKind::Continue
         })
+    }
+
+    /// Returns whether an arm has `infer_language`, which releases before 0.7 don't know.
+    #[must_use]
+    pub fn has_language_switch(&self) -> bool {
+        self.list_arms().any(|arm| arm.infer_language.is_some())
     }
 
     /// Returns the definitions of all arms.
@@ -257,6 +265,7 @@ fn validate_experiment(
         exploration,
         fatigue,
         distinct,
+        infer_language,
     } = found;
     let share = share.unwrap_or(0.5);
     if !(share > 0.0 && share < 1.0) {
@@ -275,6 +284,7 @@ fn validate_experiment(
         exploration,
         fatigue,
         distinct,
+        infer_language,
         ..v1::Row::default()
     })?;
     if control.kind.needs_item() && !main_kind.needs_item() {
@@ -314,6 +324,7 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
         objectives: found.objectives.as_ref().map(parse_objectives).transpose()?,
         exploration: found.exploration.map(parse_exploration).transpose()?,
         fatigue: found.fatigue,
+        infer_language: found.infer_language,
         distinct: validate_optional(found.distinct.clone(), |name| {
             validate_label("distinct", name)
         })?,

@@ -24,6 +24,14 @@ pub(super) const NEARLY_POPULAR_ITEM: &str = "item-fig";
 pub(super) const SKIPPED_ITEM: &str = "item-ivy";
 /// Equally popular items, whose order must not depend on the person.
 const TIED_ITEMS: [&str; 4] = ["item-jam", "item-kit", "item-log", "item-map"];
+/// Books that only the crowds of two countries read. The rare items are in a third language, so a count of its
+/// few readers would change the scores of these.
+const BOOKS: [(&str, &str, UserHome); 2] =
+    [("item-oak", "de", GERMANY), ("item-yew", "fr", FRANCE)];
+/// The readers of each book: the default of `k_min`.
+const READER_COUNT: usize = 20;
+const RARE_LANGUAGE: &str = "mt";
+const FRANCE: UserHome = UserHome { place: "EU-FR", ..GERMANY };
 /// The default of `item_support_min`.
 const SUPPORT_MIN: usize = 5;
 /// The buyers of the common item in each domain: more than `k_min`.
@@ -38,7 +46,8 @@ pub(super) fn name_souvenir(step: usize) -> String {
 
 pub(super) fn list_items(step_count: usize) -> impl Iterator<Item = String> {
     let shared = [COMMON_ITEM, LOOKALIKE_ITEM, NEARLY_POPULAR_ITEM, SKIPPED_ITEM];
-    let shared = SECRET_ITEMS.into_iter().chain(shared).chain(TIED_ITEMS).map(String::from);
+    let shared = SECRET_ITEMS.into_iter().chain(shared).chain(TIED_ITEMS);
+    let shared = shared.chain(BOOKS.map(|(item, ..)| item)).map(String::from);
     shared.chain((0..step_count).map(name_souvenir))
 }
 
@@ -81,7 +90,23 @@ fn list_crowd_lines(home: UserHome, is_ranked: bool) -> Vec<Value> {
             lines.push(event_to_line(&event, &format!("fan-{number}-of-{item}"), home, "granted"));
         }
     }
+    for (item, _, country) in BOOKS {
+        if is_ranked && country.domain == home.domain {
+            let event = json!({"id": item, "item": item, "kind": "purchase"});
+            for number in 0..READER_COUNT {
+                let reader = format!("reader-{number}-of-{item}");
+                lines.push(event_to_line(&event, &reader, country, "granted"));
+            }
+        }
+    }
     lines
+}
+
+fn find_language(item: &str) -> Option<&'static str> {
+    match BOOKS.iter().find(|(book, ..)| *book == item) {
+        Some((_, language, _)) => Some(language),
+        None => (item != COMMON_ITEM && !TIED_ITEMS.contains(&item)).then_some(RARE_LANGUAGE),
+    }
 }
 
 /// Uploads the items, and lets the other customers buy.
@@ -89,7 +114,10 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
     let items = list_items(script.steps.len()).map(|item| {
         let word = item.trim_start_matches(ITEM_PREFIX);
         let sensitive: Vec<_> = (item == SENSITIVE_ITEM).then_some("health").into_iter().collect();
-        json!({"item": item, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive})
+        json!({
+            "item": item, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive,
+            "language": find_language(&item),
+        })
     });
     world.demand(&world.staff(GERMANY)?, Route::PutItems, items.collect()).await?;
     world.wait_until_ready().await?;

@@ -104,7 +104,8 @@ impl ObserverTeam {
                 world.demand(&visitor, Route::PutConsent, json!({"consent": "refused"})).await?;
                 world.demand(&visitor, Route::RecordEvents, json!({"events": events})).await?;
             }
-            let popular = json!({"row": "popular", "fill": false});
+            // No item is in English, so the country's languages have no say here.
+            let popular = json!({"row": "popular", "fill": false, "context": {"language": "en"}});
             let list = world.demand(&token_to_caller("", home), Route::Recommend, popular).await?;
             if text_at(&list, "/items/0/item") != COMMON_ITEM {
                 world.record_violation("void", "the common item is not popular");

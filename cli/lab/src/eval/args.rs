@@ -87,7 +87,7 @@ pub struct EvalArgs {
     /// Show what privacy costs: train again, with noise, for each of these privacy budgets, for example 1,10,100.
     #[arg(long, value_delimiter = ',', conflicts_with = "sweep")]
     pub epsilon: Vec<f64>,
-    /// Extra weight for domains and languages with few users, 0 to 1.
+    /// Extra weight for domains with few users, 0 to 1.
     #[arg(long, default_value_t = 0.0, value_parser = parse_balance)]
     pub balance: f64,
     /// File with slates of another recommender (columns user and item, the best item first). The report compares them

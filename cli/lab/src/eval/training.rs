@@ -5,8 +5,8 @@ use std::fmt;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_learning::{
     DomainBalancing, DomainUpdate, EmbeddingModel, InteractionMatrix, ItemNeighbors, ItemSupport,
-    LearningError, Matrix, PopulationStats, QuantizedUpdate, TasteGroups, TextIndex,
-    TrainingOptions, TrainingRound, UpdateCounts, build_taste_lists, train_model,
+    LearningError, Matrix, PopulationStats, QuantizedUpdate, TextIndex, TrainingOptions,
+    TrainingRound, UpdateCounts, build_taste_lists, train_model,
 };
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng as _;
@@ -74,7 +74,7 @@ impl TrainedModel {
     ) -> Result<Self, EvalError> {
         let texts = TextIndex::default().with_items(split.items().iter().map(Some));
         let threads = args.thread_count();
-        let interactions = read_domains(split, options)?;
+        let interactions = split.interactions_by_domain(options.person_items_max)?;
         let noise = NoiseGenerator::new(options, args.seed);
         let mut trainer = CircleTrainer {
             options,
@@ -182,26 +182,6 @@ fn drop_rare_items(domains: &[InteractionMatrix]) -> Vec<InteractionMatrix> {
         .iter()
         .map(|users| users.retain_items(|item| support.is_supported(item, users_min)))
         .collect()
-}
-
-/// Returns the users of each domain as a node would read them: weighted by language.
-fn read_domains(
-    split: &TrainTestSplit,
-    options: &TrainingOptions,
-) -> Result<Vec<InteractionMatrix>, LearningError> {
-    let group_user = |taken: &[u32]| {
-        let items = taken.iter().filter_map(|item| split.items().get(*item as usize));
-        TasteGroups::from_items(
-            items.map(|item| TasteGroups { language: item.language.as_deref(), origin: None }),
-        )
-    };
-    let balance =
-        if options.budget.is_none() { options.balance } else { DomainBalancing::default() };
-    let complete = |users: InteractionMatrix| {
-        let weights = balance.user_weights(&users.rows().map(group_user).collect::<Vec<_>>());
-        users.with_user_weights(weights)
-    };
-    Ok(split.interactions_by_domain(options.person_items_max)?.into_iter().map(complete).collect())
 }
 
 /// Returns the sum of all domains' quantized updates. The groups of each domain are spread over the threads.

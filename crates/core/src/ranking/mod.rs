@@ -41,7 +41,7 @@ pub use filter::{
 };
 pub use grouping::RowGrouping;
 pub use item::{Episode, ItemLookup, ItemMetadata, RowId};
-pub use language::{is_in_language_range, tag_to_language};
+pub use language::{is_in_language_range, tag_to_language, tag_to_language_key};
 pub use objectives::{ObjectiveContext, SlateObjectives};
 pub use pins::PinnedRow;
 pub use pipeline::{

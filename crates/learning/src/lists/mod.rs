@@ -7,6 +7,7 @@
 
 mod baskets;
 pub(crate) mod history;
+mod languages;
 mod orders;
 mod partner_sums;
 mod popular;
@@ -19,6 +20,7 @@ mod tests;
 pub(crate) mod together;
 pub(crate) mod trends;
 
+pub use languages::{CountryLanguages, LanguageReaders};
 pub use orders::{OrderCounts, OrderPair, count_proven_users};
 pub use partner_sums::PartnerSums;
 pub use popular::{PopularItem, PopularList};
@@ -60,6 +62,8 @@ pub struct DomainLists {
     pub popular: PopularList,
     /// The share of views that return to one of the user's last items. `None` if too few users tell it.
     pub return_rate: Option<f32>,
+    /// The languages that the users of each country read.
+    pub languages: CountryLanguages,
 }
 
 /// The orders of a domain, without their sensitive items.

@@ -8,7 +8,7 @@ pub use comparison::{
     GROUP_USERS_MIN, GroupComparison, RankingQuality, UserComparison, compare_by_group,
 };
 pub use groups::TasteGroups;
-pub use test_items::{HistorySplit, ProbeSampler};
+pub use test_items::{HistorySplit, LanguageShares, ProbeSampler};
 
 #[cfg(test)]
 mod tests;

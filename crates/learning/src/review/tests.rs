@@ -77,6 +77,22 @@ fn the_probes_of_a_grown_domain_and_catalog_were_probes_before() {
     assert!((900..1100).contains(&probes), "{probes}");
 }
 
+/// Of 10,000 users with ten items each, 100 read French.
+#[test]
+fn a_small_language_gets_enough_probes_unless_the_older_model_has_learned_them() {
+    let ids: Vec<ItemId> = (0..20).map(|number| format!("i{number}").parse().unwrap()).collect();
+    let languages = || (0..20).map(|item| Some(if item < 10 { "fr" } else { "en" }));
+    let interactions = std::iter::repeat_n("en", 99_000).chain(std::iter::repeat_n("fr", 1000));
+    let shares = LanguageShares::from_interactions(interactions);
+    let count_tested = |shares: &LanguageShares| {
+        let probes = ProbeSampler::new(&ids, Some(100_000)).with_languages(languages(), shares);
+        let french: Vec<_> = (0..10).collect();
+        (0..100).filter(|tag| !probes.split_history(*tag, &french).hidden.is_empty()).count()
+    };
+    assert!(count_tested(&shares) >= 2 * GROUP_USERS_MIN);
+    assert!(count_tested(&shares.intersect(&LanguageShares::default())) < GROUP_USERS_MIN);
+}
+
 #[test]
 fn only_fresh_items_are_hidden_and_one_item_stays_known() {
     let hidden = |items: &[u32], fresh| HistorySplit::from_fresh_items(items, fresh).hidden;

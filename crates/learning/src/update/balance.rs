@@ -1,8 +1,8 @@
-//! Extra weight for small domains, languages and origins, so that large ones do not drown them.
+//! Extra weight for small domains and origins, so that large ones do not drown them.
 
 use std::collections::BTreeMap;
 
-use crate::{GROUP_USERS_MIN, TasteGroups};
+use crate::GROUP_USERS_MIN;
 
 /// Largest weight of a domain. The smallest one is its inverse.
 const WEIGHT_MAX: f64 = 4.0;
@@ -25,19 +25,12 @@ impl DomainBalancing {
         level.powf(self.0).clamp(1.0 / WEIGHT_MAX, WEIGHT_MAX)
     }
 
-    /// The weight of each user inside a domain, from 1/4 to 4. Languages and origins are levelled like domains. They
-    /// often go together, so a user gets the geometric mean of the weights that differ between users.
-    pub fn user_weights(self, users: &[TasteGroups<'_>]) -> Vec<f32> {
-        let by_language = self.level_groups(users.iter().map(|user| user.language));
-        let by_origin = self.level_groups(users.iter().map(|user| user.origin));
-        let kinds =
-            [&by_language, &by_origin].iter().filter(|weights| weights.len() > 1).count().max(1);
-        let weigh = |user: &TasteGroups<'_>| {
-            let language = user.language.and_then(|name| by_language.get(name)).unwrap_or(&1.0);
-            let origin = user.origin.and_then(|name| by_origin.get(name)).unwrap_or(&1.0);
-            (language * origin).powf(1.0 / kinds as f64) as f32
-        };
-        users.iter().map(weigh).collect()
+    /// The weight of each user inside a domain, from 1/4 to 4, by the origin of most of the user's items. Origins are
+    /// levelled like domains.
+    pub fn user_weights(self, origins: &[Option<&str>]) -> Vec<f32> {
+        let by_origin = self.level_groups(origins.iter().copied());
+        let weights = origins.iter().map(|origin| origin.and_then(|name| by_origin.get(name)));
+        weights.map(|weight| weight.map_or(1.0, |weight| *weight as f32)).collect()
     }
 
     /// Tiny groups get no weight of their own: it would make single users stand out in the model.
@@ -88,11 +81,8 @@ mod tests {
     }
 
     #[test]
-    fn languages_weigh_alike_but_a_handful_of_users_does_not_stand_out() {
-        let speakers = |language, users| {
-            vec![TasteGroups { language: Some(language), origin: Some("EU") }; users]
-        };
-        let users = [speakers("de", 160), speakers("mt", 40), speakers("la", 3)].concat();
+    fn origins_weigh_alike_but_a_handful_of_users_does_not_stand_out() {
+        let users = [vec![Some("DE"); 160], vec![Some("MT"); 40], vec![Some("VA"); 3]].concat();
         let weights = DomainBalancing::new(1.0).unwrap().user_weights(&users);
         assert_eq!([weights[0] * 160.0, weights[160] * 40.0, weights[200]], [100.0, 100.0, 1.0]);
         assert_eq!(DomainBalancing::default().user_weights(&users), [1.0; 203]);

@@ -173,6 +173,8 @@ impl LogVersion {
     pub const SHARED_COMMANDS: Self = Self(16);
     /// A long profile has a row of its own, which an event leaves unchanged.
     pub const LONG_PROFILES: Self = Self(16);
+    /// A row has `infer_language`, and a training run holds back test events of each language.
+    pub const LANGUAGES: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

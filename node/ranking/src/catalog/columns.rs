@@ -225,6 +225,11 @@ impl ItemColumns {
         self.columns.get(name).map(|column| column.counts).unwrap_or_default()
     }
 
+    /// Returns the number of different texts that items have in an attribute.
+    pub(super) fn count_texts(&self, name: &str) -> usize {
+        self.columns.get(name).map_or(0, |column| column.rows_by_text.len())
+    }
+
     pub(super) fn list_names(&self) -> impl Iterator<Item = &str> {
         self.columns.keys().map(String::as_str)
     }

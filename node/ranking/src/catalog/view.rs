@@ -273,6 +273,11 @@ impl CatalogView<'_> {
         }
     }
 
+    /// Returns whether the items have more than one language tag.
+    pub fn has_languages(&self) -> bool {
+        self.state.columns.count_texts("language") > 1
+    }
+
     /// Returns the names that a caller's filter can use.
     pub fn attribute_names(&self, access: AttributeAccess) -> impl Iterator<Item = &str> {
         let mask = self.attribute_mask(access);

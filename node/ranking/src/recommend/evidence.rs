@@ -3,7 +3,9 @@
 //! INVARIANT: sources read the lists only through [`Evidence`], and compare no count with a floor. The lists keep the
 //! domain's floors. A visitor's packs, a new law or a newly sensitive item can ask for more.
 
-use bailiwick_core::ids::ItemId;
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::{ItemId, Jurisdiction};
 use bailiwick_core::policy::CountFloors;
 use bailiwick_core::ranking::{Blends, FitScales, RowId};
 use bailiwick_learning::{
@@ -186,6 +188,12 @@ impl<'a> Evidence<'a> {
     /// Returns the share of views that return to a recent item, if this request may use it.
     pub(super) fn return_rate(&self) -> Option<f32> {
         self.find_counts()?.return_rate
+    }
+
+    /// Returns how much more the users of a location's country read each language than those of the domain.
+    pub(super) fn find_language_lifts(&self, location: &Jurisdiction) -> BTreeMap<&'a str, f32> {
+        let Some(counts) = self.find_counts() else { return BTreeMap::new() };
+        counts.languages.find_lifts(&location.to_country(), self.floors.k_min)
     }
 
     /// Returns the number of the kind under which orders count an item.

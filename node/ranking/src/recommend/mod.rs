@@ -10,6 +10,7 @@ mod fit;
 mod groups;
 mod history;
 mod kept;
+mod language_preference;
 mod notices;
 mod page;
 mod plan;
@@ -40,8 +41,9 @@ pub use row::{find_exploration, find_row_kind};
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
-    CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingRequest,
-    RankingResult, RowGrouping, RowId, SlateConstraints, SlateObjectives, rank_grouped_items,
+    CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingParameter,
+    RankingRequest, RankingResult, RowGrouping, RowId, SlateConstraints, SlateObjectives,
+    rank_grouped_items,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::{RecommendQuery, RowKind};
@@ -53,10 +55,11 @@ use crate::catalog::CatalogView;
 use evidence::Evidence;
 use filters::{HiddenRows, build_filters};
 use groups::{GroupRule, ItemGroups};
+use language_preference::LanguagePreference;
 use plan::RankingPlan;
 use playback::Playback;
 use row::RequestedRow;
-use sources::{FollowedSource, prefer_language};
+use sources::{FollowedSource, prefer_languages};
 
 /// The size of a catalog from which a ranking may take as long as Raft waits for a heartbeat.
 const LONG_RANKING_ITEMS_MIN: usize = 50_000;
@@ -179,11 +182,10 @@ fn rank_row(
     let scorer = plan.build_scorer(&blends).for_request(request, &row);
     let playback = (row.kind == RowKind::Continue || !catalog.series().is_empty())
         .then(|| Playback::new(request, row.kind, catalog, plan.passing.clone()));
+    let languages = LanguagePreference::from_request(request, &row, &plan);
     let mut sources = plan.build_sources(request, &blends, playback.as_ref());
-    if let Some(language) = &request.query.language
-        && request.can_use_context()
-    {
-        sources = prefer_language(sources, catalog, language);
+    if let Some(languages) = &languages {
+        sources = prefer_languages(sources, catalog, languages);
     }
     let hidden = HiddenRows::from_request(request, &row, &evidence, playback.as_ref());
     let groups = GroupRule::from_request(request, catalog)
@@ -204,6 +206,11 @@ fn rank_row(
     } else {
         rank_grouped_items(&rules, &sources, &filters, &scorer, catalog, groups)
     };
+    if let Some(source) = languages.as_ref().and_then(|it| it.basis.name_parameter())
+        && !result.main_parameters.is_empty()
+    {
+        result.main_parameters.push(RankingParameter { source, weight: 0.0 });
+    }
     // A sensitive item in view brings similar ones, but no reason names it.
     for (score, _) in result.items.iter_mut().flat_map(|item| &mut item.contributions) {
         score.explanation_item.take_if(|row| !request.can_use_row(catalog, *row));

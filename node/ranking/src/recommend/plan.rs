@@ -192,6 +192,11 @@ impl<'a> RankingPlan<'a> {
         self.seed_sets.first().map_or(Occasion::NoSeeds, |seeds| seeds.occasion)
     }
 
+    /// Returns the seeds that the variant allows, the leading ones first.
+    pub(super) fn list_seeds(&self) -> impl Iterator<Item = &SeedItems> {
+        self.seed_sets.iter().map(Arc::as_ref)
+    }
+
     /// Returns whether no list knows any of the leading seeds.
     pub(super) fn has_only_cold_seeds(&self) -> bool {
         let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);

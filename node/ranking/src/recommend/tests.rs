@@ -40,6 +40,7 @@ use crate::recommend::source_table::{FIT_KINDS, FitKind};
 mod feeds;
 mod filters;
 mod kept;
+mod languages;
 mod next_item;
 mod orders;
 mod popular;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::CountFloors;
-use bailiwick_core::ranking::{Blends, ItemLookup as _};
+use bailiwick_core::ranking::{Blends, ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{ItemNumbering, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
@@ -121,6 +121,7 @@ impl FederatedLearning {
             id: item.id.clone(),
             date: item.published.or(item.added.filter(|at| *at > filled_at)),
             kind: catalog.name_kind(row),
+            language: item.language.as_deref().map(tag_to_language_key),
             is_sensitive: item.is_sensitive,
         });
         (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())

@@ -7,14 +7,14 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::{Blend, BlendPart, Blends, FitScales};
 use bailiwick_learning::{
-    DomainLists, DomainSales, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend, ItemTrends,
-    PopularItem, PopularList, RoughCounts,
+    CountryLanguages, DomainLists, DomainSales, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend,
+    ItemTrends, LanguageReaders, PopularItem, PopularList, RoughCounts,
 };
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
-    ListsRequest, PopularCount, SharedBlend, SharedLists, SharedSales, SharedTrend,
+    ListsRequest, PopularCount, SharedBlend, SharedLists, SharedReaders, SharedSales, SharedTrend,
 };
 use prost::Message as _;
 use tokio::time::timeout;
@@ -126,6 +126,7 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         rough,
         popular,
         return_rate,
+        languages,
     } = &served.lists;
     let (rough_users, kinds, kind_pairs) = rough.to_parts();
     let to_trend = |&ItemTrend { item, users, rate, liveliness, novelty }| SharedTrend {
@@ -141,6 +142,7 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         stamp: Some(served.stamp.clone()),
         popular: popular_to_proto(popular, &served.numbering),
         return_rate: *return_rate,
+        readers: languages.0.iter().cloned().map(readers_to_proto).collect(),
         items: served.numbering.item_ids().iter().map(ToString::to_string).collect(),
         item_support_min: floor.item_min,
         pair_support_min: floor.pair_min,
@@ -212,6 +214,16 @@ fn blend_from_proto(shared: SharedBlend) -> Option<Blend> {
     })
 }
 
+fn readers_to_proto(readers: LanguageReaders) -> SharedReaders {
+    let LanguageReaders { country, language, users } = readers;
+    SharedReaders { country, language, users }
+}
+
+fn readers_from_proto(shared: SharedReaders) -> LanguageReaders {
+    let SharedReaders { country, language, users } = shared;
+    LanguageReaders { country, language, users }
+}
+
 fn sales_from_proto(shared: SharedSales) -> ItemSales {
     let SharedSales { buyers, recent, repeat_rate } = shared;
     ItemSales { buyers, recent, repeat_rate }
@@ -231,6 +243,9 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
         lists: DomainLists {
             popular: popular_from_proto(shared.popular, &numbering),
             return_rate: shared.return_rate,
+            languages: CountryLanguages(
+                shared.readers.into_iter().map(readers_from_proto).collect(),
+            ),
             floor: SupportFloor {
                 item_min: shared.item_support_min,
                 pair_min: shared.pair_support_min,

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{ApplicableLaw, PackSet, Signal, decide_with};
-use bailiwick_core::ranking::ItemLookup as _;
+use bailiwick_core::ranking::{ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{
-    CircleTerms, InteractionMatrix, ItemNumbering, ProbeSampler, TasteGroups, TextIndex,
-    TrainingOptions, count_test_items,
+    CircleTerms, InteractionMatrix, ItemNumbering, LanguageShares, ProbeSampler, TasteGroups,
+    TextIndex, TrainingOptions, count_test_items,
 };
 use bailiwick_node_users::TrainingProfile;
 use bailiwick_node_users::training::{
@@ -20,6 +20,7 @@ use bailiwick_node_users::training::{
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
+use bailiwick_raft::types::LogVersion;
 
 use super::domain::TrainingSession;
 use crate::learning::circles::{CircleView, terms_from_proto};
@@ -115,6 +116,10 @@ impl RunAudience {
 pub(crate) struct ItemGroups(Vec<(Option<String>, Option<String>)>);
 
 impl ItemGroups {
+    pub(crate) fn list_languages(&self) -> impl Iterator<Item = Option<&str>> {
+        self.0.iter().map(|(language, _)| language.as_deref())
+    }
+
     pub(crate) fn group_user(&self, user: &UserHistory) -> TasteGroups<'_> {
         let items = user.items.iter().filter_map(|item| self.0.get(*item as usize));
         TasteGroups::from_items(items.map(|(language, origin)| TasteGroups {
@@ -185,8 +190,13 @@ impl FederatedLearning {
     ) -> Result<Pinned<InteractionMatrix>, TrainingDataError> {
         // Noise hides one user only if no other user's part depends on them. So no count may choose probes or weights.
         let may_count = options.budget.is_none();
-        let probes =
+        let items = self.read_item_groups(numbering);
+        let mut probes =
             ProbeSampler::new(numbering.item_ids(), may_count.then(|| count_interactions(users)));
+        if may_count {
+            let shares = self.find_language_shares(users, &items);
+            probes = probes.with_languages(items.list_languages(), &shares);
+        }
         let last_items =
             count_test_items(&users.iter().map(UserHistory::timed).collect::<Vec<_>>());
         let without_tests = users.iter().zip(last_items).map(|(user, last)| {
@@ -197,11 +207,25 @@ impl FederatedLearning {
         let floor = self.domain_floors().support;
         let mut matrix = build_matrix(numbering, without_tests)?.with_support_floor(floor);
         if may_count && options.balance.exponent() > 0.0 {
-            let items = self.read_item_groups(numbering);
-            let groups: Vec<_> = users.iter().map(|user| items.group_user(user)).collect();
-            matrix = matrix.with_user_weights(options.balance.user_weights(&groups));
+            let origins: Vec<_> = users.iter().map(|user| items.group_user(user).origin).collect();
+            matrix = matrix.with_user_weights(options.balance.user_weights(&origins));
         }
         Ok(Pinned::new(self.domain().clone(), matrix))
+    }
+
+    /// Returns the share of probes for each language. A node of release 0.6 would train on them, so there are none while
+    /// such a node may run.
+    pub(crate) fn find_language_shares(
+        &self,
+        users: &[UserHistory],
+        items: &ItemGroups,
+    ) -> LanguageShares {
+        if self.order.client.group.require_log_version(LogVersion::LANGUAGES).is_err() {
+            return LanguageShares::default();
+        }
+        let interactions = users.iter().flat_map(|user| &user.items);
+        let languages = interactions.filter_map(|item| items.0.get(*item as usize)?.0.as_deref());
+        LanguageShares::from_interactions(languages)
     }
 
     /// Indexes the texts of the numbered items.
@@ -217,7 +241,8 @@ impl FederatedLearning {
         let read = |item: &ItemId| {
             let catalog = self.catalog.view();
             let item = catalog.find_row(item).and_then(|row| catalog.metadata(row));
-            item.map(|item| (item.language.clone(), item.origin.clone())).unwrap_or_default()
+            let language = item.and_then(|item| item.language.as_deref()).map(tag_to_language_key);
+            (language, item.and_then(|item| item.origin.clone()))
         };
         ItemGroups(numbering.item_ids().iter().map(read).collect())
     }

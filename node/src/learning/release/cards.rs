@@ -41,7 +41,7 @@ impl FederatedLearning {
         self: &Arc<Self>,
         model: &ModelManifest,
         served: Option<&ModelManifest>,
-        ModelComparison { groups, sampled_percent }: ModelComparison,
+        ModelComparison { groups, sampled_percent, probe_shares }: ModelComparison,
     ) -> Result<BlobId, Failure> {
         let salt = draw_random_id()?.to_vec();
         let compared_with = served.map(|served| served.sha256.clone()).unwrap_or_default();
@@ -56,6 +56,7 @@ impl FederatedLearning {
                 compared_with,
                 salt,
                 sampled_percent,
+                probe_shares: probe_shares.0,
             }
             .encode_to_vec();
             let card = BlobId { sha256: sha256_of(&bytes), length: bytes.len() as u64 };

@@ -1,11 +1,13 @@
 //! Tests two models on this domain's users. Each is scored beside the domain's item neighbors and the texts.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_learning::{
-    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, ItemNumbering, ProbeSampler,
-    RankingQuality, ScoreWeights, UserComparison, UserItems, build_taste_lists, compare_by_group,
+    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, ItemNumbering, LanguageShares,
+    ProbeSampler, RankingQuality, ScoreWeights, UserComparison, UserItems, build_taste_lists,
+    compare_by_group,
 };
 use bailiwick_node_ranking::models::{NumberedItems as _, ServedModel};
 use bailiwick_node_users::training::{UserHistory, build_matrix};
@@ -17,6 +19,8 @@ use crate::learning::participant::training_data::{ItemGroups, count_interactions
 
 /// The most users who are tested on new events. They come in the order of keyed hashes, so they are a random sample.
 const TESTED_USERS_MAX: usize = 2000;
+/// Beyond that number, each language gets up to this many tested readers.
+const LANGUAGE_USERS_MAX: usize = 200;
 /// Users with fewer items form a group of their own.
 const SHORT_HISTORY_ITEMS: usize = 10;
 
@@ -35,25 +39,33 @@ pub(super) struct ModelComparison {
     pub(super) groups: Vec<GroupComparison>,
     /// The share of the users that the domain reads, unless it reads all.
     pub(super) sampled_percent: Option<u32>,
+    /// The probes of each language that the new model has not learned.
+    pub(super) probe_shares: LanguageShares,
 }
 
-fn split_histories(
+/// Hides items that the users took after a time.
+fn hide_fresh_items(
     users: &[UserHistory],
-    numbering: &ItemNumbering,
-    test: TestItems,
+    items: &ItemGroups,
+    since: UnixMillis,
 ) -> Vec<HistorySplit> {
-    let TestItems::Since(since) = test else {
-        let probes = ProbeSampler::new(numbering.item_ids(), Some(count_interactions(users)));
-        return users.iter().map(|user| probes.split_history(user.tag, &user.items)).collect();
-    };
     let mut tested = 0;
-    let split = |user: &UserHistory| {
-        let fresh =
-            user.times.iter().filter(|at| **at > since && tested < TESTED_USERS_MAX).count();
-        tested += usize::from(fresh > 0);
-        HistorySplit::from_fresh_items(&user.items, fresh)
-    };
-    users.iter().map(split).collect()
+    let mut tested_by_language = BTreeMap::<_, usize>::new();
+    let mut splits = Vec::with_capacity(users.len());
+    for user in users {
+        let mut fresh = user.times.iter().filter(|at| **at > since).count();
+        if fresh > 0 {
+            let readers = tested_by_language.entry(items.group_user(user).language).or_default();
+            if tested < TESTED_USERS_MAX || *readers < LANGUAGE_USERS_MAX {
+                tested += 1;
+                *readers += 1;
+            } else {
+                fresh = 0;
+            }
+        }
+        splits.push(HistorySplit::from_fresh_items(&user.items, fresh));
+    }
+    splits
 }
 
 fn name_groups(user: &UserHistory, items: &ItemGroups) -> Vec<String> {
@@ -83,6 +95,10 @@ impl FederatedLearning {
     ) -> Result<ModelComparison, Failure> {
         let shards = self.confirm_users().await?;
         let new = self.load_model(new).await?;
+        let old_card = match old {
+            Some(old) => self.load_card(old).await,
+            None => None,
+        };
         let old = match old {
             // A model that no node has any more must not block all its successors.
             Some(old) => self.load_model(old).await.ok(),
@@ -91,8 +107,27 @@ impl FederatedLearning {
         let numbering = Arc::new(ItemNumbering::new(new.numbering().item_ids().to_vec()));
         let sample = self.collect_histories(shards, &numbering, None).await?;
         self.run_blocking(move |learning| {
-            let groups = learning.compare_on_users(&sample.users, &new, old.as_deref(), test)?;
-            Ok(ModelComparison { groups, sampled_percent: sample.sampled_percent })
+            let users = &sample.users;
+            let items = learning.read_item_groups(&numbering);
+            let probe_shares = learning.find_language_shares(users, &items);
+            let splits = match test {
+                TestItems::Since(since) => hide_fresh_items(users, &items, since),
+                TestItems::Probes => {
+                    // The old model has learned the probes that its card lacks, and would win by its memory.
+                    let old_shares = LanguageShares(old_card.unwrap_or_default().probe_shares);
+                    let shares = if old.is_some() {
+                        &probe_shares.intersect(&old_shares)
+                    } else {
+                        &probe_shares
+                    };
+                    let probes =
+                        ProbeSampler::new(numbering.item_ids(), Some(count_interactions(users)))
+                            .with_languages(items.list_languages(), shares);
+                    users.iter().map(|user| probes.split_history(user.tag, &user.items)).collect()
+                }
+            };
+            let groups = learning.compare_on_users(users, &items, &splits, &new, old.as_deref())?;
+            Ok(ModelComparison { groups, sampled_percent: sample.sampled_percent, probe_shares })
         })
         .await
     }
@@ -100,23 +135,22 @@ impl FederatedLearning {
     fn compare_on_users(
         &self,
         users: &[UserHistory],
+        items: &ItemGroups,
+        splits: &[HistorySplit],
         new: &ServedModel,
         old: Option<&ServedModel>,
-        test: TestItems,
     ) -> Result<Vec<GroupComparison>, Failure> {
         let numbering = new.numbering();
-        let splits = split_histories(users, numbering, test);
-        let tested = users.iter().zip(&splits).filter(|(_, split)| !split.hidden.is_empty());
+        let tested = users.iter().zip(splits).filter(|(_, split)| !split.hidden.is_empty());
         let users_min = GROUP_USERS_MIN.max(self.domain_floors().k_min as usize);
         if tested.clone().count() < users_min {
             return Ok(Vec::new());
         }
-        let measure = |model| self.measure_model(model, numbering, &splits);
+        let measure = |model| self.measure_model(model, numbering, splits);
         let new = measure(new)?;
         let mut old = old.map(measure).transpose()?.into_iter().flatten();
-        let items = self.read_item_groups(numbering);
         let compared = tested.zip(new).map(|((user, _), new)| UserComparison {
-            groups: name_groups(user, &items),
+            groups: name_groups(user, items),
             new,
             old: old.next(),
         });

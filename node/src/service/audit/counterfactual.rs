@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction};
 use bailiwick_core::policy::{AgeBand, Decision, Ratio, RequestFacts, decide_with};
-use bailiwick_core::ranking::{RowId, tag_to_language};
+use bailiwick_core::ranking::{RowId, tag_to_language_key};
 use bailiwick_core::report::MeanEstimate;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_node_ranking::recommend::{
@@ -128,7 +128,7 @@ impl RecommendService {
             domains.filter_map(|domain| context.policy.list_homes(domain, context.now()).pop());
         let mut counts = BTreeMap::<_, u32>::new();
         for language in catalog.iter_items().filter_map(|(_, item)| item.language.as_ref()) {
-            *counts.entry(tag_to_language(language).to_ascii_lowercase()).or_default() += 1;
+            *counts.entry(tag_to_language_key(language)).or_default() += 1;
         }
         let mut languages: Vec<_> = counts.into_iter().collect();
         languages.sort_by_key(|(_, count)| std::cmp::Reverse(*count));

@@ -18,8 +18,9 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::CountFloors;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{
-    CountedItem, DailyCount, DomainLists, DomainOrders, EventTimeline, ItemNumbering, ItemTrends,
-    OrderCounts, OrderPair, PopularItem, PopularList, Purchase, TimedHistory,
+    CountedItem, CountryLanguages, DailyCount, DomainLists, DomainOrders, EventTimeline,
+    ItemNumbering, ItemTrends, OrderCounts, OrderPair, PopularItem, PopularList, Purchase,
+    TasteGroups, TimedHistory,
 };
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
@@ -37,6 +38,8 @@ pub struct ListedItem {
     pub date: Option<UnixMillis>,
     /// The hash of its kind.
     pub kind: Option<u64>,
+    /// The first part of its language tag, in lower case.
+    pub language: Option<String>,
     pub is_sensitive: bool,
 }
 
@@ -49,6 +52,7 @@ pub struct CountRelease {
     items: Vec<CountedItem>,
     popular: PopularList,
     return_rate: Option<f32>,
+    languages: CountryLanguages,
     daily: Vec<DailyCount>,
     /// The day of the newest aggregate event.
     newest_day: Option<UnixMillis>,
@@ -81,6 +85,7 @@ impl CountRelease {
             }
         }
         release.return_rate = average_returns(users, floors.k_min);
+        release.languages = count_readers(catalog, numbering, users, floors.k_min);
         let histories_by_item = count_takers(numbering.len(), users);
         let renamed = count_renamed_ids(users, numbering);
         drop_unsupported_skips(numbering.len(), users, floors.for_ordinary_items().item_min);
@@ -197,6 +202,7 @@ impl CountRelease {
         lists.raise_pair_floor(&self.sensitive, floors.for_sensitive_items().pair_min);
         lists.popular = self.popular.clone();
         lists.return_rate = self.return_rate;
+        lists.languages = self.languages.clone();
         Ok(lists.with_orders(&DomainOrders { items, by_item, by_kind, customers }))
     }
 
@@ -228,6 +234,33 @@ impl CountRelease {
 fn average_returns(users: &[UserHistory], k_min: u32) -> Option<f32> {
     let shares: Vec<_> = users.iter().filter_map(|user| user.return_share).collect();
     (shares.len() >= k_min as usize).then(|| shares.iter().sum::<f32>() / shares.len() as f32)
+}
+
+/// Counts the users by their country and their main language. Sensitive and skipped items have no say in it.
+fn count_readers(
+    catalog: &[ListedItem],
+    numbering: &ItemNumbering,
+    users: &[UserHistory],
+    k_min: u32,
+) -> CountryLanguages {
+    let mut languages = vec![None; numbering.len()];
+    for item in catalog.iter().filter(|item| !item.is_sensitive) {
+        let number = numbering.number_of(&item.id);
+        if let Some(own) = number.and_then(|number| languages.get_mut(number as usize)) {
+            *own = item.language.as_deref();
+        }
+    }
+
+    let readers = users.iter().filter_map(|user| {
+        let taken = user.items.iter().filter(|item| !user.skipped.contains(item));
+        let groups = taken.map(|item| TasteGroups {
+            language: languages.get(*item as usize).copied().flatten(),
+            origin: None,
+        });
+        let language = TasteGroups::from_items(groups).language?;
+        Some((user.home.to_country(), language))
+    });
+    CountryLanguages::from_users(readers, k_min)
 }
 
 /// Returns a count of one person for each item that a user has taken only under a renamed id.

@@ -57,6 +57,7 @@ impl TentShop {
             id: ITEMS[item as usize].parse().unwrap(),
             date: None,
             kind: Some(item.into()),
+            language: (item == GAS).then(|| "mt".to_owned()),
             is_sensitive: item == GAS && self.is_gas_sensitive,
         });
         let numbering = ItemNumbering::new(catalog.iter().map(|item| item.id.clone()).collect());
@@ -264,4 +265,18 @@ fn an_event_of_a_rare_item_does_not_age_the_trends() {
     assert!(before.find(TENT).is_some());
     shop.late_histories = vec![vec![GAS]];
     assert_eq!(shop.release().1, before);
+}
+
+#[test]
+fn a_language_is_released_for_k_min_readers_of_items_that_are_not_sensitive() {
+    let count_readers = |users: usize, is_gas_sensitive, skips| {
+        let histories = vec![vec![GAS, TENT]; users];
+        let shop = TentShop { histories, is_gas_sensitive, skips, ..TentShop::new() };
+        let released = shop.release().0.languages.0;
+        released.into_iter().map(|readers| (readers.country, readers.users)).collect::<Vec<_>>()
+    };
+    assert_eq!(count_readers(20, false, 0), [("EU-DE".to_owned(), 20)]);
+    assert_eq!(count_readers(19, false, 0), []);
+    assert_eq!(count_readers(20, false, 1), []);
+    assert_eq!(count_readers(30, true, 0), []);
 }

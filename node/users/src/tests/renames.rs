@@ -51,7 +51,13 @@ fn release_item(replica: &UsersReplica, is_sensitive: bool) -> (usize, Option<(u
         None,
     );
     let mut users = histories.unwrap().into_users(None);
-    let catalog = [ListedItem { id: ITEM.parse().unwrap(), date: None, kind: None, is_sensitive }];
+    let catalog = [ListedItem {
+        id: ITEM.parse().unwrap(),
+        date: None,
+        kind: None,
+        language: None,
+        is_sensitive,
+    }];
     let release = CountRelease::new(
         &catalog,
         &numbering,

@@ -204,7 +204,7 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
     training.apply_update(&valid).unwrap();
 }
 
-/// With `balance`, a user of a small language counts as several users.
+/// With `balance`, a user of a small origin counts as several users.
 #[test]
 fn a_user_of_triple_weight_gives_three_times_the_update() {
     let plain = dealt(&people(60), 1);

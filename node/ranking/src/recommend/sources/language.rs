@@ -1,35 +1,33 @@
-//! The preference for items in the language of `context.language`.
+//! The sources under a preference for some languages.
 //!
-//! It scales the scores of all sources and adds none. So the language alone brings no unrelated item into a row.
+//! The preference scales the scores of all sources and adds none. So a language alone brings no unrelated item into a row.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use bailiwick_core::policy::SignalSet;
-use bailiwick_core::ranking::{
-    AttributeCondition, AttributeFilter, CandidateSource, ItemLookup as _, RowFilter, RowId,
-    SourceScore, is_in_language_range, tag_to_language,
-};
+use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
 
 use super::CandidateResult;
 use crate::catalog::CatalogView;
+use crate::recommend::language_preference::{
+    LanguageBasis, LanguagePreference, OTHER_LANGUAGE_SHARE,
+};
 
-/// The share of its scores that an item in another language keeps.
-const OTHER_LANGUAGE_SHARE: f32 = 0.05;
+/// A large language can fill all of a source's candidates. The source then searches again among the items that weigh
+/// more than each of these.
+const SEARCH_WEIGHTS: [f32; 2] = [OTHER_LANGUAGE_SHARE, 0.5];
 
-/// Lets all sources prefer the language of a tag, if the catalog has an item in it.
-pub(in crate::recommend) fn prefer_language<'a>(
+/// Lets all sources follow a preference.
+pub(in crate::recommend) fn prefer_languages<'a>(
     sources: Vec<Box<dyn CandidateSource + 'a>>,
     catalog: &'a CatalogView<'a>,
-    tag: &'a str,
+    preference: &'a LanguagePreference<'a>,
 ) -> Vec<Box<dyn CandidateSource + 'a>> {
-    let language = tag_to_language(tag);
-    let condition = AttributeCondition::from_any("language", vec![language.to_ascii_lowercase()]);
-    if catalog.find_passing(AttributeFilter { conditions: vec![condition] }).count() == 0 {
-        return sources;
-    }
     let mut preferring: Vec<Box<dyn CandidateSource + 'a>> = Vec::new();
     for inner in sources {
-        preferring.push(Box::new(LanguageSource { inner, catalog, language }));
+        let skipped_weight = Cell::new(OTHER_LANGUAGE_SHARE);
+        preferring.push(Box::new(LanguageSource { inner, catalog, preference, skipped_weight }));
     }
     preferring
 }
@@ -38,18 +36,23 @@ pub(in crate::recommend) fn prefer_language<'a>(
 struct LanguageSource<'a> {
     inner: Box<dyn CandidateSource + 'a>,
     catalog: &'a CatalogView<'a>,
-    language: &'a str,
+    preference: &'a LanguagePreference<'a>,
+    /// The largest weight of the items that the last search has left out.
+    skipped_weight: Cell<f32>,
 }
 
 impl LanguageSource<'_> {
-    /// An item without a language suits every reader.
-    fn is_readable(&self, row: RowId) -> bool {
-        let own = self.catalog.metadata(row).and_then(|item| item.language.as_deref());
-        own.is_none_or(|own| is_in_language_range(own, self.language))
+    fn weigh_row(&self, row: RowId) -> f32 {
+        self.preference.weigh_row(self.catalog, row)
     }
 
-    fn weigh_row(&self, row: RowId) -> f32 {
-        if self.is_readable(row) { 1.0 } else { OTHER_LANGUAGE_SHARE }
+    /// Returns how many candidates must be preferred ones. A mere guess is not worth a second search for the last few.
+    fn count_enough(&self, candidates: usize) -> usize {
+        if self.preference.basis == LanguageBasis::Request {
+            candidates
+        } else {
+            candidates.div_ceil(2)
+        }
     }
 }
 
@@ -72,17 +75,23 @@ impl CandidateSource for LanguageSource<'_> {
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         let mut found = self.inner.find_candidates(wanted, filter)?;
-        if found.iter().all(|(row, _)| self.is_readable(*row)) {
-            return Ok(found);
-        }
         let is_complete = filter.passing_rows().is_some() && found.len() < wanted;
-        if !is_complete {
-            let is_allowed = |row: RowId| self.is_readable(row) && filter.allows(row);
-            let readable = self.inner.find_candidates(wanted, &RowFilter::new(&is_allowed))?;
+        for weight_min in SEARCH_WEIGHTS {
+            let is_preferred = |row: RowId| self.weigh_row(row) > weight_min;
+            let preferred = found.iter().filter(|(row, _)| is_preferred(*row)).count();
+            if is_complete || preferred >= self.count_enough(found.len().min(wanted)) {
+                continue;
+            }
+            let is_allowed = |row: RowId| is_preferred(row) && filter.allows(row);
+            let further = self.inner.find_candidates(wanted, &RowFilter::new(&is_allowed))?;
             let mut seen = BTreeSet::new();
-            found =
-                readable.into_iter().chain(found).filter(|(row, _)| seen.insert(*row)).collect();
+            found = further.into_iter().chain(found).filter(|(row, _)| seen.insert(*row)).collect();
+            self.skipped_weight.set(weight_min);
+            if found.iter().all(|(row, _)| !is_preferred(*row) || self.weigh_row(*row) >= 1.0) {
+                break;
+            }
         }
+
         for (row, score) in &mut found {
             score.score *= self.weigh_row(*row);
         }
@@ -98,7 +107,7 @@ impl CandidateSource for LanguageSource<'_> {
 
     /// The search may have dropped the best item in another language.
     fn score_bound(&self) -> Option<f32> {
-        Some(self.inner.score_bound()?.max(OTHER_LANGUAGE_SHARE))
+        Some(self.inner.score_bound()?.max(self.skipped_weight.get()))
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {

@@ -17,7 +17,7 @@ pub(super) use boosts::BoostSource;
 pub(super) use complements::share_with_itself;
 pub(super) use following::FollowedSource;
 pub(super) use kinship::{KindSource, RowKinship};
-pub(super) use language::prefer_language;
+pub(super) use language::prefer_languages;
 pub(super) use purchases::{OwnPurchases, RepeatSource, SalesSource};
 pub(super) use query::QuerySource;
 pub(super) use returns::ReturnSource;
