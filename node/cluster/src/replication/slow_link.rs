@@ -30,15 +30,17 @@ impl RaftGroup {
         self.wait_while_heard(within, self.propose(command, within_max.max(within))).await
     }
 
-    /// Waits for a proposal. After `within`, it gives up once the leader, or the leader's quorum, is silent.
+    /// Waits for a proposal. After `within`, it gives up once the leader is replaced, or it or its quorum is silent.
     pub(crate) async fn wait_while_heard(
         &self,
         within: Duration,
         proposal: impl Future<Output = Result<CommittedCommand, GroupError>>,
     ) -> Result<CommittedCommand, GroupError> {
+        let read_leader = || self.raft().metrics().borrow_watched().current_leader;
+        let leader = read_leader();
         let silence = async {
             sleep(within + self.travel_time()).await;
-            while self.freshness.was_leader_heard(SILENCE_MAX) {
+            while self.freshness.was_leader_heard(SILENCE_MAX) && read_leader() == leader {
                 sleep(POLL_INTERVAL).await;
             }
         };
