@@ -277,7 +277,8 @@ class ThreeRegions(unittest.TestCase):
         with (self.shop / "lamps.jsonl").open("w") as file:
             for number in range(1000):
                 vector = [draws.gauss() for _ in range(384)]
-                print(json.dumps({"id": f"lamp-{number}", "title": "Lamp", "vector": vector}), file=file)
+                item = {"id": f"lamp-{number}", "title": "Lamp", "vector": vector}
+                print(json.dumps(item), file=file)
 
         # Any majority has a node of `us` or `jp`, so each entry crosses such a link.
         link = {"round_trip": 0.16, "loss": 0.05}
