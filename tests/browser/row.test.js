@@ -614,5 +614,5 @@ test("My data does not tell a choice as the person's that a node only assumed", 
   const page = await createPage(t, { locale: "en-GB" });
   await page.route("**/v1/me/export", (route) => route.fulfill({ json }));
   await page.goto((await call("POST", "/v1/tokens", {}, ANNA)).data_page);
-  assert.equal(await page.locator("#shown small").textContent(), `1 January 2026 · ${texts["code.HOME_UNREACHABLE"]}`);
+  assert.equal(await page.locator("#shown small").textContent(), `January 1, 2026 · ${texts["code.HOME_UNREACHABLE"]}`);
 });
