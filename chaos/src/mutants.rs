@@ -12,7 +12,8 @@ use crate::sim::checks::{
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
 use crate::sim::twins::{
-    ENDS_UNAIDED, LAST_CHOICE_HOLDS, NOTHING_IS_LOST, Observer, PEOPLE_STAY_APART, STAYS_FORGOTTEN,
+    COUNTS_FLOW_LAWFULLY, ENDS_UNAIDED, LAST_CHOICE_HOLDS, NOTHING_IS_LOST, Observer,
+    PEOPLE_STAY_APART, STAYS_FORGOTTEN,
 };
 use crate::{ChaosError, power_loss, process_faults};
 
@@ -119,6 +120,8 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::DropLateEvents => (Scenario::Twins, NOTHING_IS_LOST),
         Mutant::ShowErasedDecisions | Mutant::BelieveOldToken => (Scenario::Twins, STAYS_FORGOTTEN),
         Mutant::NoOutbox | Mutant::KeepChildSlices => (Scenario::Twins, ENDS_UNAIDED),
+        Mutant::ShareBeyondReach => (Scenario::RankedTwins, COUNTS_FLOW_LAWFULLY),
+        Mutant::CountAllVisitors => (Scenario::RankedTwins, Observer::Visitor.promise()),
         Mutant::LinkStrangers => (Scenario::Twins, PEOPLE_STAY_APART),
         Mutant::ReorderTies => (Scenario::RankedTwins, Observer::Visitor.promise()),
         Mutant::NoCountRelease | Mutant::BrowserIsShop | Mutant::CountIds => {

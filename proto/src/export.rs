@@ -89,6 +89,30 @@ impl Exportable for MovingHistory {
     }
 }
 
+/// A part of the counts and the model that a domain shares. They count as its personal data, so a part exists only for a
+/// domain that all its packs reach.
+///
+/// ```compile_fail,E0277
+/// fn ship<M: bailiwick_proto::export::Exportable>(_: &M) {}
+/// ship(&bailiwick_proto::peer::SharedLists::default());
+/// ```
+pub struct ReleasePart(Bytes);
+
+impl ReleasePart {
+    /// Wraps bytes if the common reach of the sender's packs contains the receiver.
+    #[must_use]
+    pub fn new(bytes: Bytes, reach: &DomainSet, receiver: &DomainId) -> Option<Self> {
+        reach.contains(receiver).then_some(Self(bytes))
+    }
+}
+
+impl sealed::Sealed for ReleasePart {}
+impl Exportable for ReleasePart {
+    fn to_frame(&self) -> Bytes {
+        self.0.clone()
+    }
+}
+
 macro_rules! exports {
     ($($message:ty),* $(,)?) => {$(
         impl sealed::Sealed for $message {}
@@ -144,6 +168,7 @@ exports! {
     peer::ModelRequest,
     peer::ModelPart,
     peer::ListsRequest,
+    peer::ReleaseWish,
     peer::ServingRequest,
     peer::Serving,
     v1::ClusterStatus,

@@ -24,6 +24,7 @@ pub mod failure;
 pub mod holder_hint;
 mod import_report;
 mod json_field;
+mod learning_flow;
 mod moving_profile;
 pub mod request_check;
 pub mod routes;

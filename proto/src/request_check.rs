@@ -3,6 +3,7 @@
 //! A router applies them before it forwards a request, and the node applies them again. So neither refuses a call that
 //! the other allows.
 
+use bailiwick_core::ids::DomainId;
 use bailiwick_core::limits::{REPORT_DAYS_MAX, VECTOR_DIMENSIONS_MAX};
 use prost::Message;
 
@@ -232,6 +233,21 @@ impl CheckedRequest for v1::ReleaseModelRequest {
                 "by",
                 "by must name a team or role in one line of 1 to 64 characters",
             ))
+        }
+    }
+}
+
+impl CheckedRequest for v1::SetSharingRequest {
+    fn check(&self) -> Result<(), Failure> {
+        for (field, domain) in [("refuse", &self.refuse), ("accept", &self.accept)] {
+            if domain.as_ref().is_some_and(|name| DomainId::new(name).is_err()) {
+                let message = format!("{field} must name a domain, such as us");
+                return Err(Failure::invalid_field(field, message));
+            }
+        }
+        match (self.share, &self.refuse, &self.accept) {
+            (Some(_), None, None) | (None, Some(_), None) | (None, None, Some(_)) => Ok(()),
+            _ => Err(Failure::invalid_field("share", "send one of share, refuse and accept")),
         }
     }
 }

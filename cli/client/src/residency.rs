@@ -64,6 +64,9 @@ impl ResidencyVerdict {
     pub fn describe_leaks(&self) -> impl Iterator<Item = String> {
         self.hits.iter().map(|v1::ResidencyHit { node, home, what, store, file, .. }| {
             let place = file.as_ref().unwrap_or(store);
+            if what == "tables" {
+                return format!("{node} has counts of {home}, which may not be there");
+            }
             format!("{node} has the {what} of a person of {home} in: {place}")
         })
     }

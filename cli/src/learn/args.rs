@@ -3,7 +3,7 @@
 use bailiwick_cli_client::RouterArgs;
 use bailiwick_core::circles::LearningCircles;
 use bailiwick_proto::v1;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 /// Train a model in each circle of domains that may learn together, and serve it there.
 #[derive(Debug, Clone, Args)]
@@ -32,6 +32,33 @@ pub(super) enum LearnCommand {
         #[command(flatten)]
         target: TargetArgs,
     },
+    /// Send this domain's counts and its model to the domains that all its packs reach, or stop that.
+    Share {
+        /// With `off`, the receivers delete what they have got.
+        switch: SharingSwitch,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Delete the counts and the model that another domain has sent, and take no more of them.
+    Refuse {
+        /// The sending domain, such as us.
+        sender: String,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Take the counts and the model of a refused domain again.
+    Accept {
+        /// The sending domain, such as us.
+        sender: String,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+pub(super) enum SharingSwitch {
+    On,
+    Off,
 }
 
 /// The router to ask, and the token to use.

@@ -61,6 +61,20 @@ fn format_domain(domain: &v1::DomainModels) -> String {
     text
 }
 
+fn format_flow(flow: &v1::LearningFlow) -> String {
+    let mut text = format!("  {} to {}: {}\n", flow.from, flow.to, flow.describe_state());
+    for basis in &flow.legal_basis {
+        let _ = writeln!(text, "    legal basis: {}", basis.escape_debug());
+    }
+    if let Some(at) = &flow.counts_at {
+        let _ = writeln!(text, "    {} has the counts of {at}", flow.to);
+    }
+    if let Some(problem) = &flow.problem {
+        let _ = writeln!(text, "    the latest release was refused: {}", problem.escape_debug());
+    }
+    text
+}
+
 /// Formats the weights of one occasion, the largest first.
 fn format_occasion(weights: &v1::OccasionWeights) -> String {
     let mut parts: Vec<_> = weights.parts.iter().filter(|(_, weight)| **weight >= 0.005).collect();
@@ -136,6 +150,10 @@ pub(super) fn format_status(status: &v1::LearningStatus) -> String {
         text.extend(status.weights.iter().map(format_occasion));
     }
     text.extend(status.domains.iter().map(format_domain));
+    if !status.flows.is_empty() {
+        text.push_str("counts and models between domains:\n");
+        text.extend(status.flows.iter().map(format_flow));
+    }
     text.extend(status.refused_circles.iter().map(|refusal| format!("refused circle {refusal}\n")));
     text
 }

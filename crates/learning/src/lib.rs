@@ -45,7 +45,7 @@ pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
     CountedItem, CountryLanguages, DomainLists, DomainOrders, DomainSales, ItemSales,
     LanguageReaders, OrderCounts, OrderPair, PartnerSums, PopularItem, PopularList, Purchase,
-    RoughCounts, count_proven_users, fade_purchase, split_orders, weigh_order_size,
+    ReceivedLists, RoughCounts, count_proven_users, fade_purchase, split_orders, weigh_order_size,
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;

@@ -18,6 +18,7 @@ use crate::machines::MachineRecords;
 use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
 use crate::refusal::require;
 use crate::registry::{FormerGroups, NodeRegistry};
+use crate::sharing::SharingRecords;
 use crate::signing::domain::statement_message;
 use crate::signing::keys::hash_parts;
 use crate::staff::DomainStaff;
@@ -32,6 +33,8 @@ pub(crate) struct StatementOrigin {
     pub(crate) day: Date,
     /// False for the statements of logs before version 14.
     pub(crate) can_share_codes: bool,
+    /// True if the domain joins with release 0.7 or a later one.
+    is_new_domain: bool,
 }
 
 /// The findings about a statement that the ledger takes.
@@ -62,6 +65,7 @@ pub struct Ledger {
     pub(crate) registry: NodeRegistry,
     pub(crate) machines: MachineRecords,
     pub(crate) edges: EdgeRecords,
+    pub(crate) sharing: SharingRecords,
     pub(crate) closed_domains: BTreeSet<DomainId>,
     pub(crate) packs: PackArchive,
     /// The packs from before the first statement.
@@ -82,7 +86,8 @@ pub(crate) fn open_statement(
     let body = body.map_err(|error| LedgerRefusal::invalid("body", error))?;
     let at = UnixMillis(body.at_ms);
     let day = at.utc_date().ok_or_else(|| LedgerRefusal::invalid("at_ms", "it is no date"))?;
-    Ok((StatementOrigin { domain, at, day, can_share_codes: body.can_share_codes }, body.content))
+    let StatementBody { can_share_codes, is_new_domain, content, .. } = body;
+    Ok((StatementOrigin { domain, at, day, can_share_codes, is_new_domain }, content))
 }
 
 impl Ledger {
@@ -182,6 +187,10 @@ impl Ledger {
         match content? {
             Content::Join(key) => {
                 self.first_keys.insert(domain.clone(), PublicKey::from_slice(&key).ok()?);
+                // A domain of release 0.1 joins the ledger with its upgrade, long after it has registered.
+                if origin.is_new_domain && !self.domains().contains_key(domain) {
+                    self.sharing.record_switch(&origin, true);
+                }
             }
             Content::Settings(settings) => {
                 let (domain, record) = DomainRecord::from_proto(&settings).ok()?;

@@ -16,6 +16,7 @@
 //! | `staff`, `receipt_keys` | the keys of a domain's staff, and those of its consent receipts |
 //! | `registry`, `machines`, `closing` | a domain's nodes, their drain and removal, and its last statement |
 //! | `edges` | the public addresses of a domain and of its routers |
+//! | `sharing` | whether a domain sends its counts and its model, and whose it refuses |
 //! | `report` | the ledger in the messages of the public interface |
 
 mod changes;
@@ -32,6 +33,7 @@ mod refusal;
 mod registry;
 mod report;
 mod retention;
+mod sharing;
 mod signing;
 mod staff;
 #[cfg(test)]

@@ -79,6 +79,9 @@ impl Ledger {
             }
             Change::ReplaceKey(new) => self.check_later_key(domain, new),
             Change::SetEdge(new) => self.check_edge(origin, new),
+            Change::ShareLearning(is_on) => require(self.is_sharing(domain) != *is_on, stated),
+            Change::RefuseSender(sender) => self.check_refusal(domain, sender, true),
+            Change::AcceptSender(sender) => self.check_refusal(domain, sender, false),
             Change::AddServerKey(new) => self.check_server_key(domain, new),
             Change::RevokeServerKey(name) => {
                 let named = || self.list_server_keys(domain).filter(|key| key.name == *name);
@@ -173,6 +176,13 @@ impl Ledger {
                 self.end_revoked_edges(domain, had_routers);
             }
             Change::SetEdge(new) => self.record_edge(origin, new)?,
+            Change::ShareLearning(is_on) => self.sharing.record_switch(origin, is_on),
+            Change::RefuseSender(sender) => {
+                self.sharing.open_refusals(domain).insert(sender.parse().ok()?);
+            }
+            Change::AcceptSender(sender) => {
+                self.sharing.open_refusals(domain).remove(&sender.parse::<DomainId>().ok()?);
+            }
             Change::Admit(new) => {
                 records.admitted_keys.insert(node(&new.name)?, new.key.clone());
                 records.used_invitations.insert((domain.clone(), new.invitation), new.key);

@@ -238,6 +238,8 @@ rpc_methods! {
     /// Looks for a made-up person of the caller's domain.
     ProbeSearch = 288, "probe_search",
         AnyDomain(peer::ProbeSearchRequest) -> peer::ProbeSearchAnswer;
+    /// Offers a domain's counts and its model to a node of another domain.
+    SharedRelease = 289, "shared_release", AnyDomain;
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

@@ -94,11 +94,15 @@ pub enum Mutant {
     LinkStrangers,
     /// A renamed id is a person of its own in the counts.
     CountIds,
+    /// A domain shares its counts with one that its packs don't reach.
+    ShareBeyondReach,
+    /// A visitor's events feed shared counts, wherever the visitor's own pack reaches.
+    CountAllVisitors,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 45] = [
+    pub const ALL: [Self; 47] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -144,6 +148,8 @@ impl Mutant {
         Self::ReorderTies,
         Self::LinkStrangers,
         Self::CountIds,
+        Self::ShareBeyondReach,
+        Self::CountAllVisitors,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -194,6 +200,8 @@ impl Mutant {
             Self::ReorderTies => "reorder-ties",
             Self::LinkStrangers => "link-strangers",
             Self::CountIds => "count-ids",
+            Self::ShareBeyondReach => "share-beyond-reach",
+            Self::CountAllVisitors => "count-all-visitors",
         }
     }
 }

@@ -25,7 +25,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::checkpoint::CheckpointStore;
 use super::circles::terms_from_proto;
-use super::{LearningSettings, UpdateCounter};
+use super::{LearningSettings, SharingState, UpdateCounter};
 use crate::blob_transfer::BlobTransfer;
 use crate::domain_order::DomainOrder;
 use crate::shards::UserShards;
@@ -87,6 +87,8 @@ pub struct FederatedLearning {
     pub update_counter: Arc<UpdateCounter>,
     /// True while an operator waits for new lists.
     pub are_lists_wanted: std::sync::atomic::AtomicBool,
+    /// The releases that go to other domains, and those that have come from them.
+    pub sharing: SharingState,
     /// The node's settings.
     pub settings: LearningSettings,
 }
@@ -227,11 +229,12 @@ impl FederatedLearning {
         Ok(self.mesh.call::<rpc::LearningKey>(node, &request, CALL_TIMEOUT).await?.public)
     }
 
-    pub(crate) fn report_serving(&self) -> Serving {
+    pub(crate) fn report_serving(&self, caller: &DomainId) -> Serving {
         let sha256 = self.models.served_hash();
         let lists = self.lists_stamp().unwrap_or_default();
         Serving {
             sha256: sha256.unwrap_or_default(),
+            received: self.report_received(&lists, caller),
             lists_run: Some(lists.run),
             lists_ms: lists.built_ms,
         }
@@ -240,7 +243,7 @@ impl FederatedLearning {
     /// The model and the lists that a node serves. `None` if it does not answer.
     pub async fn fetch_serving(&self, node: &NodeId) -> Option<Serving> {
         if *node == self.node {
-            return Some(self.report_serving());
+            return Some(self.report_serving(self.domain()));
         }
         let request = ServingRequest { format: FORMAT };
         self.mesh.call_promptly::<rpc::ServedModel>(node, &request, SERVING_TIMEOUT).await.ok()

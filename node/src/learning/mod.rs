@@ -46,6 +46,7 @@ mod lists;
 mod participant;
 mod release;
 mod settings;
+mod sharing;
 mod wire;
 
 pub use coordinator::schedule::RetrainingSchedule;
@@ -63,6 +64,7 @@ pub use participant::terms::{Census, PrivacyTerms, training_options};
 pub use participant::update_quota::{QuotaExceeded, UpdateCounter, UpdateQuota};
 pub use release::supervise_models;
 pub use settings::LearningSettings;
+pub use sharing::{SharingState, share_learning};
 
 pub(crate) mod model_sync;
 pub(crate) mod model_transfer;

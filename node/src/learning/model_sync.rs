@@ -99,8 +99,8 @@ impl FederatedLearning {
     }
 
     fn serve_model(&self, model: Option<Arc<ServedModel>>) {
-        self.catalog.serve_model(model.clone());
         self.models.set_served(model);
+        self.serve_best_model();
         tracing::info!("serves another model");
     }
 

@@ -192,6 +192,22 @@ impl VerifiedCaller {
 }
 
 impl ServiceContext {
+    /// Returns the token of an administrator who may make a statement for all homes of this domain.
+    pub(super) fn require_domain_admin<'a>(
+        &self,
+        caller: &'a VerifiedCaller,
+    ) -> Result<&'a VerifiedToken, Failure> {
+        let admin = caller.require_scope(TokenScope::ClusterAdmin)?;
+        let homes = self.policy.list_homes(self.domain(), self.now());
+        let Some(home) = homes.iter().find(|home| !admin.may_speak_for(home)) else {
+            return Ok(admin);
+        };
+        let message = format!(
+            "this also speaks for {home}, and the token's issuer may not; see the setting `homes`"
+        );
+        Err(Failure::new(ErrorKind::Refused, message))
+    }
+
     /// Splits a router's request into its verified caller and its message. The caller's token has a scope that the
     /// method needs.
     pub(super) fn accept<T: PublicRequest>(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_auth::{TokenScope, VerifiedToken, generate_server_key};
+use bailiwick_auth::{TokenScope, generate_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::KEY_QUOTA_DEFAULT;
@@ -15,7 +15,6 @@ use futures::FutureExt as _;
 use tokio::time::timeout;
 use tonic::{Request, Response};
 
-use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user_controls::time_to_rfc3339;
 use crate::operations::OperatorService;
@@ -39,7 +38,7 @@ grpc_service!(
             request: Request<v1::CreateServerKeyRequest>,
         ) -> RpcResult<v1::ServerKeyList> {
             let (caller, request) = self.cluster.context.accept(request)?;
-            let admin = self.require_domain_admin(&caller)?;
+            let admin = self.cluster.context.require_domain_admin(&caller)?;
             let scopes = validate_key_request(&request)?;
             for scope in scopes.iter().filter(|scope| !TokenScope::OF_USERS.contains(scope)) {
                 caller.require_scope(*scope)?;
@@ -69,7 +68,7 @@ grpc_service!(
         ) -> RpcResult<v1::ServerKeyList> {
             let (caller, v1::RevokeServerKeyRequest { name }) =
                 self.cluster.context.accept(request)?;
-            let admin = self.require_domain_admin(&caller)?;
+            let admin = self.cluster.context.require_domain_admin(&caller)?;
             if admin.server_key.as_ref().is_some_and(|own| own.name == name) {
                 let message = "you are using this key, so revoking it would lock you out; `bailiwick key revoke` can do it";
                 return Err(Failure::new(ErrorKind::Refused, message).into());
@@ -83,23 +82,6 @@ grpc_service!(
 );
 
 impl OperatorService {
-    /// A key speaks for all homes of its domain. So the caller's issuer must do that too.
-    fn require_domain_admin<'a>(
-        &self,
-        caller: &'a VerifiedCaller,
-    ) -> Result<&'a VerifiedToken, Failure> {
-        let context = &self.cluster.context;
-        let admin = caller.require_scope(TokenScope::ClusterAdmin)?;
-        let homes = context.policy.list_homes(context.domain(), context.now());
-        let Some(home) = homes.iter().find(|home| !admin.may_speak_for(home)) else {
-            return Ok(admin);
-        };
-        let message = format!(
-            "a key also speaks for {home}, and the token's issuer may not; see the setting `homes`"
-        );
-        Err(Failure::new(ErrorKind::Refused, message))
-    }
-
     fn list_server_keys(&self) -> v1::ServerKeyList {
         let view = self.cluster.control.view();
         let keys = view.ledger.list_server_keys(self.cluster.context.domain());

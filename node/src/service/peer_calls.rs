@@ -154,7 +154,7 @@ impl PeerCallHandler {
             LearningKey(request) => learning.answer_key_request(from, request)?,
             ModelOffer(offer) => learning.fetch_offered_model(from, offer).await?,
             CheckpointOffer(offer) => learning.fetch_offered_checkpoint(from, offer).await?,
-            ServedModel(_) => learning.report_serving(),
+            ServedModel(_) => learning.report_serving(from.domain()),
         }
     }
 }
@@ -187,6 +187,7 @@ impl PeerServices for PeerCallHandler {
                 RpcMethod::ModelFile => self.learning.send_model(from, tx, rx).await,
                 RpcMethod::ModelCard => self.learning.send_card(from, tx, rx).await,
                 RpcMethod::DomainLists => self.learning.send_lists(tx, rx).await,
+                RpcMethod::SharedRelease => self.learning.receive_release(from, tx, rx).await,
                 RpcMethod::IndexFile => self.index_sync.send(tx, rx).await,
                 other => {
                     let _ = tx.fail(&unknown_method_failure("transfer method", other)).await;

@@ -111,8 +111,8 @@ impl NodeComponents {
                 users: user_service,
             }),
             cluster,
+            training: Arc::new(self.build_training_service(&law.rollout)),
             law,
-            training: Arc::new(self.build_training_service()),
         }
     }
 
@@ -232,8 +232,12 @@ impl NodeComponents {
         )
     }
 
-    fn build_training_service(&self) -> TrainingService {
-        TrainingService { context: Arc::clone(&self.context), learning: Arc::clone(&self.learning) }
+    fn build_training_service(&self, statements: &Arc<LawRollout>) -> TrainingService {
+        TrainingService {
+            context: Arc::clone(&self.context),
+            learning: Arc::clone(&self.learning),
+            statements: Arc::clone(statements),
+        }
     }
 }
 
@@ -290,6 +294,7 @@ impl StartContext<'_> {
             key_offers: KeyOffers::default(),
             update_counter: Arc::default(),
             are_lists_wanted: false.into(),
+            sharing: Default::default(),
             settings: self.config.learning.clone(),
             play_weighting: self.config.play_weighting,
         })

@@ -24,7 +24,7 @@ use crate::config::NodeConfig;
 use crate::index_sync::maintain_index;
 use crate::learning::checkpoint::maintain_checkpoints;
 use crate::learning::{
-    coordinate_training, maintain_lists, maintain_served_model, supervise_models,
+    coordinate_training, maintain_lists, maintain_served_model, share_learning, supervise_models,
 };
 use crate::operations::{agree_on_epoch, follow_key_files};
 use crate::service::EventService;
@@ -95,6 +95,7 @@ impl NodeCore {
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));
         tasks.spawn_cancellable("lists", maintain_lists(learning()));
+        tasks.spawn_cancellable("sharing", share_learning(learning()));
         tasks.spawn_cancellable("checkpoints", maintain_checkpoints(learning()));
         tasks.spawn_cancellable("learning", coordinate_training(learning()));
         tasks.spawn_cancellable("reviews", supervise_models(learning()));

@@ -3,6 +3,7 @@
 
 mod circles;
 mod release;
+mod sharing;
 
 use std::time::{Duration, Instant};
 

@@ -34,7 +34,7 @@ use bytes::Bytes;
 
 pub(crate) use self::baskets::{BasketBuyer, CountedBasket};
 pub use self::cases::{StoredCase, read_cases, read_complaints};
-pub use self::counts::{GroupCount, GroupCounts, list_plain_counters, read_counts};
+pub use self::counts::{CountScope, GroupCount, GroupCounts, list_plain_counters, read_counts};
 pub use self::domain_order::{read_home_learning, read_statements};
 pub use self::erasures::{
     ErasureCounts, ErasureProgress, are_dedup_hashes_expired, count_departures, list_erasures,

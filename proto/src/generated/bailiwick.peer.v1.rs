@@ -852,7 +852,7 @@ pub struct ServingRequest {
     #[prost(uint32, tag = "1")]
     pub format: u32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Serving {
     /// Empty if the node serves no model.
     #[prost(bytes = "vec", tag = "1")]
@@ -862,6 +862,53 @@ pub struct Serving {
     pub lists_run: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(int64, tag = "3")]
     pub lists_ms: i64,
+    /// One entry for each domain that may send to the node, or whose release it still has.
+    #[prost(message, repeated, tag = "4")]
+    pub received: ::prost::alloc::vec::Vec<ReceivedState>,
+}
+/// What a node has of another domain's counts and model.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReceivedState {
+    #[prost(string, tag = "1")]
+    pub sender: ::prost::alloc::string::String,
+    /// Absent if the node has nothing of this sender.
+    #[prost(message, optional, tag = "2")]
+    pub stamp: ::core::option::Option<ListsStamp>,
+    /// True once the node's weights and its choice of a model take this release into account.
+    #[prost(bool, tag = "3")]
+    pub is_served: bool,
+    #[prost(bool, tag = "4")]
+    pub serves_model: bool,
+    /// True if the node has a connection with a node of the sender.
+    #[prost(bool, tag = "5")]
+    pub is_connected: bool,
+    /// The reason why the node has refused the sender's latest release.
+    #[prost(string, optional, tag = "6")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Offers a domain's release to a node of another domain, which answers with a ReleaseWish. The wanted parts follow in
+/// chunks: first a SharedLists, then a model file. The receiver ends the stream when it serves them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReleaseOffer {
+    #[prost(message, optional, tag = "1")]
+    pub stamp: ::core::option::Option<ListsStamp>,
+    #[prost(uint64, tag = "2")]
+    pub lists_length: u64,
+    /// Empty if the sender has no model that may go to this domain.
+    #[prost(bytes = "vec", tag = "3")]
+    pub model_sha256: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "4")]
+    pub model_length: u64,
+    /// The number of users whose data trained the model.
+    #[prost(uint64, tag = "5")]
+    pub model_people: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseWish {
+    #[prost(bool, tag = "1")]
+    pub wants_lists: bool,
+    #[prost(bool, tag = "2")]
+    pub wants_model: bool,
 }
 /// The state that a domain's lists were built from.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -891,6 +938,15 @@ pub struct ListsStamp {
     pub blends_interactions: u64,
     #[prost(message, optional, tag = "8")]
     pub quality: ::core::option::Option<QualityResult>,
+    /// For each domain whose release the blends were learned with: the `run` of that release.
+    #[prost(btree_map = "string, bytes", tag = "9")]
+    pub received_runs: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
+    /// The hash of the received model that the domain serves in place of its own. Empty if there is none.
+    #[prost(bytes = "vec", tag = "10")]
+    pub received_model: ::prost::alloc::vec::Vec<u8>,
 }
 /// The latest test of the rows on held-back orders.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -927,7 +983,7 @@ pub struct ListsRequest {
     #[prost(int64, tag = "2")]
     pub built_ms: i64,
 }
-/// The lists of a domain. They never leave it.
+/// The lists of a domain. Those that go to another domain have no trends, no readers and no learned blends.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SharedLists {
     #[prost(message, optional, tag = "1")]
@@ -1007,6 +1063,9 @@ pub struct PopularCount {
     pub weight: f64,
     #[prost(float, optional, tag = "4")]
     pub played_share: ::core::option::Option<f32>,
+    /// The part of `weight` that the counters lack.
+    #[prost(double, tag = "5")]
+    pub added_weight: f64,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct SharedTrend {

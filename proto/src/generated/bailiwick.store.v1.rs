@@ -117,6 +117,9 @@ pub struct StatementBody {
     /// also judged outside the log: in a snapshot, and in a domain's own order.
     #[prost(bool, tag = "12")]
     pub can_share_codes: bool,
+    /// With `join`: the domain is new, so it shares what it learns from the start. Releases before 0.7 never say so.
+    #[prost(bool, tag = "13")]
+    pub is_new_domain: bool,
     #[prost(oneof = "statement_body::Content", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub content: ::core::option::Option<statement_body::Content>,
 }
@@ -158,7 +161,7 @@ pub mod statement_body {
 pub struct MachineChange {
     #[prost(
         oneof = "machine_change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
     )]
     pub change: ::core::option::Option<machine_change::Change>,
 }
@@ -202,6 +205,14 @@ pub mod machine_change {
         /// From log version 15 on.
         #[prost(message, tag = "12")]
         SetEdge(super::RouterEdge),
+        /// From log version 16 on: whether the domain sends its counts and its model where its packs allow.
+        #[prost(bool, tag = "13")]
+        ShareLearning(bool),
+        /// From log version 16 on: a domain whose counts and models this one refuses, or takes again.
+        #[prost(string, tag = "14")]
+        RefuseSender(::prost::alloc::string::String),
+        #[prost(string, tag = "15")]
+        AcceptSender(::prost::alloc::string::String),
     }
 }
 /// The public address of one router. It ends when the router's name or key is revoked.
@@ -1887,6 +1898,9 @@ pub struct BasketRow {
     pub is_unconfirmed: bool,
     #[prost(message, repeated, tag = "9")]
     pub counters: ::prost::alloc::vec::Vec<FormerCounter>,
+    /// True from log version 16 on, as for `CounterRow.shareable`.
+    #[prost(bool, tag = "10")]
+    pub is_shareable: bool,
 }
 /// A counter of a pair or of kinds from before log version 14.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2749,6 +2763,10 @@ pub struct CounterRow {
     /// The part of `weight` that plays have left out. It decays with the weight. From log version 15 on.
     #[prost(double, tag = "15")]
     pub unplayed: f64,
+    /// The aggregate events alone, from log version 16 on. Earlier ones may be those of visitors whose pack forbids
+    /// sharing them, so only this part goes to other domains.
+    #[prost(message, optional, boxed, tag = "16")]
+    pub shareable: ::core::option::Option<::prost::alloc::boxed::Box<CounterRow>>,
 }
 /// The descent of a users group that a restore has divided. From log version 13 on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

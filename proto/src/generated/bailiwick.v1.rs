@@ -2788,6 +2788,66 @@ pub struct LearningStatus {
     #[prost(message, optional, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub lists: ::core::option::Option<LearnedLists>,
+    /// For each two domains, whether the counts and the model of one go to the other.
+    #[prost(message, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub flows: ::prost::alloc::vec::Vec<LearningFlow>,
+}
+/// Changes what the edge's domain sends to other domains, and what it takes from them.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetSharingRequest {
+    /// Whether the domain sends its counts and its model wherever all its packs allow.
+    #[prost(bool, optional, tag = "1")]
+    pub share: ::core::option::Option<bool>,
+    /// A domain whose counts and models are deleted here, and refused from now on.
+    #[prost(string, optional, tag = "2")]
+    pub refuse: ::core::option::Option<::prost::alloc::string::String>,
+    /// A refused domain whose counts and models are taken again.
+    #[prost(string, optional, tag = "3")]
+    pub accept: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The transfer of one domain's counts and model to another domain.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LearningFlow {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub to: ::prost::alloc::string::String,
+    /// `on`; `barred` by a pack of the sender; `off` by the sender's choice; `refused` by the receiver; or `not_upgraded`
+    /// until `cluster finalize-upgrade`.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub state: ::prost::alloc::string::String,
+    /// The laws that allow the transfer, each after the name of its pack. Empty if it is barred.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub legal_basis: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The packs that bar it.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub barring_packs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The other fields are only in the status of learning. RFC 3339: the time of the oldest counts that a node of the
+    /// receiver has.
+    #[prost(string, optional, tag = "6")]
+    pub counts_at: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if the receiver serves the sender's model in place of its own.
+    #[prost(bool, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub serves_model: bool,
+    /// The reachable nodes of the receiver that don't serve the result of the sender's latest run yet.
+    #[prost(string, repeated, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub waiting_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The reason why a node has refused what was sent.
+    #[prost(string, optional, tag = "9")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// What a domain has learned by counting. It needs no consent.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -9155,6 +9215,28 @@ pub mod learning_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Learning", "Release"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/learning/sharing
+        pub async fn set_sharing(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetSharingRequest>,
+        ) -> std::result::Result<tonic::Response<super::LearningStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Learning/SetSharing",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Learning", "SetSharing"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -9189,6 +9271,11 @@ pub mod learning_server {
         async fn release(
             &self,
             request: tonic::Request<super::ReleaseModelRequest>,
+        ) -> std::result::Result<tonic::Response<super::LearningStatus>, tonic::Status>;
+        /// POST /v1/learning/sharing
+        async fn set_sharing(
+            &self,
+            request: tonic::Request<super::SetSharingRequest>,
         ) -> std::result::Result<tonic::Response<super::LearningStatus>, tonic::Status>;
     }
     /// Federated learning, and the models that it makes. Needs the scope `cluster:admin`.
@@ -9433,6 +9520,51 @@ pub mod learning_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Learning/SetSharing" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetSharingSvc<T: Learning>(pub Arc<T>);
+                    impl<
+                        T: Learning,
+                    > tonic::server::UnaryService<super::SetSharingRequest>
+                    for SetSharingSvc<T> {
+                        type Response = super::LearningStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetSharingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Learning>::set_sharing(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetSharingSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11682,6 +11814,10 @@ pub struct AuditReport {
     #[prost(message, repeated, tag = "28")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub changes: ::prost::alloc::vec::Vec<PackChange>,
+    /// The transfers of counts and models from this domain and to it, as they are now.
+    #[prost(message, repeated, tag = "29")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub flows: ::prost::alloc::vec::Vec<LearningFlow>,
 }
 /// A new version of a pack, in sentences.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -11996,11 +12132,11 @@ pub struct ResidencyHit {
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home: ::prost::alloc::string::String,
-    /// id, marker, key or rows.
+    /// id, marker, key or rows; or tables, for counts or a model of the person's domain that its packs don't let go there.
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub what: ::prost::alloc::string::String,
-    /// files, log, metrics, received or users.
+    /// files, log, metrics, received, users or memory.
     #[prost(string, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub store: ::prost::alloc::string::String,

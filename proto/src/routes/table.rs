@@ -499,6 +499,11 @@ routes! {
         "Learning/Release"(ReleaseModelRequest) -> LearningStatus,
         RouteRules { may_find_nothing: true, ..LEARNING };
 
+    /// Switching the transfer of counts and models between domains.
+    SetSharing, "set_sharing", POST "/v1/learning/sharing",
+        "Learning/SetSharing"(SetSharingRequest) -> LearningStatus,
+        LEARNING;
+
     /// Listing the server keys.
     ListServerKeys, "list_server_keys", GET "/v1/keys",
         "ServerKeys/List"(ListServerKeysRequest) -> ServerKeyList,

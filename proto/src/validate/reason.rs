@@ -44,6 +44,11 @@ const KEY_NUMBERS: &[(&str, u8)] = &[
     ("left_in_cart", 34),
     ("unfinished", 35),
     ("next_episode", 36),
+    ("popular_elsewhere", 37),
+    ("taken_with_elsewhere", 38),
+    ("bought_with_elsewhere", 39),
+    ("taken_with_in_view_elsewhere", 40),
+    ("bought_with_in_view_elsewhere", 41),
 ];
 
 /// The key of a reason that a list can have, such as `you_viewed`.
@@ -79,6 +84,12 @@ impl ReasonKey {
     #[must_use]
     pub fn is_of_continue(self) -> bool {
         matches!(self.as_str(), "unfinished" | "next_episode")
+    }
+
+    /// Returns whether the key speaks of the users of other domains. Releases before 0.7 don't know it.
+    #[must_use]
+    pub fn is_of_other_domains(self) -> bool {
+        self.as_str().ends_with("_elsewhere")
     }
 
     /// Returns the key's number in stored rows.

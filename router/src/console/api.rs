@@ -91,6 +91,10 @@ impl StaffCaller {
         self.call(Request::get("/v1/cluster"), Body::empty()).await
     }
 
+    pub(super) async fn fetch_learning(&self) -> Result<v1::LearningStatus, ConsoleError> {
+        self.call(Request::get("/v1/learning"), Body::empty()).await
+    }
+
     pub(super) async fn fetch_shop(&self) -> Result<v1::Shop, ConsoleError> {
         self.call(Request::get("/v1/shop"), Body::empty()).await
     }

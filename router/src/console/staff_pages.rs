@@ -136,9 +136,12 @@ async fn show_log(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
 }
 
 async fn show_cluster(caller: LoggedIn) -> PageResult {
-    let status = caller.fetch_cluster().await?;
+    let (status, learning) = tokio::join!(caller.fetch_cluster(), caller.fetch_learning());
+    let status = status?;
+    // The state of the machines must show even if that of learning can't be read.
+    let flows = learning.map(|learning| learning.flows).unwrap_or_default();
     let view = caller.fetch_view().await?;
-    caller.render(move || pages::render_cluster(&view, &status)).await
+    caller.render(move || pages::render_cluster(&view, &status, &flows)).await
 }
 
 async fn show_report(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {

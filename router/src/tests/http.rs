@@ -219,6 +219,7 @@ pub(super) fn good_body(operation: Operation) -> &'static str {
         Operation::CreateServerKey => r#"{"name": "shop"}"#,
         Operation::PutRow => r#"{"kind": "new"}"#,
         Operation::ResizeVectors => r#"{"dimensions": 3}"#,
+        Operation::SetSharing => r#"{"share": true}"#,
         Operation::ReleaseModel => {
             r#"{"model": "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", "by": "ops"}"#
         }

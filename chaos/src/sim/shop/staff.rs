@@ -120,6 +120,8 @@ impl<H: ShopHost> Shop<H> {
                 break;
             }
         }
+        self.offer(&staff, Route::SetSharing, "", json!({"refuse": "us"})).await;
+        self.offer(&staff, Route::SetSharing, "", json!({"accept": "us"})).await;
         let newest = status.get("waiting").or(status.get("active"))?;
         let release = json!({"model": text_at(newest, "/sha256"), "by": "the shop"});
         self.offer(&staff, Route::ReleaseModel, "", release).await;

@@ -26,7 +26,7 @@ const DRAFTS: &[Route] = &[
     LawStatus,
 ];
 const REPORTS: &[Route] = &[AuditReport, SignReport];
-const LEARNING: &[Route] = &[LearningStatus, StartLearning];
+const LEARNING: &[Route] = &[LearningStatus, StartLearning, SetSharing];
 const CHOICES: &[Route] = &[GetConsent, PutConsent, Merge, MoveHome];
 
 /// The exceptions, each under its reason. Beside them, a result is compared as a set, and without the common item: its
@@ -43,7 +43,10 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     FieldException { routes: CASES, fields: &["at", "due_at", "answered_at", "received_at"] },
     FieldException { routes: DRAFTS, fields: &["at", "starts_at", "review_due"] },
     FieldException { routes: REPORTS, fields: &["at", "made_at", "checked_at"] },
-    FieldException { routes: LEARNING, fields: &["at", "lists_at", "started_at", "changed_at"] },
+    FieldException {
+        routes: LEARNING,
+        fields: &["at", "lists_at", "counts_at", "started_at", "changed_at"],
+    },
     FieldException { routes: &[ClusterStatus], fields: &["round_trips_ms", "staleness_ms"] },
     FieldException { routes: &[CreateToken], fields: &["expires_at"] },
     FieldException {
@@ -77,7 +80,10 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
         fields: &["revision"],
     },
     FieldException { routes: &[ClusterStatus], fields: &["applied", "last_index", "node"] },
-    FieldException { routes: &[LawStatus, LearningStatus, StartLearning], fields: &["node"] },
+    FieldException {
+        routes: &[LawStatus, LearningStatus, StartLearning, SetSharing],
+        fields: &["node"],
+    },
     FieldException { routes: &LOG_AUDITS, fields: &["checked_by"] },
     // The moment at which a router hears a far domain again, which lost packets decide, and the seconds since its last call.
     FieldException { routes: &[ListEdges, ClusterStatus], fields: &["is_down", "routers"] },
@@ -87,7 +93,7 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
         fields: &["is_unconfirmed"],
     },
     // A new run races with the answer. The next question sees its end.
-    FieldException { routes: &[StartLearning], fields: &["run"] },
+    FieldException { routes: &[StartLearning], fields: &["run", "waiting_nodes"] },
     // Learned weights, which rest on released counts.
     FieldException { routes: RESULTS, fields: &["score", "main_parameters"] },
     FieldException { routes: LEARNING, fields: &["weights"] },

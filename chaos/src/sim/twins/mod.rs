@@ -22,6 +22,7 @@ mod private_attributes;
 mod questions;
 mod restore;
 mod script;
+mod sharing;
 mod statements;
 mod thief;
 mod world;
@@ -42,6 +43,7 @@ pub use self::observers::Observer;
 use self::observers::ObserverTeam;
 use self::person::SecretPerson;
 use self::script::{ActChannel, PersonAct, TwinScript, TwinStep, find_other_home};
+pub use self::sharing::COUNTS_FLOW_LAWFULLY;
 use self::world::TwinWorld;
 use super::SimError;
 use super::observe::PromiseViolation;
@@ -135,6 +137,9 @@ async fn play_steps(
     if let Some(person) = &person {
         person.lookalike.settle(world).await?;
     }
+    world.send_visitors(person.is_some()).await?;
+    world.wait_for_tallies().await;
+    let mut is_narrow = false;
     for (number, step) in script.steps.iter().enumerate() {
         world.step = number;
         world.cluster.trace.add_line(format_args!("STEP {number} {step:?}"));
@@ -169,6 +174,7 @@ async fn play_steps(
             }
             TwinStep::NarrowPack => {
                 statements::narrow_texan_pack(world).await?;
+                is_narrow = true;
                 if let Some(person) = &mut person {
                     person.model.has_narrow_pack = true;
                 }
@@ -180,6 +186,7 @@ async fn play_steps(
                 }
             }
         }
+        world.check_sharing(is_narrow).await?;
         world.wait_for_lists().await;
         if let Some(person) = &mut person {
             person.check_exports(world).await?;

@@ -169,6 +169,7 @@ impl ObserverClues {
             Route::PutRow => json!({"kind": "popular"}),
             Route::CreateServerKey => json!({"name": SCRATCH_NAME, "client": APP}),
             Route::StartLearning => json!({"rounds": 1, "dimensions": 8, "seed": 1}),
+            Route::SetSharing => json!({"share": true}),
             Route::ReleaseModel => json!({"model": "0".repeat(64), "by": "staff"}),
             _ => sign_statement(route, &self.audience, (&self.draft, PACK_SOURCE), signed_at)
                 .unwrap_or_else(|| json!({})),

@@ -35,6 +35,8 @@ pub(super) const HOMES: [UserHome; 2] = [GERMANY, TEXAS];
 const MORNING: Duration = Duration::from_secs(6 * 3600);
 /// After this time the lists have each event, and no replica or cache is stale.
 const LISTS_DELAY: Duration = Duration::from_millis(1500);
+/// After this time each node has stored the regulator's counts of its lists, so a stop loses none.
+const TALLIES_DELAY: Duration = Duration::from_secs(6);
 /// After this time a training run has ended for lack of users, and both domains know that.
 const RUN_TIME_MAX: Duration = Duration::from_secs(15);
 /// After this time a domain knows that it is alone.
@@ -203,6 +205,10 @@ impl TwinWorld {
 
     pub(super) async fn wait_for_lists(&self) {
         sleep(LISTS_DELAY).await;
+    }
+
+    pub(super) async fn wait_for_tallies(&self) {
+        sleep(TALLIES_DELAY).await;
     }
 
     pub(super) async fn wait_for_hellos(&self) {

@@ -60,8 +60,19 @@ pub async fn release_model(
     wait_for_own_circle(client, status).await
 }
 
+/// Changes what the router's domain sends to other domains, or takes from them.
+///
+/// # Errors
+/// The cluster's error.
+pub async fn set_sharing(
+    client: &ApiClient,
+    request: &v1::SetSharingRequest,
+) -> Result<v1::LearningStatus, LearnError> {
+    Ok(client.post("/v1/learning/sharing", request).await?)
+}
+
 /// Starts a run in each circle, or joins those under way. Then waits until every node serves its domain's model, and
-/// lists that were built after the run. `say` receives progress messages.
+/// lists that were built after the run, with what other domains have sent. `say` receives progress messages.
 ///
 /// # Errors
 /// [`LearnError::RunFailed`] if the run fails, or builds neither a model nor lists; [`LearnError::NotStarted`] or [`LearnError::NotServed`] after a time
@@ -149,7 +160,7 @@ async fn wait_for_own_circle(
 ) -> Result<v1::LearningStatus, LearnError> {
     let served = wait_until_served(
         client,
-        v1::LearningStatus { domains: Vec::new(), ..status },
+        v1::LearningStatus { domains: Vec::new(), flows: Vec::new(), ..status },
         SERVING_TIMEOUT,
     )
     .await?;
@@ -202,6 +213,8 @@ async fn wait_until_served(
         let others = expected.iter().filter(|(node, model)| !served.contains(&(node, Some(model))));
         let missing =
             others.map(|(node, _)| node.as_str()).chain(list_nodes_with_old_lists(&status));
+        let receivers = status.flows.iter().flat_map(|flow| &flow.waiting_nodes);
+        let missing = missing.chain(receivers.map(String::as_str));
         let missing: Vec<_> = missing.collect::<BTreeSet<_>>().into_iter().collect();
         let mut nodes = status.domains.iter().flat_map(|domain| &domain.nodes);
         let awaits_answer = nodes.any(|node| node.lists_run.is_none())

@@ -53,8 +53,8 @@ pub use rule::{
 pub use set::{
     ApplicableLaw, FieldChange, JurisdictionRules, PackRef, PackResolution, PackSet, PackSetError,
     PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange, PlaceRetention,
-    ResolvedPack, StrictReason, Suspension, SuspensionScope, SuspensionTarget, WarningKind,
-    compare_sets, describe_gaps, diff_packs, diff_sets,
+    ResolvedPack, SharingLaw, StrictReason, Suspension, SuspensionScope, SuspensionTarget,
+    WarningKind, compare_sets, describe_gaps, diff_packs, diff_sets,
 };
 pub use signal::{AlgorithmVariant, Signal, SignalSet};
 pub use terms::{

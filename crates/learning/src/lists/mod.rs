@@ -1,6 +1,6 @@
 //! The lists of a domain: what its users take together and next, what rises now, and which items share their texts.
 //!
-//! Lists need counting alone, so they follow events within minutes. They never leave their domain.
+//! Lists need counting alone, so they follow events within minutes. `mixing` adds those of other domains.
 //!
 //! INVARIANT: a list holds an item only if `item_min` users took it, and a pair only if `pair_min` users took both.
 //! Events about rarer items count only for their kind.
@@ -8,6 +8,7 @@
 mod baskets;
 pub(crate) mod history;
 mod languages;
+mod mixing;
 mod orders;
 mod partner_sums;
 mod popular;
@@ -21,6 +22,7 @@ pub(crate) mod together;
 pub(crate) mod trends;
 
 pub use languages::{CountryLanguages, LanguageReaders};
+pub use mixing::ReceivedLists;
 pub use orders::{OrderCounts, OrderPair, count_proven_users};
 pub use partner_sums::PartnerSums;
 pub use popular::{PopularItem, PopularList};
@@ -180,6 +182,14 @@ impl DomainLists {
             }
             *lists = kept;
         }
+    }
+
+    /// Returns whether no item has reached the floor.
+    pub fn is_empty(&self) -> bool {
+        let (rough_users, _, kind_pairs) = self.rough.to_parts();
+        self.user_counts.iter().chain(rough_users).all(|users| *users == 0)
+            && self.popular.as_slice().is_empty()
+            && kind_pairs.count_pairs() + self.orders.count_pairs() == 0
     }
 
     /// Returns the number of users of an item, or 0 below the floor.

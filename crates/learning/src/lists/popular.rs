@@ -8,6 +8,8 @@ pub struct PopularItem {
     pub users: u32,
     /// The number of users, faded by the age of their events.
     pub weight: f64,
+    /// The part of `weight` that the domain's counters lack. Their newer sums get it added.
+    pub added_weight: f64,
     /// The mean share of its plays. `None` below `k_min`, and if no play of it is unfinished.
     pub played_share: Option<f32>,
 }

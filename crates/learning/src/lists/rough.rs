@@ -42,7 +42,13 @@ impl CountedItem {
         let freshness = f64::from(self.weight / self.users as f32).clamp(f64::MIN_POSITIVE, 1.0);
         let weight = f64::from(count) * freshness.log2().round().exp2();
         let users = round_count(self.users, floor.item_min);
-        (count > 0).then_some(PopularItem { item, users, weight, played_share: None })
+        (count > 0).then_some(PopularItem {
+            item,
+            users,
+            weight,
+            added_weight: 0.0,
+            played_share: None,
+        })
     }
 }
 

@@ -90,7 +90,8 @@ impl EmbeddingModel {
     }
 
     /// Sets the vectors of some items to zero.
-    pub(crate) fn without_items(mut self, is_excluded: impl Fn(u32) -> bool) -> Self {
+    #[must_use]
+    pub fn without_items(mut self, is_excluded: impl Fn(u32) -> bool) -> Self {
         for block in [&mut self.targets, &mut self.history] {
             let forgotten = (0..).zip(block.rows_mut()).filter(|(item, _)| is_excluded(*item));
             for (_, row) in forgotten {

@@ -30,12 +30,19 @@ impl Ledger {
         let domain = origin.domain.to_string();
         let mut report = v1::LawLogEntry { position, at, domain, ..v1::LawLogEntry::default() };
         report.summary = match content? {
-            Content::Machine(MachineChange { change: Some(Change::Close(_)) }) => {
-                "closed, and gave up its places".to_owned()
-            }
-            Content::Join(_) | Content::Settings(_) | Content::Node(_) | Content::Machine(_) => {
-                return None;
-            }
+            Content::Machine(MachineChange { change }) => match change? {
+                Change::Close(_) => "closed, and gave up its places".to_owned(),
+                Change::ShareLearning(true) => "began to share its counts and models".to_owned(),
+                Change::ShareLearning(false) => "stopped sharing its counts and models".to_owned(),
+                Change::RefuseSender(sender) => {
+                    format!("refused the counts and models of {sender}")
+                }
+                Change::AcceptSender(sender) => {
+                    format!("accepted the counts and models of {sender} again")
+                }
+                _ => return None,
+            },
+            Content::Join(_) | Content::Settings(_) | Content::Node(_) => return None,
             Content::PackFile(pack) => {
                 let file = parse_pack(&pack.source).ok()?;
                 format!("took {} version {} from policies_dir", file.pack(), file.version())

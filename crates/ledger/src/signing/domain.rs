@@ -83,15 +83,17 @@ impl DomainSigner {
 
     /// Signs a statement with the key of that number.
     pub fn sign_with_key(&self, number: u32, content: Content, now: UnixMillis) -> DomainStatement {
-        self.sign_body(
-            number,
-            &StatementBody { at_ms: now.0, content: Some(content), can_share_codes: false },
-        )
+        let is_new_domain = matches!(content, Content::Join(_));
+        let content = Some(content);
+        let body = StatementBody { at_ms: now.0, content, can_share_codes: false, is_new_domain };
+        self.sign_body(number, &body)
     }
 
     /// Signs a statement by which a pack may take a code from its ancestor. Release 0.4 would judge it differently.
     pub fn sign_with_shared_codes(&self, content: Content, now: UnixMillis) -> DomainStatement {
-        let body = StatementBody { at_ms: now.0, content: Some(content), can_share_codes: true };
+        let content = Some(content);
+        let body =
+            StatementBody { at_ms: now.0, content, can_share_codes: true, is_new_domain: false };
         self.sign_body((self.read_number)(), &body)
     }
 

@@ -6,6 +6,7 @@ mod guarantees;
 mod machines;
 mod owners;
 mod retention;
+mod sharing;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{AgeBand, Consent, DecisionInput, RequestFacts, Service, decide};

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::StaffView;
 use super::parts::{render_intro, render_panel, render_table};
 use super::regions::{RegionSummary, review_layout};
-use super::text::reveal_controls;
+use super::text::{capitalize, reveal_controls};
 
 fn render_node(node: &v1::NodeStatus) -> Markup {
     let state = match (node.reachable, node.ready, node.draining) {
@@ -75,8 +75,27 @@ fn render_group(group: &v1::GroupStatus, nodes: &[(&str, &str)]) -> Markup {
     } }
 }
 
+/// Renders between which domains counts and models flow, and by which law.
+pub(super) fn render_flows(flows: &[v1::LearningFlow]) -> Markup {
+    let rows = html! { @for flow in flows { tr {
+        th scope="row" { (flow.from) " to " (flow.to) }
+        td.prose {
+            (capitalize(&flow.describe_state()))
+            @if let Some(problem) = &flow.problem { small { "The latest release was refused: " (reveal_controls(problem)) } }
+        }
+        td.prose { @for basis in &flow.legal_basis { p { (reveal_controls(basis)) } } }
+    } } };
+    html! { @if !flows.is_empty() {
+        (render_panel("Counts and models between domains", render_table("Flows of counts and models", &["Flow", "State", "Legal basis"], rows)))
+    } }
+}
+
 /// Renders the page. Its script loads `#cluster` again every two seconds.
-pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
+pub fn render_cluster(
+    view: &StaffView,
+    status: &v1::ClusterStatus,
+    flows: &[v1::LearningFlow],
+) -> String {
     let located = || {
         status.domains.iter().flat_map(|domain| domain.nodes.iter().map(move |node| (domain, node)))
     };
@@ -101,6 +120,7 @@ pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
             @for note in &layout.notes { p { b { "Note: " } (reveal_controls(note)) } }
             .thirds { @for domain in &status.domains { (render_domain(domain)) } }
             @if !layout.regions.is_empty() { (render_regions(&layout.regions)) }
+            (render_flows(flows))
             (render_panel("Groups", render_table("The members of each group", &columns, rows)))
         }
     })

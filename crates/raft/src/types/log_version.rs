@@ -175,6 +175,8 @@ impl LogVersion {
     pub const LONG_PROFILES: Self = Self(16);
     /// A row has `infer_language`, and a training run holds back test events of each language.
     pub const LANGUAGES: Self = Self(16);
+    /// Domains share their counts and models. Counters and baskets tell the aggregate events that may be shared.
+    pub const SHARING: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

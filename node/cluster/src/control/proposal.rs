@@ -127,6 +127,10 @@ pub(super) fn find_later_version(
         Content::Machine(MachineChange { change: Some(Change::SetEdge(_)) }) => {
             return Some((LogVersion::ROUTER_EDGES, "addresses of routers"));
         }
+        Content::Machine(MachineChange {
+            change:
+                Some(Change::ShareLearning(_) | Change::RefuseSender(_) | Change::AcceptSender(_)),
+        }) => return Some((LogVersion::SHARING, "statements about sharing")),
         Content::Machine(_) => return Some(machines),
         Content::Settings(settings) if settings.is_divided => {
             return Some((LogVersion::DIVIDED_GROUPS, "divided groups"));
@@ -209,7 +213,8 @@ mod tests {
         let content = Some(Content::PackFile(bailiwick_proto::store::PutPack { source }));
         let body = StatementBody { content, ..Default::default() }.encode_to_vec();
         let content = Some(Content::Start("1".into()));
-        let start = StatementBody { content, at_ms: 0, can_share_codes: true }.encode_to_vec();
+        let start =
+            StatementBody { content, can_share_codes: true, ..Default::default() }.encode_to_vec();
         let change = Some(Change::SetEdge(Default::default()));
         let content = Some(Content::Machine(MachineChange { change }));
         let edge = StatementBody { content, ..Default::default() }.encode_to_vec();

@@ -1,9 +1,10 @@
 //! Remembers what the packs say about learning. Background tasks ask twice a second, and the law seldom changes.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::{CountFloors, SharingLaw};
 use jiff::civil::Date;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -18,6 +19,8 @@ pub struct LawVerdicts {
     pub may_hold: HashMap<(Vec<u8>, DomainId), bool>,
     /// The strictest floors among the packs of this node's domain.
     pub floors: Option<CountFloors>,
+    /// What the packs of each domain say about sharing.
+    pub sharing: HashMap<DomainId, Arc<SharingLaw>>,
 }
 
 /// Other domains name terms in their calls, so their number needs a bound.

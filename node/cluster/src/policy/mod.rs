@@ -12,7 +12,7 @@ use std::time::Duration;
 use bailiwick_base::clock::{Clock, steady_ticks};
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, CountFloors, JurisdictionRules, LimitKind, PackSet, Strictness as _,
+    ApplicableLaw, CountFloors, JurisdictionRules, LimitKind, PackSet, SharingLaw, Strictness as _,
     SupportFloor,
 };
 use bailiwick_ledger::{Ledger, RetentionLaw};
@@ -154,6 +154,24 @@ impl PolicyResolver {
             return CountFloors { k_min: 1, support: SupportFloor { item_min: 1, pair_min: 1 } };
         }
         self.find_floors(now).meet(&of_reader)
+    }
+
+    /// Returns what the packs of a domain say about sharing its counts and models, as this node last knew them.
+    pub fn find_sharing_law(&self, domain: &DomainId, now: UnixMillis) -> Arc<SharingLaw> {
+        let view = self.control.view();
+        let day = now.utc_date().unwrap_or_default();
+        let mut verdicts = view.verdicts.lock_day(day);
+        let law = verdicts.sharing.entry(domain.clone());
+        Arc::clone(law.or_insert_with(|| Arc::new(view.packs.find_sharing_law(domain, day))))
+    }
+
+    /// Returns whether the events of a user of `home` may feed this domain's counts. The user's own pack must reach each
+    /// domain to which these could go.
+    pub fn can_count(&self, home: &Jurisdiction, now: UnixMillis) -> bool {
+        let home = &self.resolve_last_known(home, home, now).home;
+        home.domain.as_ref() == Some(&self.domain)
+            || self.find_sharing_law(&self.domain, now).can_count_visitor(&home.reach)
+            || is_planted(Mutant::CountAllVisitors)
     }
 
     /// Returns whether the cluster has no other domain than this one.

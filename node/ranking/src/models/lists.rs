@@ -20,6 +20,15 @@ pub struct ServedLists {
     pub blends: Blends,
     /// The state that all this was built from.
     pub stamp: ListsStamp,
+    /// The domain's own lists, if `lists` has those of other domains mixed in. They have the same numbering.
+    pub unmixed: Option<Arc<Self>>,
+}
+
+impl ServedLists {
+    /// Returns the lists without anything that other domains have sent.
+    pub fn into_own(self: Arc<Self>) -> Arc<Self> {
+        self.unmixed.clone().unwrap_or(self)
+    }
 }
 
 impl NumberedItems for ServedLists {

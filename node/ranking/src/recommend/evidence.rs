@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction};
 use bailiwick_core::policy::CountFloors;
-use bailiwick_core::ranking::{Blends, FitScales, RowId};
+use bailiwick_core::ranking::{BlendPart, Blends, FitScales, RowId, SourceScore};
 use bailiwick_learning::{
     DomainLists, DomainSales, ItemNeighbors, ItemTrend, ItemTrends, NeighborScores, RoughCounts,
 };
 
+use super::source_table::{self, FitKind};
 use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedLists;
 
@@ -28,6 +29,55 @@ pub(super) enum NeighborKind {
     Orders,
     Baskets,
     Taste,
+}
+
+impl NeighborKind {
+    fn from_part(part: BlendPart) -> Option<Self> {
+        match part {
+            BlendPart::Next => Some(Self::Next),
+            BlendPart::Adjacent => Some(Self::Adjacent),
+            BlendPart::Orders => Some(Self::Orders),
+            BlendPart::Baskets => Some(Self::Baskets),
+            BlendPart::Together => Some(Self::Taste),
+            _ => None,
+        }
+    }
+
+    fn select_from(self, lists: &DomainLists) -> &ItemNeighbors {
+        match self {
+            Self::Next => &lists.next,
+            Self::Adjacent => &lists.adjacent,
+            Self::Orders => &lists.orders,
+            Self::Baskets => &lists.baskets,
+            Self::Taste => &lists.taste,
+        }
+    }
+}
+
+/// Returns whether only the counts of other domains support the score of a row.
+pub(super) fn is_from_elsewhere(
+    catalog: &CatalogView<'_>,
+    row: RowId,
+    score: &SourceScore,
+) -> bool {
+    let Some(served) = catalog.served_lists() else { return false };
+    let (Some(own), Some(item)) = (&served.unmixed, served.row_to_number(row)) else {
+        return false;
+    };
+    match score.source {
+        source_table::POPULAR => {
+            own.lists.popular.find(item).is_none() && served.lists.popular.find(item).is_some()
+        }
+        source_table::SALES => own.lists.sales.share_of(item) == 0.0,
+        source => {
+            let kind = FitKind::from_name(source).and_then(|fit| NeighborKind::from_part(fit.part));
+            let seed = score.explanation_item.and_then(|seed| served.row_to_number(seed));
+            kind.zip(seed).is_some_and(|(kind, seed)| {
+                let neighbors = kind.select_from(&own.lists).neighbors_of(seed);
+                neighbors.iter().all(|(other, _)| *other != item)
+            })
+        }
+    }
 }
 
 /// The neighbor lists, without the pairs that have too few users for a request.
@@ -59,14 +109,7 @@ impl<'a> ReleasedLists<'a> {
     }
 
     fn select_kind(self, kind: NeighborKind) -> &'a ItemNeighbors {
-        let lists = &self.served.lists;
-        match kind {
-            NeighborKind::Next => &lists.next,
-            NeighborKind::Adjacent => &lists.adjacent,
-            NeighborKind::Orders => &lists.orders,
-            NeighborKind::Baskets => &lists.baskets,
-            NeighborKind::Taste => &lists.taste,
-        }
+        kind.select_from(&self.served.lists)
     }
 
     /// Returns the neighbors of an item with their weights, heaviest first.

@@ -11,7 +11,10 @@ use bailiwick_proto::v1;
 use bailiwick_proto::validate::RecommendQuery;
 
 use super::UserHistory;
-use super::reasons::{SIMILAR_TO, choose_key_with_title, choose_key_without_title};
+use super::evidence::is_from_elsewhere;
+use super::reasons::{
+    SIMILAR_TO, choose_key_with_title, choose_key_without_title, move_key_elsewhere,
+};
 use super::source_table::{self, FitKind};
 use crate::catalog::CatalogView;
 
@@ -79,7 +82,7 @@ fn find_title(item: &ItemMetadata) -> Option<&str> {
 }
 
 struct SlateExplainer<'a> {
-    catalog: &'a dyn ItemLookup,
+    catalog: &'a CatalogView<'a>,
     history: &'a UserHistory,
     disclosure: HistoryDisclosure,
     texts: &'a TextCatalog,
@@ -97,7 +100,12 @@ impl<'a> SlateExplainer<'a> {
         };
         let mut why: Vec<v1::Why> = Vec::new();
         for (score, _) in item.contributions.iter().filter(is_reason) {
-            let reason = self.find_reason(score);
+            let mut reason = self.find_reason(score);
+            if is_from_elsewhere(self.catalog, item.row, score) {
+                reason.key = move_key_elsewhere(reason.key);
+                reason.template =
+                    self.texts.find_in_section("reason", reason.key).unwrap_or_default();
+            }
             if !why
                 .iter()
                 .any(|earlier| earlier.key == reason.key && earlier.signal == reason.signal)

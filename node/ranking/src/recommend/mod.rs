@@ -42,8 +42,8 @@ use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
     CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingParameter,
-    RankingRequest, RankingResult, RowGrouping, RowId, SlateConstraints, SlateObjectives,
-    rank_grouped_items,
+    RankingRequest, RankingResult, RowGrouping, RowId, ScoredItem, SlateConstraints,
+    SlateObjectives, rank_grouped_items,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::{RecommendQuery, RowKind};
@@ -52,7 +52,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 use crate::catalog::CatalogView;
-use evidence::Evidence;
+use evidence::{Evidence, is_from_elsewhere};
 use filters::{HiddenRows, build_filters};
 use groups::{GroupRule, ItemGroups};
 use language_preference::LanguagePreference;
@@ -210,6 +210,12 @@ fn rank_row(
         && !result.main_parameters.is_empty()
     {
         result.main_parameters.push(RankingParameter { source, weight: 0.0 });
+    }
+    let has_foreign_score = |item: &ScoredItem| {
+        item.contributions.iter().any(|(score, _)| is_from_elsewhere(catalog, item.row, score))
+    };
+    if !result.main_parameters.is_empty() && result.items.iter().any(has_foreign_score) {
+        result.main_parameters.push(RankingParameter { source: "other_regions", weight: 0.0 });
     }
     // A sensitive item in view brings similar ones, but no reason names it.
     for (score, _) in result.items.iter_mut().flat_map(|item| &mut item.contributions) {

@@ -70,6 +70,12 @@ impl ListedAccess {
         let count = served.lists.popular.find(served.row_to_number(row)?)?;
         self.can_use(catalog, row, count).then_some(count.weight)
     }
+
+    fn find_added_weight(self, catalog: &CatalogView<'_>, row: RowId) -> Option<f64> {
+        let served = catalog.served_lists()?;
+        let count = served.lists.popular.find(served.row_to_number(row)?)?;
+        (count.users >= self.floors?.k_min).then_some(count.added_weight)
+    }
 }
 
 impl From<Vec<(ItemId, f64)>> for PopularItems {
@@ -92,7 +98,10 @@ impl PopularItems {
         self.rows.get_or_derive(catalog.revision(), || {
             let mut weights = Vec::with_capacity(self.counted.len());
             for (item, weight) in &self.counted {
-                weights.extend(catalog.find_stored_row(item).map(|row| (row, *weight)));
+                if let Some(row) = catalog.find_stored_row(item) {
+                    let added = self.listed.find_added_weight(catalog, row).unwrap_or_default();
+                    weights.push((row, (weight + added).max(0.0)));
+                }
             }
             let counted_len = weights.len();
             weights.extend(self.listed.list_weights(catalog).take(LEADING_POPULAR_ITEMS_MAX));

@@ -45,6 +45,20 @@ pub(super) fn choose_key_without_title(source: &str) -> &'static str {
     }
 }
 
+/// The keys that speak of people here, each with the key that speaks of those in other domains.
+const KEYS_ELSEWHERE: [(&str, &str); 5] = [
+    ("popular", "popular_elsewhere"),
+    ("taken_with", "taken_with_elsewhere"),
+    ("bought_with", "bought_with_elsewhere"),
+    ("taken_with_in_view", "taken_with_in_view_elsewhere"),
+    ("bought_with_in_view", "bought_with_in_view_elsewhere"),
+];
+
+/// Returns the key of a reason that only the counts of other domains support.
+pub(super) fn move_key_elsewhere(key: &'static str) -> &'static str {
+    KEYS_ELSEWHERE.iter().find(|(here, _)| *here == key).map_or(key, |(_, elsewhere)| elsewhere)
+}
+
 #[cfg(test)]
 mod tests {
     use bailiwick_languages::{Language, is_reason_key, is_reason_with_title};
@@ -63,6 +77,10 @@ mod tests {
             assert!(is_reason_key(key) && !is_reason_with_title(key), "{key}");
         }
         assert!(Language::ENGLISH.find_text("parameter.fatigue").is_some());
+        for (here, elsewhere) in KEYS_ELSEWHERE {
+            assert!(is_reason_key(elsewhere), "{elsewhere}");
+            assert_eq!(is_reason_with_title(here), is_reason_with_title(elsewhere));
+        }
         for fit in FIT_KINDS {
             for kind in EventKind::ALL {
                 let key = choose_key_with_title(fit, Some(kind));

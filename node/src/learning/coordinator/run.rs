@@ -13,6 +13,7 @@ use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_learning::{CircleTerms, ItemNumbering, ScoreWeights, TrainingOptions, TrainingRun};
 use bailiwick_node_ranking::models::ModelFile;
+use bailiwick_node_users::read::CountScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{
@@ -119,8 +120,9 @@ impl RunCoordinator {
     async fn describe_lack(&self) -> String {
         let circle = &self.terms.circle;
         let least = self.options.people_min;
+        let shards = self.learning.shards.list();
         let groups =
-            self.learning.collect_counts(&self.learning.shards.list()).await.unwrap_or_default();
+            self.learning.collect_counts(&shards, CountScope::All).await.unwrap_or_default();
         let has_unlinked_events = groups
             .into_iter()
             .flat_map(|group| group.items)

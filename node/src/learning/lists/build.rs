@@ -6,17 +6,19 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::CountFloors;
 use bailiwick_core::ranking::{Blends, ItemLookup as _, tag_to_language_key};
-use bailiwick_learning::{ItemNumbering, TimedHistory, count_test_items};
+use bailiwick_learning::{DomainLists, ItemNumbering, Purchase, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
-use bailiwick_node_users::read::{GroupCounts, RowReader};
+use bailiwick_node_users::read::{CountScope, GroupCounts, RowReader};
 use bailiwick_node_users::training::UserHistory;
 use bailiwick_node_users::{CountRelease, ListedItem};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
 use super::held_back::{OrderSplit, are_histories_orders};
+use super::read_positions;
 use crate::learning::FederatedLearning;
+use crate::learning::sharing::ListMixer;
 use crate::shards::UserShard;
 
 /// Lists that are not served yet, with the data that they were built from.
@@ -27,6 +29,8 @@ pub(super) struct ListsDraft {
     pub(super) users: Vec<UserHistory>,
     pub(super) counts: Vec<GroupCounts>,
     pub(super) release: CountRelease,
+    /// Lessons and tests must see the lists as requests will.
+    pub(super) mixer: ListMixer,
     /// Whether the blends are new, and too few linked orders could teach them.
     pub(super) needs_order_lesson: bool,
 }
@@ -40,11 +44,35 @@ struct ListSources {
     counts: Vec<GroupCounts>,
 }
 
+impl ListsDraft {
+    /// Builds lists from a part of the histories, and mixes in those of other domains. Computes for long.
+    pub(super) fn build_trial_lists(
+        &self,
+        histories: &[TimedHistory<'_>],
+        customers: &[Vec<Purchase>],
+    ) -> Result<DomainLists, Failure> {
+        Ok(self.mixer.mix_lists(self.release.build_lists(histories, customers)?))
+    }
+}
+
+/// Computes for long.
+fn build_from_all_users(
+    release: &CountRelease,
+    users: &[UserHistory],
+) -> Result<DomainLists, Failure> {
+    let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
+    let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
+    let mut lists = release.build_lists(&histories, &customers)?;
+    release.discount_skips(&mut lists, users);
+    Ok(lists)
+}
+
 impl FederatedLearning {
     /// Reads the counters of each group.
     pub(in crate::learning) async fn collect_counts(
         self: &Arc<Self>,
         shards: &[UserShard],
+        scope: CountScope,
     ) -> Result<Vec<GroupCounts>, Failure> {
         let mut all = Vec::new();
         let lines_max = GroupCounts::BASKET_LINES_MAX / self.shards.parts.len();
@@ -52,7 +80,7 @@ impl FederatedLearning {
             let read = |rows: RowReader| {
                 let cipher = Arc::clone(cipher);
                 self.run_blocking(move |node| {
-                    Ok(GroupCounts::read(&rows, &cipher, node.play_weighting, lines_max)?)
+                    Ok(GroupCounts::read(&rows, &cipher, node.play_weighting, lines_max, scope)?)
                 })
             };
             all.push(group.scan(read).await?);
@@ -67,16 +95,43 @@ impl FederatedLearning {
         floors: CountFloors,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
+        let sources = self.read_sources(shards, CountScope::All).await?;
+        self.run_blocking(move |learning| learning.build_lists(sources, floors, stamp)).await
+    }
+
+    /// Reads all groups and builds the lists that may go to other domains.
+    pub(in crate::learning) async fn build_shared_lists(
+        self: &Arc<Self>,
+        floors: CountFloors,
+        stamp: ListsStamp,
+    ) -> Result<ServedLists, Failure> {
+        let shards = self.confirm_users().await?;
+        let stamp = ListsStamp { positions: read_positions(&shards), ..stamp };
+        let ListSources { items, numbering, mut users, counts, .. } =
+            self.read_sources(shards, CountScope::Shareable).await?;
+        self.run_in_background(move || {
+            let release =
+                CountRelease::for_other_domains(&items, &numbering, &counts, &mut users, floors);
+            let lists = build_from_all_users(&release, &users)?;
+            Ok(ServedLists { numbering, lists, stamp, ..ServedLists::default() })
+        })
+        .await
+    }
+
+    async fn read_sources(
+        self: &Arc<Self>,
+        shards: Vec<UserShard>,
+        scope: CountScope,
+    ) -> Result<ListSources, Failure> {
         let read_catalog = |learning: &Self| {
             let (items, blends) = learning.read_catalog();
             let numbering = ItemNumbering::new(items.iter().map(|item| item.id.clone()).collect());
             Ok((items, blends, Arc::new(numbering)))
         };
         let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
-        let counts = self.collect_counts(&shards).await?;
+        let counts = self.collect_counts(&shards, scope).await?;
         let users = self.collect_histories(shards, &numbering, None).await?.users;
-        let sources = ListSources { items, blends, numbering, users, counts };
-        self.run_blocking(move |learning| learning.build_lists(sources, floors, stamp)).await
+        Ok(ListSources { items, blends, numbering, users, counts })
     }
 
     /// Computes for long.
@@ -90,11 +145,7 @@ impl FederatedLearning {
         let release = self.block_on_background(|| {
             CountRelease::new(&items, &numbering, &counts, &mut users, floors)
         })?;
-        let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
-        let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
-        let mut lists =
-            self.block_on_background(|| release.build_lists(&histories, &customers))??;
-        self.block_on_background(|| release.discount_skips(&mut lists, &users))?;
+        let lists = self.block_on_background(|| build_from_all_users(&release, &users))??;
         let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
         let histories: Vec<_> = taken.iter().map(|user| user.timed()).collect();
         let trends = self
@@ -107,8 +158,9 @@ impl FederatedLearning {
             interactions: users.iter().map(|user| user.items.len() as u64).sum(),
             ..stamp
         };
-        let lists = ServedLists { numbering, lists, trends, blends, stamp };
-        Ok(ListsDraft { lists, items, users, counts, release, needs_order_lesson: false })
+        let mixer = self.prepare_mixer(&numbering);
+        let lists = ServedLists { numbering, lists, trends, blends, stamp, unmixed: None };
+        Ok(ListsDraft { lists, items, users, counts, release, mixer, needs_order_lesson: false })
     }
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
@@ -139,7 +191,7 @@ impl FederatedLearning {
         let histories: Vec<_> = split.earlier.iter().map(UserHistory::timed).collect();
         let customers: Vec<_> = split.earlier.iter().map(|user| user.purchases.clone()).collect();
         let lists =
-            self.block_on_background(|| draft.release.build_lists(&histories, &customers))??;
+            self.block_on_background(|| draft.build_trial_lists(&histories, &customers))??;
         let lesson = OrderLesson {
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             orders: split.held_back,
@@ -169,8 +221,7 @@ impl FederatedLearning {
                     .collect()
             })
             .collect();
-        let lists =
-            self.block_on_background(|| draft.release.build_lists(&known, &customers))??;
+        let lists = self.block_on_background(|| draft.build_trial_lists(&known, &customers))??;
         let leading = lists.popular.as_slice().iter().take(LEADING_POPULAR_ITEMS_MAX);
         let popular: Vec<_> = leading
             .filter_map(|it| Some((numbering.item_ids().get(it.item as usize)?.clone(), it.weight)))

@@ -24,7 +24,9 @@ use futures::future::try_join_all;
 use tokio::time::Instant;
 
 use self::build::ListsDraft;
+pub(super) use self::transfer::{decode_lists, encode_lists};
 use super::FederatedLearning;
+use super::sharing::ModelReview;
 use crate::shards::UserShard;
 
 /// A build counts as at least this long when the pause after it is chosen.
@@ -47,6 +49,7 @@ pub async fn maintain_lists(learning: Arc<FederatedLearning>) {
     loop {
         ticks.tick().await;
         if !learning.leads_domain() {
+            learning.withdraw_release();
             match learning.fetch_lists().await {
                 Ok(()) => {
                     (builder, fetched_at) = (ListsBuilder::from_served(&learning), Instant::now())
@@ -57,7 +60,13 @@ pub async fn maintain_lists(learning: Arc<FederatedLearning>) {
                 continue;
             }
         }
-        if let Err(failure) = builder.build_if_due(&learning).await {
+        let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);
+        let mut built = builder.build_if_due(&learning, is_wanted).await;
+        // One build follows the other, because each holds all histories in memory.
+        if built.is_ok() {
+            built = learning.renew_release(is_wanted).await;
+        }
+        if let Err(failure) = built {
             tracing::warn!(%failure, "the lists could not be built");
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -71,6 +80,9 @@ struct BuildTerms {
     run: Vec<u8>,
     model: Option<Vec<u8>>,
     floors: CountFloors,
+    /// The run of each release that another domain has sent.
+    received_runs: BTreeMap<String, Vec<u8>>,
+    received_model: Vec<u8>,
 }
 
 struct LatestBuild {
@@ -110,14 +122,6 @@ impl FederatedLearning {
         }
         self.update_quality(draft)
     }
-
-    async fn serve_lists(self: &Arc<Self>, lists: ServedLists) -> Result<(), Failure> {
-        self.run_blocking(move |learning| {
-            learning.catalog.serve_lists(Arc::new(lists));
-            Ok(())
-        })
-        .await
-    }
 }
 
 /// Decides when this node builds.
@@ -126,27 +130,38 @@ struct ListsBuilder {
     latest: Option<LatestBuild>,
     /// The terms of the served lists.
     terms: Option<BuildTerms>,
+    review: ModelReview,
 }
 
 impl ListsBuilder {
     /// Goes on from fetched lists. So the blends, and with them the order of items, stay when the lead moves.
     fn from_served(learning: &FederatedLearning) -> Self {
         let served = learning.lists_stamp().unwrap_or_default();
-        let terms = Some(learning.read_build_terms(&served)).filter(|it| it.run == served.run);
-        Self { latest: None, terms }
+        let terms = Some(learning.read_build_terms(&served))
+            .filter(|it| it.run == served.run && it.received_runs == served.received_runs);
+        Self { terms, ..Self::default() }
     }
 
-    async fn build_if_due(&mut self, learning: &Arc<FederatedLearning>) -> Result<(), Failure> {
+    async fn build_if_due(
+        &mut self,
+        learning: &Arc<FederatedLearning>,
+        is_wanted: bool,
+    ) -> Result<(), Failure> {
+        if learning.require_lease().is_err() {
+            return Ok(());
+        }
         let served = learning.lists_stamp().unwrap_or_default();
+        // A release that arrives during the review must not count as served by this build.
         let terms = learning.read_build_terms(&served);
+        learning.review_received_models(&mut self.review).await?;
+        let terms = BuildTerms { received_model: learning.read_chosen_model(), ..terms };
         let shards = learning.shards.list();
         try_join_all(shards.iter().map(|shard| shard.group.open()).collect::<Vec<_>>()).await?;
         let positions = (read_positions(&shards), learning.catalog.applied_index());
         let has_same_terms = self.terms.as_ref() == Some(&terms);
-        let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);
         let is_resting =
             self.latest.as_ref().is_some_and(|it| it.is_resting(&positions, is_wanted));
-        if has_same_terms && is_resting || learning.require_lease().is_err() {
+        if has_same_terms && is_resting {
             return Ok(());
         }
         let built_ms = (learning.clock)().0.max(served.built_ms + 1);
@@ -154,6 +169,8 @@ impl ListsBuilder {
         let stamp = ListsStamp {
             built_ms,
             run: terms.run.clone(),
+            received_runs: terms.received_runs.clone(),
+            received_model: terms.received_model.clone(),
             positions: read_positions(&shards),
             ..served
         };
@@ -179,10 +196,9 @@ impl FederatedLearning {
 
     /// Returns whether the served lists are as new as these log indexes. If not, the builder skips its pause.
     pub(crate) fn hurry_lists(&self, indexes: &BTreeMap<String, u64>) -> bool {
-        let is_new = |stamp: ListsStamp| {
-            stamp.positions.iter().all(|(group, index)| Some(index) >= indexes.get(group))
-        };
-        let are_new = self.lists_stamp().is_some_and(is_new);
+        let are_new = self.find_counted_positions().is_some_and(|positions| {
+            positions.iter().all(|(group, index)| Some(index) >= indexes.get(group))
+        });
         self.are_lists_wanted.store(!are_new, Ordering::Relaxed);
         are_new
     }
@@ -203,7 +219,13 @@ impl FederatedLearning {
             view.lawful_models(self.domain()).active.map(|active| active.sha256) == model;
         let ended = view.latest_run(self.domain()).filter(|run| !is_running(run) && is_in_service);
         let run = ended.map_or(&served.run, |run| &run.run).clone();
-        BuildTerms { run, model, floors: self.domain_floors() }
+        BuildTerms {
+            run,
+            model,
+            floors: self.domain_floors(),
+            received_runs: self.list_received_runs(),
+            received_model: self.read_chosen_model(),
+        }
     }
 }
 

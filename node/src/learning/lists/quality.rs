@@ -131,7 +131,7 @@ fn prepare_test(
     location: Jurisdiction,
     is_of_plays: bool,
 ) -> Result<QualityTest, Failure> {
-    let ListsDraft { items, users, counts, release, .. } = draft;
+    let ListsDraft { items, users, counts, release, mixer, .. } = draft;
     let numbering = Arc::clone(&draft.lists.numbering);
     let floors = release.floors();
     let mut unlinked = release.list_unlinked_orders(counts, &numbering);
@@ -163,7 +163,7 @@ fn prepare_test(
         users.iter().filter(|_| !is_of_plays).map(|user| user.purchases.clone()).collect();
     let lists = Arc::new(ServedLists {
         numbering,
-        lists: release.build_lists(&histories, &customers)?,
+        lists: mixer.mix_lists(release.build_lists(&histories, &customers)?),
         trends: release.build_trends(&histories, cut),
         blends: draft.lists.blends,
         ..ServedLists::default()

@@ -58,12 +58,11 @@ impl FederatedLearning {
         if request.format != FORMAT {
             return Err(Failure::unavailable("this node has no such lists for the caller"));
         }
-        let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
+        let lists = self.catalog.view().served_lists().map(|lists| lists.shared().into_own());
         let Some(lists) = lists.filter(|lists| lists.stamp.built_ms != request.built_ms) else {
             return Ok(());
         };
-        let bytes =
-            self.run_in_background(move || Ok(lists_to_proto(&lists).encode_to_vec())).await?;
+        let bytes = self.run_in_background(move || Ok(encode_lists(&lists))).await?;
         for chunk in bytes.chunks(CHUNK_BYTES) {
             tx.send_pinned(&Pinned::new(self.domain().clone(), chunk))
                 .await
@@ -111,6 +110,10 @@ impl FederatedLearning {
         tx.finish();
         Ok(bytes)
     }
+}
+
+pub(in crate::learning) fn encode_lists(lists: &ServedLists) -> Vec<u8> {
+    lists_to_proto(lists).encode_to_vec()
 }
 
 fn lists_to_proto(served: &ServedLists) -> SharedLists {
@@ -163,9 +166,9 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
 
 fn popular_to_proto(popular: &PopularList, numbering: &ItemNumbering) -> Vec<PopularCount> {
     let counts = popular.as_slice().iter().filter_map(
-        |&PopularItem { item, users, weight, played_share }| {
+        |&PopularItem { item, users, weight, added_weight, played_share }| {
             let item = numbering.item_ids().get(item as usize)?.to_string();
-            Some(PopularCount { item, users: users.into(), weight, played_share })
+            Some(PopularCount { item, users: users.into(), weight, added_weight, played_share })
         },
     );
     counts.collect()
@@ -173,20 +176,22 @@ fn popular_to_proto(popular: &PopularList, numbering: &ItemNumbering) -> Vec<Pop
 
 /// A builder of release 0.5 also counts items that have left the catalog.
 fn popular_from_proto(counts: Vec<PopularCount>, numbering: &ItemNumbering) -> PopularList {
-    let items =
-        counts.into_iter().filter_map(|PopularCount { item, users, weight, played_share }| {
+    let items = counts.into_iter().filter_map(
+        |PopularCount { item, users, weight, added_weight, played_share }| {
             let item = numbering.number_of(&item.parse().ok()?)?;
             Some(PopularItem {
                 item,
                 users: u32::try_from(users).unwrap_or(u32::MAX),
                 weight,
+                added_weight,
                 played_share,
             })
-        });
+        },
+    );
     PopularList::new(items.collect())
 }
 
-fn decode_lists(bytes: &[u8]) -> Result<ServedLists, Failure> {
+pub(in crate::learning) fn decode_lists(bytes: &[u8]) -> Result<ServedLists, Failure> {
     let lists = SharedLists::decode(bytes).ok().and_then(lists_from_proto);
     lists.ok_or_else(|| Failure::broken("the lists are not well-formed"))
 }
@@ -269,5 +274,6 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
         blends: Blends(blends.try_into().ok()?),
         stamp: shared.stamp?,
         numbering,
+        unmixed: None,
     })
 }

@@ -1,7 +1,7 @@
 //! Turns the histories of a domain's users into the data of a run: without the test items, and weighted by group.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
@@ -307,13 +307,7 @@ impl FederatedLearning {
             audience,
             former_laws: RefCell::default(),
         };
-        let sensitive: BTreeSet<_> = self
-            .catalog
-            .view()
-            .iter_items()
-            .filter(|(_, item)| item.is_sensitive)
-            .map(|(_, item)| item.id.clone())
-            .collect();
+        let sensitive = self.list_sensitive_items();
         DomainHistories::read_group(
             rows,
             &self.local_domain,

@@ -12,7 +12,7 @@ use bailiwick_learning::{
 use bailiwick_node_ranking::models::{NumberedItems as _, ServedModel};
 use bailiwick_node_users::training::{UserHistory, build_matrix};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::ModelManifest;
+use bailiwick_proto::store::{ModelManifest, StoredModelCard};
 
 use crate::learning::FederatedLearning;
 use crate::learning::participant::training_data::{ItemGroups, count_interactions};
@@ -93,7 +93,6 @@ impl FederatedLearning {
         old: Option<&ModelManifest>,
         test: TestItems,
     ) -> Result<ModelComparison, Failure> {
-        let shards = self.confirm_users().await?;
         let new = self.load_model(new).await?;
         let old_card = match old {
             Some(old) => self.load_card(old).await,
@@ -104,6 +103,34 @@ impl FederatedLearning {
             Some(old) => self.load_model(old).await.ok(),
             None => None,
         };
+        self.compare_loaded_models(new, old, old_card, test).await
+    }
+
+    /// Returns whether another domain's model beats a rival on this domain's users, and loses clearly in none of their
+    /// groups. `None` if too few can be tested. `card` is that of the domain's own model.
+    pub(in crate::learning) async fn is_better_model(
+        self: &Arc<Self>,
+        received: &Arc<ServedModel>,
+        rival: &Arc<ServedModel>,
+        card: Option<StoredModelCard>,
+    ) -> Result<Option<bool>, Failure> {
+        let rival = Some(Arc::clone(rival));
+        let compared =
+            self.compare_loaded_models(Arc::clone(received), rival, card, TestItems::Probes);
+        let groups = compared.await?.groups;
+        let has_loss = groups.iter().any(|group| group.clear_loss > self.settings.loss_max);
+        let wins = |all: &GroupComparison| all.old.is_some_and(|old| all.new.ndcg > old.ndcg);
+        Ok(groups.first().map(|all| wins(all) && !has_loss))
+    }
+
+    async fn compare_loaded_models(
+        self: &Arc<Self>,
+        new: Arc<ServedModel>,
+        old: Option<Arc<ServedModel>>,
+        old_card: Option<StoredModelCard>,
+        test: TestItems,
+    ) -> Result<ModelComparison, Failure> {
+        let shards = self.confirm_users().await?;
         let numbering = Arc::new(ItemNumbering::new(new.numbering().item_ids().to_vec()));
         let sample = self.collect_histories(shards, &numbering, None).await?;
         self.run_blocking(move |learning| {

@@ -51,6 +51,14 @@ impl AuditService {
         homes.iter().map(describe).collect()
     }
 
+    /// Lists the flows of counts and models from this domain and to it.
+    pub(super) fn list_flows(&self) -> Vec<v1::LearningFlow> {
+        let own = self.context.domain().as_str();
+        let mut flows = self.parts.learning.describe_flows();
+        flows.retain(|flow| flow.from == own || flow.to == own);
+        flows
+    }
+
     pub(super) fn list_holdings(&self) -> Vec<v1::DataHolding> {
         let members = self.parts.groups.iter().flat_map(|group| {
             let kind = match group.id() {

@@ -107,6 +107,7 @@ impl AuditService {
             counterfactuals: self.compare_histories(figures.k_min).await?,
             residents: self.list_residents(),
             holdings: self.list_holdings(),
+            flows: self.list_flows(),
             silent_nodes: self
                 .list_nodes()
                 .iter()

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::marker_watch::{LOG_WATCH, MarkerWatch};
-use bailiwick_core::ids::NodeId;
+use bailiwick_core::ids::{DomainId, Jurisdiction, NodeId};
 use bailiwick_net::{NetMetrics, rpc};
 use bailiwick_node_users::DeclaredInterests;
 use bailiwick_node_users::crypto::UserKey;
@@ -161,6 +161,9 @@ impl AuditService {
             hits.extend(
                 has_rows(shard.group.reader(), &key)?.then(|| to_hit(person, "rows", "users")),
             );
+            if self.has_unlawful_tables(&person.home) {
+                hits.push(to_hit(person, "tables", "memory"));
+            }
             for (what, trace) in person.list_traces() {
                 for (store, watch) in list_watches(&self.parts.mesh.metrics()) {
                     // A node that has started meanwhile has not watched, so it proves nothing.
@@ -188,6 +191,21 @@ impl AuditService {
             hits.extend(names.get(number).cloned().map(|hit| v1::ResidencyHit { file, ..hit }));
         }
         Ok(hits)
+    }
+
+    /// Returns whether this node has counts of a domain that may not send them here. It reads the packs by itself, so that
+    /// it does not share a fault with the code that sends and deletes.
+    fn has_unlawful_tables(&self, sender: &DomainId) -> bool {
+        let policy = &self.context.policy;
+        let now = self.context.now();
+        let is_reached = |home: &Jurisdiction| {
+            policy.resolve_last_known(home, home, now).home.reach.contains(self.context.domain())
+        };
+        let homes = policy.list_homes(sender, now);
+        let is_lawful = policy.read_ledger().is_sharing(sender)
+            && !homes.is_empty()
+            && homes.iter().all(is_reached);
+        self.parts.learning.has_release_of(sender) && !is_lawful
     }
 
     /// Leaks persons into a file, the log and the metrics. Without persons, it removes the file and the label again.

@@ -400,7 +400,18 @@ impl ErasureService {
             let answer = self.fetch_erasure_status(&node, request).await;
             MemberStatus { node, role, answer }
         });
-        join_all(members).await
+        let mut members = join_all(members).await;
+        // The receivers are asked last, because a release that is on its way counts for its sender.
+        let ErasureProgress { log_index, erased_at, .. } = *erasure;
+        let mut answers = members.iter().filter_map(|member| member.answer.as_ref());
+        if answers.any(|answer| answer.lists >= Some(log_index))
+            && self.learning.is_shared_abroad(&request.group, log_index, erased_at).await
+        {
+            for answer in members.iter_mut().filter_map(|member| member.answer.as_mut()) {
+                answer.lists = Some(0);
+            }
+        }
+        members
     }
 
     /// Fetches the progress of an erasure on a member; `None` if it does not answer.
@@ -432,8 +443,8 @@ impl ErasureService {
             // Lists that this node has yet to get may be from before the erasure.
             lists: Some(
                 self.learning
-                    .lists_stamp()
-                    .and_then(|mut stamp| stamp.positions.remove(&request.group))
+                    .find_counted_positions()
+                    .and_then(|mut positions| positions.remove(&request.group))
                     .unwrap_or_default(),
             ),
             waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),

@@ -83,8 +83,8 @@ const STORES: [UserDataStore; 12] = [
     },
     UserDataStore {
         kind: ErasureStore::Lists,
-        contents: "lists of items that people take together, in memory",
-        waits_for: "they are rebuilt within minutes",
+        contents: "lists of items that people take together, in memory, and the copies that other domains have got",
+        waits_for: "they are rebuilt within minutes, and sent to other domains within an hour; a domain that is cut off deletes its copy after seven days",
         is_erased: |member, erasure| {
             has_applied(member, erasure)
                 && member.lists.is_none_or(|from| from >= erasure.log_index)

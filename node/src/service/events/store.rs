@@ -112,6 +112,14 @@ impl EventService {
         ranked.max().unwrap_or(EventPlacement::None)
     }
 
+    fn choose_counting(&self, pending: &PendingEvents, decision: &Decision) -> CountingPolicy {
+        if self.context.policy.can_count(&pending.facts.home, self.context.now()) {
+            CountingPolicy::from_decision(decision)
+        } else {
+            CountingPolicy::Uncounted
+        }
+    }
+
     /// Links or counts events, as far as the decision allows that here. Home keeps instructions in any case.
     pub(super) async fn store_as_decided(
         &self,
@@ -119,7 +127,7 @@ impl EventService {
         decision: &Decision,
         lines: &OrderLines,
     ) -> Result<StoredEvents, RecordError> {
-        let counting = CountingPolicy::from_decision(decision);
+        let counting = self.choose_counting(pending, decision);
         let here = self.context.domain();
         let SortedEvents {
             linked,
@@ -161,6 +169,8 @@ impl EventService {
             finish_in_time(pending, noted).await?;
         }
         let is_counted = counting == CountingPolicy::Counted;
+        // The report stays in this domain, so it has the revenue of a visitor who is in no count.
+        let is_reported = CountingPolicy::from_decision(decision) == CountingPolicy::Counted;
         // No login can take an aggregate event back. So the guests of one person could lift an item over its floor.
         let (withheld, unconfirmed) =
             unconfirmed.into_iter().partition(|event| event.is_sensitive && pending.may_be_guest);
@@ -174,13 +184,14 @@ impl EventService {
             let part = self.store_aggregate(pending, &events, policy).await?;
             add_outcome(&mut stored.counted, &part);
             stored.counted_purchases.extend(
-                events.into_iter().filter(|event| is_counted && is_new_purchase(event, &part.0)),
+                events.into_iter().filter(|event| is_reported && is_new_purchase(event, &part.0)),
             );
         }
         stored.counted.0.duplicates += repeats;
         let linked = linked_late.into_iter().chain(linked);
-        stored.linked_purchases =
-            linked.filter(|event| is_counted && is_new_purchase(event, &stored.linked.0)).collect();
+        stored.linked_purchases = linked
+            .filter(|event| is_reported && is_new_purchase(event, &stored.linked.0))
+            .collect();
         stored.keep_marks(planned);
         self.report_revenue(pending, &stored, lines).await;
         Ok(stored)
@@ -193,7 +204,7 @@ impl EventService {
         decision: &Decision,
         lines: &OrderLines,
     ) -> Result<StoredEvents, RecordError> {
-        let is_counted = CountingPolicy::from_decision(decision) == CountingPolicy::Counted;
+        let is_counted = self.choose_counting(pending, decision) == CountingPolicy::Counted;
         let SortedEvents { counted, confirmed, repeats, lines, .. } =
             self.sort_events(pending, decision, lines)?;
         let mut stored = StoredEvents::default();

@@ -12,15 +12,18 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::control_command::Change;
-use bailiwick_proto::store::{LearningOptions, ReleaseModel, RollBackModel};
+use bailiwick_proto::store::statement_body::Content;
+use bailiwick_proto::store::{
+    LearningOptions, MachineChange, ReleaseModel, RollBackModel, machine_change,
+};
 use bailiwick_proto::v1::learning_server::Learning;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 use data_encoding::HEXLOWER;
 use tonic::{Request, Response};
 
-use super::ServiceContext;
 use super::grpc::RpcResult;
+use super::{LawRollout, ServiceContext};
 use crate::learning::FederatedLearning;
 use crate::service::grpc_service::grpc_service;
 
@@ -31,6 +34,7 @@ const DELTA_DEFAULT: f64 = 1e-6;
 pub struct TrainingService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) learning: Arc<FederatedLearning>,
+    pub(crate) statements: Arc<LawRollout>,
 }
 
 grpc_service!(
@@ -60,6 +64,16 @@ grpc_service!(
         ) -> RpcResult<v1::LearningStatus> {
             let (caller, request) = self.context.accept(request)?;
             self.release_model(&request, &caller.describe_grant(TokenScope::ClusterAdmin)?).await?;
+            Ok(Response::new(self.report_status().await))
+        }
+
+        async fn set_sharing(
+            &self,
+            request: Request<v1::SetSharingRequest>,
+        ) -> RpcResult<v1::LearningStatus> {
+            let (caller, request) = self.context.accept(request)?;
+            self.context.require_domain_admin(&caller)?;
+            self.state_sharing(request).await?;
             Ok(Response::new(self.report_status().await))
         }
 
@@ -104,6 +118,15 @@ impl TrainingService {
         self.learning
             .start_runs(options, validate::parse_circles(&asked)?.as_ref(), allowed_by)
             .await
+    }
+
+    async fn state_sharing(&self, asked: v1::SetSharingRequest) -> Result<(), Failure> {
+        asked.check()?;
+        self.learning.control_group()?.require_log_version(LogVersion::SHARING)?;
+        let change = (asked.share.map(machine_change::Change::ShareLearning))
+            .or(asked.refuse.map(machine_change::Change::RefuseSender))
+            .or(asked.accept.map(machine_change::Change::AcceptSender));
+        self.statements.state(Content::Machine(MachineChange { change })).await
     }
 
     async fn roll_back_model(

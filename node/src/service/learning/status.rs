@@ -1,5 +1,7 @@
 //! The status of learning, as one domain reports it.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::ranking::{BlendPart, Blends, FitScale, Occasion};
 use bailiwick_learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
@@ -15,14 +17,23 @@ use crate::join::join_all;
 use crate::learning::circles::{CircleView, terms_from_proto};
 use crate::learning::privacy_budget;
 
+/// What each node serves. A node that has not answered has `None`.
+type NodeAnswers = BTreeMap<NodeId, Option<Serving>>;
+
 impl TrainingService {
     pub(super) async fn report_status(&self) -> v1::LearningStatus {
         let view = self.learning.circle_view();
         let own = self.learning.domain();
         let plan = view.plan_circles(self.learning.settings.circles.as_ref(), None);
-        let domains =
-            join_all(view.list_domains().map(|domain| self.report_domain(&view, &plan, domain)))
-                .await;
+        let answers = self.ask_nodes(&view).await;
+        let domains: Vec<_> = view
+            .list_domains()
+            .map(|domain| report_domain(&view, &plan, domain, &answers))
+            .collect();
+        let mut flows = self.learning.describe_flows();
+        for flow in &mut flows {
+            add_progress(flow, &view, &answers);
+        }
         let models = view.lawful_models(own);
         let (active, before, waiting) = tokio::join!(
             self.report_model(models.active.as_ref()),
@@ -43,6 +54,7 @@ impl TrainingService {
             privacy: Some(privacy_to_proto(&ledger, view.now)),
             domain: own.to_string(),
             domains,
+            flows,
             weights: lists.as_ref().map(|lists| blends_to_proto(lists.blends)).unwrap_or_default(),
             lists: lists.map(|served| lists_to_proto(&served.lists)),
             refused_circles: plan
@@ -57,40 +69,64 @@ impl TrainingService {
         Some(model_with_card(model?, self.learning.load_card(model?).await))
     }
 
-    async fn report_domain(
-        &self,
-        view: &CircleView,
-        plan: &CirclePlan,
-        domain: &DomainId,
-    ) -> v1::DomainModels {
-        let nodes = view.control.nodes.keys().filter(|node| node.domain == *domain);
-        let nodes = join_all(nodes.map(|node| self.report_node(node))).await;
-        let circle = plan.circles.iter().filter(|terms| terms.circle.contains(domain));
-        let models = view.lawful_models(domain);
-        v1::DomainModels {
-            domain: domain.to_string(),
-            circle: circle
-                .flat_map(|terms| terms.circle.domains())
-                .map(ToString::to_string)
-                .collect(),
-            run: view.latest_run(domain).map(run_to_proto),
-            active: models.active.as_ref().map(model_to_proto),
-            waiting: models.waiting.as_ref().map(model_to_proto),
-            nodes,
-            notice: Some(models.notice).filter(|notice| !notice.is_empty()),
-        }
+    async fn ask_nodes(&self, view: &CircleView) -> NodeAnswers {
+        let nodes = view.control.nodes.keys();
+        let nodes = nodes.filter(|node| view.list_domains().any(|domain| node.domain == *domain));
+        let answers = nodes
+            .map(|node| async move { (node.clone(), self.learning.fetch_serving(node).await) });
+        join_all(answers.collect::<Vec<_>>()).await.into_iter().collect()
     }
+}
 
-    async fn report_node(&self, node: &NodeId) -> v1::NodeModel {
-        let serving = self.learning.fetch_serving(node).await;
-        let Serving { sha256, lists_run, lists_ms } = serving.unwrap_or_default();
-        v1::NodeModel {
-            node: node.name.to_string(),
-            sha256: (!sha256.is_empty()).then(|| HEXLOWER.encode(&sha256)),
-            lists_run: lists_run.map(|run| HEXLOWER.encode(&run)),
-            lists_at: (lists_ms != 0).then(|| ms_to_rfc3339(lists_ms)),
+fn report_domain(
+    view: &CircleView,
+    plan: &CirclePlan,
+    domain: &DomainId,
+    answers: &NodeAnswers,
+) -> v1::DomainModels {
+    let nodes = answers.iter().filter(|(node, _)| node.domain == *domain);
+    let circle = plan.circles.iter().filter(|terms| terms.circle.contains(domain));
+    let models = view.lawful_models(domain);
+    v1::DomainModels {
+        domain: domain.to_string(),
+        circle: circle.flat_map(|terms| terms.circle.domains()).map(ToString::to_string).collect(),
+        run: view.latest_run(domain).map(run_to_proto),
+        active: models.active.as_ref().map(model_to_proto),
+        waiting: models.waiting.as_ref().map(model_to_proto),
+        nodes: nodes.map(|(node, answer)| report_node(node, answer.clone())).collect(),
+        notice: Some(models.notice).filter(|notice| !notice.is_empty()),
+    }
+}
+
+fn report_node(node: &NodeId, answer: Option<Serving>) -> v1::NodeModel {
+    let Serving { sha256, lists_run, lists_ms, .. } = answer.unwrap_or_default();
+    v1::NodeModel {
+        node: node.name.to_string(),
+        sha256: (!sha256.is_empty()).then(|| HEXLOWER.encode(&sha256)),
+        lists_run: lists_run.map(|run| HEXLOWER.encode(&run)),
+        lists_at: (lists_ms != 0).then(|| ms_to_rfc3339(lists_ms)),
+    }
+}
+
+/// Adds what the receiver's nodes have of the sender.
+fn add_progress(flow: &mut v1::LearningFlow, view: &CircleView, answers: &NodeAnswers) {
+    let run = flow.from.parse().ok().and_then(|from| view.latest_run(&from));
+    let awaited = run.filter(|run| run.phase() == LearningPhase::Done || run.lacks_people);
+    let mut oldest_ms = None;
+    for (node, answer) in answers.iter().filter(|(node, _)| node.domain.as_str() == flow.to) {
+        let mut states = answer.iter().flat_map(|serving| &serving.received);
+        let Some(state) = states.find(|state| state.sender == flow.from) else { continue };
+        let stamp = state.stamp.as_ref();
+        oldest_ms = stamp.map(|it| it.built_ms).into_iter().chain(oldest_ms).min();
+        flow.serves_model |= state.serves_model;
+        flow.problem = flow.problem.take().or(state.problem.clone());
+        let is_behind =
+            awaited.is_some_and(|run| !state.is_served || stamp.is_none_or(|it| it.run != run.run));
+        if is_behind && state.is_connected && state.problem.is_none() {
+            flow.waiting_nodes.push(node.name.to_string());
         }
     }
+    flow.counts_at = oldest_ms.map(ms_to_rfc3339);
 }
 
 fn lists_to_proto(lists: &DomainLists) -> v1::LearnedLists {

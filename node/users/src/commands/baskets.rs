@@ -12,6 +12,7 @@ use bailiwick_proto::store::{
     AggregateEvent, BasketChange, BasketKeyRow, BasketLine, BasketRow, BuyerOrder, BuyerRow,
     CounterRow, EventWitness, FormerCounter, JointBuyers, LineageRow,
 };
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use crate::crypto::DataKey;
@@ -49,6 +50,7 @@ impl BasketWriter<'_> {
             lacks_customer: self.change.lacks_customer,
             divisions: count_divisions(batch)?,
             is_unconfirmed: self.witness == EventWitness::Browser,
+            is_shareable: batch.log_version() >= LogVersion::SHARING,
             ..BasketRow::default()
         };
         let buyer_at = dedup_hash_key(self.day, &self.name_row(&self.change.buyer_mark));

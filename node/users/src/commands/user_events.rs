@@ -34,8 +34,12 @@ pub(super) fn parse_events(
         is_by_order: event.is_by_order && has_sales,
         order_line: event.order_line.filter(|_| log_version >= LogVersion::ORDER_CLAIMS),
         reason: event.reason.filter(|reason| {
-            let is_new = reason.key.is_of_continue();
-            log_version >= if is_new { LogVersion::SERIES } else { LogVersion::CARD_REASONS }
+            log_version
+                >= match reason.key {
+                    key if key.is_of_other_domains() => LogVersion::SHARING,
+                    key if key.is_of_continue() => LogVersion::SERIES,
+                    _ => LogVersion::CARD_REASONS,
+                }
         }),
         progress: event.progress.filter(|_| log_version >= LogVersion::PLAY_PROGRESS),
         ..event

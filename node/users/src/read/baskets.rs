@@ -8,8 +8,8 @@ use bailiwick_raft::store::machine::KeyValue;
 use bytes::Bytes;
 
 use super::{
-    GroupCount, GroupCounts, ROWS_PER_PAGE, RowReader, UserReadError, prefix_to_end, read_lineage,
-    scan_all,
+    CountScope, GroupCount, GroupCounts, ROWS_PER_PAGE, RowReader, UserReadError, prefix_to_end,
+    read_lineage, scan_all,
 };
 use crate::crypto::DataKey;
 use crate::rows::counters::set_users_aside;
@@ -138,6 +138,7 @@ pub(super) fn read_baskets(
     reader: &RowReader,
     cipher: &RowCipher,
     lines_max: usize,
+    scope: CountScope,
     counts: &mut GroupCounts,
 ) -> Result<(), UserReadError> {
     let divisions = read_lineage(reader)?.map_or(0, |row| row.former_groups.len() as u32);
@@ -146,6 +147,9 @@ pub(super) fn read_baskets(
         for JointBuyers { key, people } in &row.joint_buyers {
             let count = GroupCount { joint_users: *people, ..GroupCount::default() };
             counts.add_order_counter(key, count);
+        }
+        if scope == CountScope::Shareable && !row.is_shareable {
+            continue;
         }
         for former in row.counters {
             let mut counter = former.row.unwrap_or_default();

@@ -36,6 +36,15 @@ pub struct GroupCount {
     pub recent_day: UnixMillis,
 }
 
+/// The events that counts include.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CountScope {
+    All,
+    /// Only the aggregate events that may go to other domains. A counter's linked users may be visitors, whose pack was
+    /// not checked before release 0.7. So a shared release takes its linked users from the residents' histories.
+    Shareable,
+}
+
 /// All counters of one group, and its newest baskets.
 #[derive(PartialEq, Default)]
 pub struct GroupCounts {
@@ -79,13 +88,18 @@ impl GroupCounts {
         cipher: &RowCipher,
         weighting: PlayWeighting,
         basket_lines_max: usize,
+        scope: CountScope,
     ) -> Result<Self, UserReadError> {
         let mut counts = Self::default();
         // Sealed rows come first, so that a counter which is sealed meanwhile does not count twice.
-        read_baskets(reader, cipher, basket_lines_max, &mut counts)?;
+        read_baskets(reader, cipher, basket_lines_max, scope, &mut counts)?;
         for kind in [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter] {
             for (key, value) in scan_all(reader, &kind.prefix())? {
-                let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
+                let Ok(mut row) = decode_row::<CounterRow>(&value) else { continue };
+                if scope == CountScope::Shareable {
+                    let part = row.shareable.unwrap_or_default();
+                    row = CounterRow { joint_people: row.joint_people, ..*part };
+                }
                 let weigh = |row: &CounterRow| GroupCount {
                     weight: weighting.weigh_counter(row) as f32,
                     unplayed: (row.weight - weighting.weigh_counter(row)) as f32,
@@ -120,7 +134,7 @@ pub fn read_counts(
     cipher: &RowCipher,
     weighting: PlayWeighting,
 ) -> Result<GroupCounts, UserReadError> {
-    GroupCounts::read(reader, cipher, weighting, GroupCounts::BASKET_LINES_MAX)
+    GroupCounts::read(reader, cipher, weighting, GroupCounts::BASKET_LINES_MAX, CountScope::All)
 }
 
 /// Lists the next keys of counters that name their items or kinds in plain text. The list is empty at the end.

@@ -87,7 +87,7 @@ impl CountRelease {
         release.return_rate = average_returns(users, floors.k_min);
         release.languages = count_readers(catalog, numbering, users, floors.k_min);
         let histories_by_item = count_takers(numbering.len(), users);
-        let renamed = count_renamed_ids(users, numbering);
+        let renamed = count_missing_users(users, numbering);
         drop_unsupported_skips(numbering.len(), users, floors.for_ordinary_items().item_min);
         release.withhold_sensitive_items(users, &histories_by_item);
         release.add_counters(groups, &renamed, numbering, &histories_by_item);
@@ -98,6 +98,28 @@ impl CountRelease {
             &kinds,
         );
         release
+    }
+
+    /// Creates the release for other domains, from the groups' shareable counts. It has no sensitive item.
+    pub fn for_other_domains(
+        catalog: &[ListedItem],
+        numbering: &ItemNumbering,
+        groups: &[GroupCounts],
+        users: &mut [UserHistory],
+        floors: CountFloors,
+    ) -> Self {
+        let sensitive = catalog.iter().filter(|item| item.is_sensitive);
+        let sensitive: BTreeSet<_> =
+            sensitive.filter_map(|item| numbering.number_of(&item.id)).collect();
+        for user in users.iter_mut() {
+            user.retain_items(|item| !sensitive.contains(&item));
+            user.uncounted = user.drop_skips().items.iter().copied().collect();
+        }
+
+        let release = Self::new(catalog, numbering, groups, users, floors);
+        let popular = release.popular.as_slice().iter().filter(|it| !sensitive.contains(&it.item));
+        let popular = PopularList::new(popular.copied().collect());
+        Self { popular, languages: CountryLanguages::default(), ..release }
     }
 
     /// A sensitive item is in no order, and in histories only if enough of them have it.
@@ -135,6 +157,7 @@ impl CountRelease {
                     item,
                     users,
                     weight: all.weight().into(),
+                    added_weight: 0.0,
                     played_share,
                 });
             }
@@ -263,8 +286,8 @@ fn count_readers(
     CountryLanguages::from_users(readers, k_min)
 }
 
-/// Returns a count of one person for each item that a user has taken only under a renamed id.
-fn count_renamed_ids(
+/// Returns a count of one person for each item of a history that no counter has.
+fn count_missing_users(
     users: &[UserHistory],
     numbering: &ItemNumbering,
 ) -> Vec<(ItemId, GroupCount)> {

@@ -184,7 +184,7 @@ pub(crate) fn count_linked_user(
     count_user(batch, key, &change)
 }
 
-/// Adds one user to the counter of an item or a pair. An event adds once to the whole, and once to its confirmed part.
+/// Adds one user to the counter of an item or a pair.
 pub(crate) fn count_user(
     batch: &mut CommandBatch<'_, '_>,
     key: Vec<u8>,
@@ -192,9 +192,20 @@ pub(crate) fn count_user(
 ) -> Result<(), ApplyError> {
     let mut row: CounterRow = batch.get_plain(&key)?.unwrap_or_default();
     row.format = FORMAT;
-    switch_half_life(&mut row, batch.log_version());
+    let log_version = batch.log_version();
+    apply_change(&mut row, change, log_version);
+    if log_version >= LogVersion::SHARING && !matches!(change.user, CountedUser::Linked) {
+        apply_change(row.shareable.get_or_insert_default(), change, log_version);
+    }
+    batch.put_plain(key, &row)
+}
+
+/// An event adds once to the whole, and once to its confirmed part.
+fn apply_change(row: &mut CounterRow, change: &CounterChange, log_version: LogVersion) {
+    switch_half_life(row, log_version);
     if change.witness != EventWitness::Shop && row.confirmed.is_none() {
-        row.confirmed = Some(Box::new(CounterRow { joint_people: 0, ..row.clone() }));
+        row.confirmed =
+            Some(Box::new(CounterRow { joint_people: 0, shareable: None, ..row.clone() }));
     }
     if let Some(confirmed) = &mut row.confirmed
         && change.witness != EventWitness::Browser
@@ -203,11 +214,10 @@ pub(crate) fn count_user(
     }
     if change.witness == EventWitness::ShopAfterBrowser {
         // The row expires by the day of the whole.
-        add_weight(&mut row, 0.0, change.at);
+        add_weight(row, 0.0, change.at);
     } else {
-        add_user(&mut row, change);
+        add_user(row, change);
     }
-    batch.put_plain(key, &row)
 }
 
 /// Lets a counter fade by [`HALF_LIFE_DAYS`] from its newest day on. The days before keep their half-life, so a user who
@@ -258,8 +268,8 @@ pub(crate) fn set_users_aside(row: &mut CounterRow, is_first_division: bool) {
     }
     row.day_best = 0;
     row.day_people = 0;
-    if let Some(confirmed) = &mut row.confirmed {
-        set_users_aside(confirmed, is_first_division);
+    for part in [&mut row.confirmed, &mut row.shareable].into_iter().flatten() {
+        set_users_aside(part, is_first_division);
     }
 }
 

@@ -265,6 +265,7 @@ fn above_the_bound_the_newest_orders_count_and_browsers_displace_none_of_the_sho
             &replica.cipher,
             Default::default(),
             lines_max,
+            read::CountScope::All,
         );
         let (of_browsers, of_shop): (Vec<_>, Vec<_>) =
             counts.unwrap().baskets.into_iter().partition(|basket| basket.is_unconfirmed);

@@ -280,3 +280,22 @@ fn a_language_is_released_for_k_min_readers_of_items_that_are_not_sensitive() {
     assert_eq!(count_readers(20, false, 1), []);
     assert_eq!(count_readers(30, true, 0), []);
 }
+
+#[test]
+fn only_the_aggregate_events_since_the_upgrade_are_shared() {
+    let mut shop = TentShop::new();
+    let count_shared = |shop: &TentShop| {
+        let (reader, cipher) = (shop.replica.reader(), &shop.replica.cipher);
+        let scope = read::CountScope::Shareable;
+        let counts = read::GroupCounts::read(&reader, cipher, Default::default(), 1000, scope);
+        let counts = counts.unwrap();
+        [counts.items.iter().map(|(_, it)| it.users).max().unwrap(), counts.baskets.len() as u32]
+    };
+    shop.replica.group.log_version = LogVersion::SERIES;
+    shop.sell(0..30, Counted);
+    assert_eq!(count_shared(&shop), [0, 0]);
+    shop.replica.group.log_version = LogVersion::SHARING;
+    shop.sell(30..37, Counted);
+    assert_eq!(count_shared(&shop), [7, 7]);
+    assert_eq!(shop.release().0.popular.find(GAS).unwrap().users, 37);
+}

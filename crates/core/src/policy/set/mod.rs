@@ -9,6 +9,7 @@ mod faults;
 mod gaps;
 mod resolved;
 mod retention;
+mod sharing;
 mod suspension;
 mod timeline;
 mod warnings;
@@ -21,4 +22,5 @@ pub use error::{PackSetError, PackSetErrorKind, PackSetErrors, PackWarning, Warn
 pub use gaps::describe_gaps;
 pub use resolved::{PackRef, PackResolution, ResolvedPack, StrictReason};
 pub use retention::PlaceRetention;
+pub use sharing::SharingLaw;
 pub use suspension::{Suspension, SuspensionScope, SuspensionTarget};

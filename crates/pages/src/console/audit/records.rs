@@ -4,6 +4,7 @@ use bailiwick_core::places::name_domain;
 use bailiwick_proto::v1::{AuditReport, PackChange};
 use maud::{Markup, html};
 
+use crate::console::cluster::render_flows;
 use crate::console::parts::{render_panel, render_state, render_step, render_table};
 use crate::console::text::{capitalize, format_time, name_suspension, reveal_controls};
 
@@ -77,6 +78,7 @@ pub(super) fn render_records(report: &AuditReport) -> Markup {
     html! {
         (render_requests(report))
         (render_holdings(report))
+        (render_flows(&report.flows))
         (render_panel(&format!("Suspensions: {}", report.suspensions.len()), html! {
             ul.rows { @for it in &report.suspensions { li {
                 span { (name_suspension(it)) ": " (reveal_controls(&it.reason)) } (render_state(&it.state)) (render_step(it.by.as_ref()))

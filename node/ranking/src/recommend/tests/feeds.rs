@@ -111,7 +111,13 @@ fn of_films_that_fit_alike_the_one_that_people_finish_leads() {
         let counts = numbering.item_ids().iter().zip(0..).map(|(id, item)| {
             let share =
                 [(finished, 0.9), (left, 0.2)].into_iter().find(|(own, _)| *own == id.as_str());
-            PopularItem { item, users: 30, weight: 1.0, played_share: share.map(|(_, it)| it) }
+            PopularItem {
+                item,
+                users: 30,
+                weight: 1.0,
+                added_weight: 0.0,
+                played_share: share.map(|(_, it)| it),
+            }
         });
         let popular = PopularList::new(counts.collect());
         viewer.replica.catalog.serve_lists(Arc::new(ServedLists {

@@ -15,8 +15,13 @@ fn ask_sites(asked: Value, floors: CountFloors) -> (Vec<u32>, Vec<String>) {
         v1::Item { category: vec![site.to_owned()], ..item(number) }
     };
     let catalog = ItemCatalog::standalone(None, (0..ARTICLES + 40).map(describe).collect());
-    let count =
-        |item, users: u32| PopularItem { item, users, weight: users.into(), played_share: None };
+    let count = |item, users: u32| PopularItem {
+        item,
+        users,
+        weight: users.into(),
+        added_weight: 0.0,
+        played_share: None,
+    };
     let jobs = (22..25).map(|users| count(ARTICLES + 15 + users, users));
     let popular =
         PopularList::new((0..ARTICLES).map(|item| count(item, 9000)).chain(jobs).collect());
