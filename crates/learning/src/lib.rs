@@ -43,9 +43,10 @@ pub use lists::history::{TimedHistory, count_test_items};
 pub use lists::together::build_taste_lists;
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{
-    CountedItem, CountryLanguages, DomainLists, DomainOrders, DomainSales, ItemSales,
-    LanguageReaders, OrderCounts, OrderPair, PartnerSums, PopularItem, PopularList, Purchase,
-    ReceivedLists, RoughCounts, count_proven_users, fade_purchase, split_orders, weigh_order_size,
+    CountedItem, CountryLanguages, DEFAULT_HALF_LIFE_DAYS, DomainLists, DomainOrders, DomainSales,
+    ItemSales, LanguageReaders, OrderCounts, OrderPair, PartnerSums, PopularItem, PopularList,
+    Purchase, ReceivedLists, RoughCounts, choose_half_life, count_proven_users, fade_purchase,
+    split_orders, weigh_order_size,
 };
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;

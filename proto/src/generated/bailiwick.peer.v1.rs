@@ -1051,6 +1051,9 @@ pub struct SharedSales {
     pub recent: f32,
     #[prost(float, tag = "3")]
     pub repeat_rate: f32,
+    /// Releases before 0.7 rank by `recent`.
+    #[prost(float, optional, tag = "4")]
+    pub weight: ::core::option::Option<f32>,
 }
 /// The sum of an item's counters in all groups of a domain. Below the domain's `k_min`, both numbers are rounded.
 #[derive(Clone, PartialEq, ::prost::Message)]

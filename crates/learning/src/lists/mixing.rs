@@ -51,7 +51,7 @@ impl DomainLists {
             (0..table.item_count() as u32).flat_map(|item| table.neighbors_of(item))
         });
         let popular = self.popular.as_slice();
-        let sales = self.sales.items().iter().flat_map(|it| [it.recent, it.repeat_rate]);
+        let sales = self.sales.items().iter().flat_map(|it| [it.recent, it.weight, it.repeat_rate]);
         let shares = popular.iter().filter_map(|it| it.played_share).chain(self.return_rate);
         let weights = entries.map(|(_, weight)| *weight).chain(sales).chain(shares).map(f64::from);
         weights.chain(popular.iter().map(|it| it.weight)).all(|it| (0.0..=VALUE_MAX).contains(&it))
@@ -190,7 +190,7 @@ fn mix_popular(
 }
 
 fn mix_sales(own: &DomainSales, count: usize, received: &[&ReceivedLists<'_>]) -> DomainSales {
-    let find_best = |sales: &DomainSales| sales.items().iter().map(|it| it.recent).reduce(f32::max);
+    let find_best = |sales: &DomainSales| sales.items().iter().map(|it| it.weight).reduce(f32::max);
     let shrink = shrink_to_prior(received.iter().filter_map(|it| find_best(&it.lists.sales)).sum());
     let mut mixed = own.items().to_vec();
     mixed.resize(count, ItemSales::default());
@@ -200,6 +200,7 @@ fn mix_sales(own: &DomainSales, count: usize, received: &[&ReceivedLists<'_>]) -
             let buyers = (shrink * sales.buyers as f32).ceil() as u32;
             sum.buyers = sum.buyers.saturating_add(buyers);
             sum.recent += shrink * sales.recent;
+            sum.weight += shrink * sales.weight;
             // An item without buyers has the rate of its kind, and 0 only in a domain without sales.
             let share = buyers as f32 / sum.buyers.max(1) as f32;
             let share = if sum.repeat_rate == 0.0 && sum.buyers == 0 { 1.0 } else { share };

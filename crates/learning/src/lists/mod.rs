@@ -6,6 +6,7 @@
 //! Events about rarer items count only for their kind.
 
 mod baskets;
+mod fading;
 pub(crate) mod history;
 mod languages;
 mod mixing;
@@ -21,6 +22,7 @@ mod tests;
 pub(crate) mod together;
 pub(crate) mod trends;
 
+pub use fading::{DEFAULT_HALF_LIFE_DAYS, choose_half_life};
 pub use languages::{CountryLanguages, LanguageReaders};
 pub use mixing::ReceivedLists;
 pub use orders::{OrderCounts, OrderPair, count_proven_users};

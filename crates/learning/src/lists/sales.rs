@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::{FitScale, FitScales};
 
+use super::fading::{DEFAULT_HALF_LIFE_DAYS, choose_half_life};
 use super::purchases::{Purchase, count_buyers, fade_purchase, find_newest_time, split_orders};
 use super::{OrderCounts, RoughCounts};
 
-const HALF_LIFE_DAYS: f32 = 10.0;
 /// The most that one customer adds to an item's recent sales.
 const CUSTOMER_SALES_MAX: f32 = 2.0;
 /// An item without sales counts as this share of the best seller.
@@ -20,6 +20,10 @@ const UNSOLD_SHARE: f32 = 0.02;
 const PRIOR_BUYERS: f32 = 5.0;
 /// A rate of repeats is shrunk as if it had this many more customers, with the rate of the wider group.
 const PRIOR_CUSTOMERS: f32 = 10.0;
+/// An item has stopped selling if its buyers would give this many recent sales at the shop's momentum,
+const EXPECTED_SALES_MIN: f32 = 5.0;
+/// and it has less than this share of them.
+const STOPPED_SHARE_MAX: f32 = 0.05;
 
 /// The sales of one item.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -28,6 +32,8 @@ pub struct ItemSales {
     pub buyers: u32,
     /// The number of orders, faded by their age.
     pub recent: f32,
+    /// The same, with the half-life that the domain has learned for linked orders. It ranks the best sellers.
+    pub weight: f32,
     /// The share of its returning buyers who bought it again.
     pub repeat_rate: f32,
 }
@@ -38,7 +44,9 @@ pub struct DomainSales {
     items: Vec<ItemSales>,
     /// The items with sales, the best seller first.
     best_sellers: Vec<u32>,
-    recent_max: f32,
+    weight_max: f32,
+    /// The recent sales for each buyer, over all items.
+    shop_momentum: f32,
     scales: Vec<FitScales>,
     unsold_scales: FitScales,
 }
@@ -86,6 +94,7 @@ impl DomainSales {
             {
                 own.buyers = own.buyers.max(pair.users);
                 own.recent = pair.weight.min(pair.orders as f32);
+                own.weight = own.recent;
             }
         }
         for own in items.iter_mut().filter(|own| own.buyers < floor.item_min) {
@@ -117,16 +126,16 @@ impl DomainSales {
 
     /// Indexes what [`DomainSales::items`] has returned.
     pub fn from_items(items: Vec<ItemSales>) -> Self {
-        let recent_of = |item: &u32| items.get(*item as usize).map_or(0.0, |own| own.recent);
+        let weight_of = |item: &u32| items.get(*item as usize).map_or(0.0, |own| own.weight);
         let mut best_sellers: Vec<_> =
-            (0..items.len() as u32).filter(|item| recent_of(item) > 0.0).collect();
-        best_sellers.sort_unstable_by(|a, b| recent_of(b).total_cmp(&recent_of(a)).then(a.cmp(b)));
-        let Some(recent_max) = best_sellers.first().map(recent_of) else { return Self::default() };
-        let shop_momentum = items.iter().map(|own| own.recent).sum::<f32>()
-            / items.iter().map(|own| own.buyers as f32).sum::<f32>();
+            (0..items.len() as u32).filter(|item| weight_of(item) > 0.0).collect();
+        best_sellers.sort_unstable_by(|a, b| weight_of(b).total_cmp(&weight_of(a)).then(a.cmp(b)));
+        let Some(weight_max) = best_sellers.first().map(weight_of) else { return Self::default() };
+        let shop_momentum = items.iter().map(|own| own.recent).sum::<f32>().max(f32::EPSILON)
+            / items.iter().map(|own| own.buyers as f32).sum::<f32>().max(1.0);
         // A scale is 1 at half of the best seller's sales, and at twice the shop's momentum. Good fits keep their size.
         let to_scales = |own: &ItemSales| {
-            let sales = 2.0 * (own.recent / recent_max + UNSOLD_SHARE);
+            let sales = 2.0 * (own.weight / weight_max + UNSOLD_SHARE);
             let momentum = (own.recent / shop_momentum + PRIOR_BUYERS / 2.0)
                 / (own.buyers as f32 + PRIOR_BUYERS);
             FitScales::default()
@@ -135,7 +144,7 @@ impl DomainSales {
         };
         let scales = items.iter().map(to_scales).collect();
         let unsold_scales = to_scales(&ItemSales::default());
-        Self { items, best_sellers, recent_max, scales, unsold_scales }
+        Self { items, best_sellers, weight_max, shop_momentum, scales, unsold_scales }
     }
 
     /// Returns the sales of each item, or nothing if no item has enough buyers.
@@ -150,7 +159,15 @@ impl DomainSales {
 
     /// Returns an item's recent sales as a share of the best seller's.
     pub fn share_of(&self, item: u32) -> f32 {
-        self.items.get(item as usize).map_or(0.0, |own| own.recent / self.recent_max)
+        self.items.get(item as usize).map_or(0.0, |own| own.weight / self.weight_max)
+    }
+
+    /// Returns whether an item once sold well, and now hardly at all.
+    pub fn has_stopped(&self, item: u32) -> bool {
+        self.items.get(item as usize).is_some_and(|own| {
+            let expected = own.buyers as f32 * self.shop_momentum;
+            expected >= EXPECTED_SALES_MIN && own.recent < STOPPED_SHARE_MAX * expected
+        })
     }
 
     /// Returns the logarithms of an item's scales. `None` stands for an item that is newer than the lists.
@@ -162,13 +179,19 @@ impl DomainSales {
 #[expect(clippy::indexing_slicing, reason = "`build` drops the purchases of other items")]
 fn add_linked_sales(items: &mut [ItemSales], customers: &[Vec<Purchase>]) {
     let now = find_newest_time(customers);
+    let to_events = |own: &Vec<Purchase>| own.iter().map(|line| (line.item, line.at)).collect();
+    let half_life_days =
+        choose_half_life(items.len(), &customers.iter().map(to_events).collect::<Vec<_>>());
     for purchases in customers {
-        let mut sums = BTreeMap::<u32, f32>::new();
+        let mut sums = BTreeMap::<u32, ItemSales>::new();
         for &Purchase { at, item } in purchases {
-            *sums.entry(item).or_default() += fade_purchase(at, now, HALF_LIFE_DAYS);
+            let sum = sums.entry(item).or_default();
+            sum.recent += fade_purchase(at, now, DEFAULT_HALF_LIFE_DAYS);
+            sum.weight += fade_purchase(at, now, half_life_days);
         }
         for (item, sum) in sums {
-            items[item as usize].recent += sum.min(CUSTOMER_SALES_MAX);
+            items[item as usize].recent += sum.recent.min(CUSTOMER_SALES_MAX);
+            items[item as usize].weight += sum.weight.min(CUSTOMER_SALES_MAX);
         }
     }
 }
@@ -196,4 +219,17 @@ fn count_repeats(item_count: usize, customers: &[Vec<Purchase>]) -> Vec<RepeatCo
         }
     }
     counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_item_that_sold_well_can_stop_selling() {
+        let sell = |buyers, recent| ItemSales { buyers, recent, weight: 1.0, repeat_rate: 0.0 };
+        let items = vec![sell(200, 80.0), sell(200, 10.0), sell(200, 0.5), sell(10, 0.0)];
+        let sales = DomainSales::from_items(items);
+        assert_eq!([0, 1, 2, 3].map(|item| sales.has_stopped(item)), [false, false, true, false]);
+    }
 }

@@ -204,6 +204,12 @@ impl<'a> Evidence<'a> {
         self.sales().map(|sales| sales.scales_of(item)).unwrap_or_default()
     }
 
+    /// Returns whether an item once sold well, and now hardly at all.
+    pub(super) fn has_stopped_selling(&self, row: RowId) -> bool {
+        let find = || Some(self.sales()?.has_stopped(self.lists?.row_to_number(row)?));
+        find().unwrap_or_default()
+    }
+
     /// Returns the share of returning customers who buy such an item again. It is 0 if nothing is known.
     pub(super) fn repeat_rate(&self, row: RowId) -> f32 {
         let find = || self.sales()?.items().get(self.lists?.row_to_number(row)? as usize);

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
     Blend, Blends, Candidate, CandidateScorer, CandidateTable, FitScale, ItemLookup as _,
     LinearScorer, Occasion, RankingParameter, RowId, SourceScore,
@@ -14,7 +15,7 @@ use super::RecommendationInput;
 use super::backing::is_backing;
 use super::fatigue::Fatigue;
 use super::plan::RankingPlan;
-use super::row::RequestedRow;
+use super::row::{RequestedRow, is_led_by_follows};
 use super::source_table::{self, NO_SEEDS_SHARE, SOURCE_KINDS, SourceKind, SourceWeight};
 use super::sources::{BoostSource, ReturnSource, share_with_itself};
 
@@ -22,6 +23,8 @@ use super::sources::{BoostSource, ReturnSource, share_with_itself};
 const MINOR_WEIGHT_MAX: f32 = 0.25;
 /// The weight of the seed's kind in `similar`, if the seed has an uploaded vector.
 const KIND_BESIDE_VECTORS: f32 = 0.15;
+/// The share of its score that an item keeps when it has stopped selling.
+const STOPPED_FACTOR: f32 = 0.5;
 const MOMENTUM_LIFT: f32 = 4.0;
 /// The least score of its kind with which an item takes turns. Weaker kinds come with the seeds by chance.
 const COMPLEMENT_SCORE_MIN: f32 = 0.12;
@@ -64,6 +67,7 @@ impl RankingPlan<'_> {
             can_fill: true,
             fatigue: None,
             weighs_plays: self.occasion() != Occasion::InView && self.evidence.has_played_shares(),
+            weighs_sales: false,
             turn_factors: OnceCell::new(),
             parameters: fits.into_iter().chain(others).collect(),
         }
@@ -118,6 +122,8 @@ pub(super) struct BlendScorer<'a> {
     can_fill: bool,
     /// Whether an item fits better if users play it further.
     weighs_plays: bool,
+    /// Whether items that have stopped selling sink.
+    weighs_sales: bool,
     /// `None` if no item is tired.
     fatigue: Option<Arc<Fatigue>>,
     turn_factors: OnceCell<BTreeMap<RowId, f32>>,
@@ -136,7 +142,13 @@ impl BlendScorer<'_> {
             let kept = rows.fatigue.get_or_init(|| Fatigue::from_history(request, catalog).into());
             fatigue = (kept.count_items() > 0).then(|| Arc::clone(kept));
         }
-        Self { limit: request.query.limit, can_fill: row.can_fill(request), fatigue, ..self }
+        // The rows `new` and `continue` have an order of their own.
+        let weighs_sales = request.decision.variant.required_signals().contains(Signal::Aggregate)
+            && ![RowKind::New, RowKind::Continue].contains(&row.kind)
+            && !is_led_by_follows(request, row.kind)
+            && self.plan.evidence.sales().is_some_and(|sales| !sales.items().is_empty());
+        let limit = request.query.limit;
+        Self { limit, can_fill: row.can_fill(request), weighs_sales, fatigue, ..self }
     }
 
     fn has_turns(&self) -> bool {
@@ -245,7 +257,10 @@ impl BlendScorer<'_> {
     }
 
     fn combine_sums(&self, row: RowId, ScoreSums { fits, others }: ScoreSums) -> f32 {
-        let score = if fits == 0.0 { others } else { fits * self.fit_factor(row) + others };
+        let mut score = if fits == 0.0 { others } else { fits * self.fit_factor(row) + others };
+        if self.weighs_sales && self.plan.evidence.has_stopped_selling(row) {
+            score *= STOPPED_FACTOR;
+        }
         self.fatigue.as_ref().map_or(score, |fatigue| score * fatigue.find_factor(row))
     }
 }

@@ -139,8 +139,12 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         liveliness,
         novelty,
     };
-    let to_sales =
-        |&ItemSales { buyers, recent, repeat_rate }| SharedSales { buyers, recent, repeat_rate };
+    let to_sales = |&ItemSales { buyers, recent, weight, repeat_rate }| SharedSales {
+        buyers,
+        recent,
+        weight: Some(weight),
+        repeat_rate,
+    };
     SharedLists {
         stamp: Some(served.stamp.clone()),
         popular: popular_to_proto(popular, &served.numbering),
@@ -230,8 +234,8 @@ fn readers_from_proto(shared: SharedReaders) -> LanguageReaders {
 }
 
 fn sales_from_proto(shared: SharedSales) -> ItemSales {
-    let SharedSales { buyers, recent, repeat_rate } = shared;
-    ItemSales { buyers, recent, repeat_rate }
+    let SharedSales { buyers, recent, weight, repeat_rate } = shared;
+    ItemSales { buyers, recent, weight: weight.unwrap_or(recent), repeat_rate }
 }
 
 fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {

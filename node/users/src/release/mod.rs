@@ -10,6 +10,7 @@
 mod item_sums;
 pub(crate) mod pair_sums;
 mod popular;
+mod refading;
 mod rewind;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,9 +25,10 @@ use bailiwick_learning::{
 };
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
-use self::item_sums::sum_items;
+use self::item_sums::{ItemSum, sum_items};
 use self::pair_sums::WitnessedOrders;
 pub use self::popular::{ItemPopularity, release_popular_items};
+use self::refading::weigh_histories;
 pub use self::rewind::UnlinkedOrder;
 use crate::read::{GroupCount, GroupCounts};
 use crate::training::{TrainingDataError, UserHistory, count_takers, drop_unsupported_skips};
@@ -90,7 +92,7 @@ impl CountRelease {
         let renamed = count_missing_users(users, numbering);
         drop_unsupported_skips(numbering.len(), users, floors.for_ordinary_items().item_min);
         release.withhold_sensitive_items(users, &histories_by_item);
-        release.add_counters(groups, &renamed, numbering, &histories_by_item);
+        release.add_counters(groups, &renamed, numbering, users, &histories_by_item);
         let is_sensitive = &|item: &str| sensitive_ids.contains(item);
         release.add_orders(
             WitnessedOrders { groups, is_unconfirmed: false, is_sensitive },
@@ -139,6 +141,7 @@ impl CountRelease {
         groups: &[GroupCounts],
         renamed: &[(ItemId, GroupCount)],
         numbering: &ItemNumbering,
+        users: &[UserHistory],
         histories_by_item: &[u32],
     ) {
         let k_min = self.floors.k_min;
@@ -147,8 +150,15 @@ impl CountRelease {
         let all = sum_items(counters, numbering, today);
         let confirmed = groups.iter().flat_map(|group| &group.confirmed_items).chain(renamed);
         let confirmed = sum_items(confirmed, numbering, today);
+        let item_min = self.floors.for_ordinary_items().item_min;
+        let is_supported = |item: u32| histories_by_item.get(item as usize) >= Some(&item_min);
+        let of_histories = weigh_histories(numbering.len(), users, is_supported, today);
         let mut popular = Vec::new();
         for (item, (all, confirmed)) in (0..).zip(all.iter().zip(&confirmed)) {
+            let refade = |sum: &ItemSum| match of_histories.get(item as usize) {
+                Some(linked) => linked.refade(sum.weight(), sum.find_played_share()),
+                None => sum.weight(),
+            };
             let full_daily = all.find_daily().filter(|daily| daily.users >= k_min);
             let users = all.count_people(0).max(confirmed.count_people(0));
             if users >= k_min {
@@ -156,8 +166,8 @@ impl CountRelease {
                 popular.push(PopularItem {
                     item,
                     users,
-                    weight: all.weight().into(),
-                    added_weight: 0.0,
+                    weight: refade(all).into(),
+                    added_weight: (refade(all) - all.weight()).into(),
                     played_share,
                 });
             }
@@ -170,13 +180,12 @@ impl CountRelease {
             let sum = if all.count_people(histories) >= k_min { all } else { confirmed };
             if let Some(own) = self.items.get_mut(item as usize) {
                 own.users = sum.count_people(histories);
-                own.weight = sum.weight();
+                own.weight = refade(sum);
                 if users < k_min && own.weight > 0.0 {
                     popular.extend(own.round_popularity(item, self.floors.for_ordinary_items()));
                 }
             }
         }
-        let item_min = self.floors.for_ordinary_items().item_min;
         let released = self.daily.iter().filter(|daily| daily.users >= item_min);
         self.newest_day = released.map(|daily| daily.day).max();
         // Of equally popular items, neither the alphabet nor the date prefers one.
