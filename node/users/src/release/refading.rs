@@ -53,3 +53,38 @@ pub(super) fn weigh_histories(
     }
     weights
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_classic_gets_its_old_users_back_and_keeps_its_aggregate_events() {
+        // The item 0 has 200 users on the first day, and is wanted again on the last. The item 1 had a short fashion.
+        let visits = [(0, 0, 200), (1, 89, 40), (0, 90, 60)];
+        let to_users = |(item, day, count)| {
+            let user = UserHistory {
+                tag: 0,
+                home: "US".parse().unwrap(),
+                items: vec![item],
+                times: vec![UnixMillis(day * DAY_MS)],
+                purchases: Vec::new(),
+                return_share: None,
+                has_plays: false,
+                skipped: Default::default(),
+                uncounted: Default::default(),
+            };
+            vec![user; count]
+        };
+        let users: Vec<_> = visits.into_iter().flat_map(to_users).collect();
+        let classic = weigh_histories(2, &users, |_| true, 90)[0];
+        let counted = 200.0 / 512.0 + 60.0;
+        let refaded = classic.refade(counted, None);
+        assert!((refaded - (200.0 * 0.5_f32.powf(0.9) + 60.0)).abs() < 0.1, "{refaded}");
+        assert!((classic.refade(counted + 7.0, None) - refaded - 7.0).abs() < 0.1);
+        assert!(
+            weigh_histories(2, &users, |item| item == 0, 90).is_empty(),
+            "a rare item has no say"
+        );
+    }
+}
