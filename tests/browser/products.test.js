@@ -255,14 +255,14 @@ test("the form Shop saves the company and a text, and keeps a colleague's change
   await page.getByLabel("Logo", { exact: true }).fill("");
   await page.locator("summary", { hasText: "Reasons" }).click();
   const de = { "reason.popular": `</textarea>${MARKUP}` };
-  await page.getByLabel("reason.popular").fill(de["reason.popular"]);
+  await page.getByLabel(/reason\.popular\b/).fill(de["reason.popular"]);
   await saveShop("Saved.");
   assert.deepEqual(await callApi("GET", "shop"), { name: MARKUP, contact: "privacy@velo.example", texts: { de, fr } });
   await page.reload();
   const changes = page.getByLabel("Changes of the shop").locator("tbody tr");
   assert.match(await changes.first().innerText(), /\d\d:\d\d UTC\s+\S.*name, texts\.de/s);
   await page.locator("summary", { hasText: "1 replaced" }).click();
-  assert.equal(await page.getByLabel("reason.popular").inputValue(), de["reason.popular"]);
+  assert.equal(await page.getByLabel(/reason\.popular\b/).inputValue(), de["reason.popular"]);
   assert.equal(await page.locator("main img").count(), 0);
   await auditPage(page, "shop-form", true);
 });
