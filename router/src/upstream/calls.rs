@@ -234,7 +234,9 @@ impl RouterState {
             Ok(Err(status)) => classify_status(status, CallEffect::Read).0,
             Err(_) => CallOutcome::TimedOut,
         };
-        self.record_outcome(node, outcome, started_at.elapsed());
+        // gRPC rounds the timeout down, so its timer can end a probe just before the silence would count as a failure.
+        let waited = if outcome == CallOutcome::TimedOut { timeout } else { started_at.elapsed() };
+        self.record_outcome(node, outcome, waited);
     }
 }
 
