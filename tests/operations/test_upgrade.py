@@ -206,6 +206,9 @@ class Upgrade(unittest.TestCase):
         if not self.is_before_0_3:
             self.assertEqual(self.import_orders(PROGRAM), (0, 30))
         self.assertTrue(load.check_stored() and back.check_stored())
+        # Earlier releases promised that a domain's tables never leave it.
+        learning = require(f"{edge}/v1/learning", token=self.token("operator", "cluster:admin"))
+        self.assertEqual({flow["state"] for flow in learning["flows"]} - {"barred"}, {"off"})
         eventually(self.check_replicas)
 
     def test_a_cut_in_the_middle_of_the_upgrade_heals(self):
