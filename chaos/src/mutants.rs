@@ -121,7 +121,9 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::ShowErasedDecisions | Mutant::BelieveOldToken => (Scenario::Twins, STAYS_FORGOTTEN),
         Mutant::NoOutbox | Mutant::KeepChildSlices => (Scenario::Twins, ENDS_UNAIDED),
         Mutant::ShareBeyondReach => (Scenario::RankedTwins, COUNTS_FLOW_LAWFULLY),
-        Mutant::CountAllVisitors => (Scenario::RankedTwins, Observer::Visitor.promise()),
+        Mutant::CountAllVisitors | Mutant::SteerByOnePerson => {
+            (Scenario::RankedTwins, Observer::Visitor.promise())
+        }
         Mutant::LinkStrangers => (Scenario::Twins, PEOPLE_STAY_APART),
         Mutant::ReorderTies => (Scenario::RankedTwins, Observer::Visitor.promise()),
         Mutant::NoCountRelease | Mutant::BrowserIsShop | Mutant::CountIds => {

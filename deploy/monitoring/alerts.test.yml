@@ -186,6 +186,25 @@ tests:
           - {labels: '{domain="batches-stopped"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickEventsStopped, eval_time: 1535m, exp_alerts: []}
+  - name: BailiwickRefusalsRising
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_build_info{instance="rising", domain="rising"}', values: 1x400}
+      - {series: 'bailiwick_consent_answers_total{instance="rising", answer="granted"}', values: 0+8x400}
+      - {series: 'bailiwick_consent_answers_total{instance="rising", answer="refused"}', values: 0+2x300 608+8x99}
+      - {series: 'bailiwick_build_info{instance="busy", domain="busy"}', values: 1x400}
+      - {series: 'bailiwick_consent_answers_total{instance="busy", answer="granted"}', values: 0+8x300 2432+32x99}
+      - {series: 'bailiwick_consent_answers_total{instance="busy", answer="refused"}', values: 0+2x300 608+8x99}
+      - {series: 'bailiwick_build_info{instance="small", domain="small"}', values: 1x400}
+      - {series: 'bailiwick_consent_answers_total{instance="small", answer="granted"}', values: 0+0.1x400}
+      - {series: 'bailiwick_consent_answers_total{instance="small", answer="withdrawn"}', values: 0x300 0.2+0.2x99}
+    promql_expr_test:
+      - expr: count by (domain) (ALERTS{alertname="BailiwickRefusalsRising", alertstate="firing"})
+        eval_time: 370m
+        exp_samples:
+          - {labels: '{domain="rising"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickRefusalsRising, eval_time: 310m, exp_alerts: []}
   - name: BailiwickDiskLow
     interval: 1m
     input_series:

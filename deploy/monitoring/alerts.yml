@@ -371,6 +371,29 @@ groups:
         annotations:
           summary: "Domain {{ $labels.domain }} gets under 5 % of its usual events"
           runbook: docs/runbook.md#bailiwickeventsstopped
+      - record: bailiwick:consent_answers:increase1h
+        expr: |
+          sum by (domain) (
+            increase(bailiwick_consent_answers_total[1h]) * on (job, instance) group_left (domain) bailiwick_build_info
+          )
+      - record: bailiwick:consent_refusals:increase1h
+        expr: |
+          sum by (domain) (
+            increase(bailiwick_consent_answers_total{answer=~"refused|withdrawn|switched_off"}[1h])
+            * on (job, instance) group_left (domain) bailiwick_build_info
+          )
+      # Compares the last hour's share of refusals with that of the week before it.
+      - alert: BailiwickRefusalsRising
+        expr: |
+          bailiwick:consent_refusals:increase1h >= 20
+          and bailiwick:consent_refusals:increase1h / bailiwick:consent_answers:increase1h
+          > 0.15 + sum_over_time(bailiwick:consent_refusals:increase1h[1w] offset 1h)
+            / sum_over_time(bailiwick:consent_answers:increase1h[1w] offset 1h)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "In domain {{ $labels.domain }}, far more users refuse or withdraw consent than usual"
+          runbook: docs/runbook.md#bailiwickrefusalsrising
       - alert: BailiwickAnswersDegraded
         expr: |
           sum by (instance, kind) (rate(bailiwick_degraded_answers_total[5m])) > 0.1

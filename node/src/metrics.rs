@@ -93,6 +93,7 @@ impl NodeMetrics {
         let mut registry = Registry::with_prefix("bailiwick");
         self.0.mesh.metrics().register(&mut registry);
         self.0.context.degraded_answers.register(&mut registry);
+        self.0.context.consent_answers.register(&mut registry);
         register_build(&mut registry, self.0.context.domain());
         registry.register_collector(Box::new(self));
         registry

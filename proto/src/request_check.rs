@@ -4,7 +4,7 @@
 //! the other allows.
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::limits::{REPORT_DAYS_MAX, VECTOR_DIMENSIONS_MAX};
+use bailiwick_core::limits::{LOG_ID_BYTES_MAX, REPORT_DAYS_MAX, VECTOR_DIMENSIONS_MAX};
 use prost::Message;
 
 use crate::call_version::CallVersion;
@@ -134,6 +134,23 @@ impl CheckedRequest for v1::RecordEventsBatchRequest {
     }
 }
 
+impl CheckedRequest for v1::FeedbackRequest {
+    fn check(&self) -> Result<(), Failure> {
+        if self.log_id.is_empty() || self.log_id.len() > LOG_ID_BYTES_MAX {
+            let message = "log_id must be the `decision.log_id` of a result with `ask`";
+            return Err(Failure::invalid_field("log_id", message));
+        }
+        match self.useful {
+            Some(_) => Ok(()),
+            None => Err(Failure::invalid_field("useful", "useful is missing; send true or false")),
+        }
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        CallVersion::NINTH
+    }
+}
+
 impl CheckedRequest for v1::Row {
     fn check(&self) -> Result<(), Failure> {
         validate::validate_row(self).map(drop)
@@ -141,7 +158,7 @@ impl CheckedRequest for v1::Row {
 
     fn version_needed(&self) -> CallVersion {
         match validate::validate_row(self) {
-            Ok(row) if row.has_language_switch() => CallVersion::NINTH,
+            Ok(row) if row.has_language_switch() || row.has_feedback_fields() => CallVersion::NINTH,
             Ok(row) if row.has_feed_fields() => CallVersion::EIGHTH,
             _ if self.experiment.is_some() => CallVersion::SIXTH,
             _ => CallVersion::FIRST,

@@ -206,6 +206,43 @@ test("an edit and an experiment keep the fields that the page does not show", as
   assert.deepEqual(await callApi("GET", "rows/home"), expected);
 });
 
+test("a test with a goal moves its traffic, shows that in the report, and restarts", async (t) => {
+  const page = await visitRow(t, "bandit", { kind: "for_you", ask: 0.5 });
+  await page.getByLabel("Move users to the better row").selectOption("Clicks");
+  await press(page, "Start the experiment");
+  await see(page, "#arms", "They move to the row with more clicks.");
+  await callApi("POST", "recommendations", { row: "bandit", revision: (await callApi("GET", "rows/bandit")).revision });
+
+  // Visitors click each result of the row, and each third one of the control.
+  const post = async (path, body) => (await fetch(`${cluster.edge}/v1/${path}`, { method: "POST", body: JSON.stringify(body) })).json();
+  const events = [];
+  for (let visitor = 0; visitor < 500; visitor++) {
+    const { arm, ask, items, decision: { log_id } } = await post("recommendations", { row: "bandit", limit: 1 });
+    if (arm === "main" || visitor % 3 === 0) events.push({ id: `${visitor}`, item: items[0].item, kind: "view", log_id });
+    if (ask && visitor < 200) await post("feedback", { log_id, useful: visitor % 4 > 0 });
+  }
+  const report = await page.context().newPage();
+  const waitForReport = async (text) => {
+    for (const end = Date.now() + 30_000; Date.now() < end; await report.waitForTimeout(500)) {
+      await report.goto(new URL("/console/report?row=bandit", page.url()).href);
+      if (await report.getByText(text).count()) return;
+    }
+    assert.fail(`the report lacks: ${text}`);
+  };
+  await waitForReport("The control gets 50 % of the users now.");
+  await post("events", { events });
+  await waitForReport("The control's share went from 50 % to 0 %.");
+  await see(report, "#report", "Your row has won");
+  await see(report, "#report", "Found useful");
+  await auditPage(report, "report-goal", true);
+
+  page.once("dialog", (dialog) => dialog.accept());
+  await press(page, "Restart");
+  assert.equal((await callApi("GET", "rows/bandit")).experiment.run, 1);
+  await auditPage(page, "products-goal", true);
+  await waitForReport("The control gets 50 % of the users now.");
+});
+
 test("a pin holds for one product, and a row without fill ends where the data end", async (t) => {
   const page = await visitRow(t, "with-tent", { kind: "together" });
   await page.getByLabel("Fill the row").uncheck();

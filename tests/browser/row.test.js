@@ -616,3 +616,19 @@ test("My data does not tell a choice as the person's that a node only assumed", 
   await page.goto((await call("POST", "/v1/tokens", {}, ANNA)).data_page);
   assert.equal(await page.locator("#shown small").textContent(), `January 1, 2026 · ${texts["code.HOME_UNREACHABLE"]}`);
 });
+
+test("a drawn result asks whether it was useful, in the page's language, and takes one answer", async (t) => {
+  const { revision } = await call("PUT", "/v1/rows/asking", { kind: "popular", ask: 1 });
+  const page = await visit(t, "/", { row: "asking", lang: "de", request: JSON.stringify({ revision }) });
+  const question = page.getByRole("group", { name: "Waren diese Vorschläge hilfreich?" });
+  await question.waitFor();
+  await auditPage(page, "row-feedback", true);
+
+  const answered = page.waitForResponse((response) => response.request().method() === "POST" && response.url().endsWith("/v1/feedback"));
+  await question.getByRole("button", { name: "Nein" }).press("Enter");
+  const response = await answered;
+  assert.deepEqual(response.request().postDataJSON(), { log_id: (await readList(page)).decision.log_id, useful: false });
+  assert.deepEqual(await response.json(), { counted: true });
+  await question.getByText("Vielen Dank.").waitFor();
+  assert.deepEqual([await question.getByRole("button").count(), await readFocus(page)], [0, "feedback-outcome"]);
+});

@@ -18,6 +18,7 @@ mod desk;
 mod erasure;
 mod event_batches;
 mod everyday_input;
+mod feedback;
 mod last_choice;
 mod lists;
 mod merge;

@@ -13,7 +13,7 @@ use crate::cluster;
 
 const EVENTS: &str = "POST /v1/events";
 
-async fn open_shop(row: &str, definition: Value) -> ApiClient {
+pub async fn open_shop(row: &str, definition: Value) -> ApiClient {
     let scopes = "recommend events person items:write reports:read";
     let backend = connect("eu", &run_key(&["create", row, "--scope", scopes]).await.unwrap()).await;
     expect(&backend, &format!("PUT /v1/rows/{row}"), definition).await;
@@ -25,7 +25,7 @@ async fn ask(client: &ApiClient, row: &str) -> Value {
 }
 
 /// Returns events of some kinds about a list's first item.
-fn react(list: &Value, id: &str, kinds: &[&str]) -> Value {
+pub fn react(list: &Value, id: &str, kinds: &[&str]) -> Value {
     let item = &list["items"][0]["item"];
     let log_id = &list["decision"]["log_id"];
     let events = kinds.iter().map(
@@ -35,7 +35,7 @@ fn react(list: &Value, id: &str, kinds: &[&str]) -> Value {
 }
 
 /// Waits until all nodes have handed in their lists.
-async fn fetch_report(backend: &ApiClient, row: &str, pointer: &str, expected: Value) -> Value {
+pub async fn fetch_report(backend: &ApiClient, row: &str, pointer: &str, expected: Value) -> Value {
     let look = || async {
         let (_, report) =
             call(backend, &format!("GET /v1/report?days=2&row={row}"), Value::Null).await;
@@ -85,7 +85,7 @@ async fn guests_and_users_who_refuse_count_once_and_stay_unlinked() {
     list["decision"]["log_id"] = "A".repeat(54).into();
     expect_refusal(&guest, EVENTS, react(&list, "fourth", &["view"]), 400, "events[0].log_id")
         .await;
-    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1, "plays": 0, "finished": 0, "revenue": {}});
+    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1, "plays": 0, "finished": 0, "dislikes": 0, "revenue": {}});
     fetch_report(&backend, "window", "/cells", json!([cell])).await;
 }
 

@@ -117,6 +117,11 @@ export class Bailiwick extends EventTarget {
     return this.#outbox.flush();
   }
 
+  /** Answers the question of a list that has `ask`. Only the first answer counts. */
+  sendFeedback(feedback: Schemas["FeedbackRequest"]): Promise<Schemas["FeedbackResponse"]> {
+    return this.#transport.call("POST", "/v1/feedback", feedback);
+  }
+
   /** Changes the user's consent or switches. An opt-out clears the device at once, even without a connection. */
   async setConsent(choice: Schemas["PutConsentRequest"]): Promise<void> {
     const isOptOut = choice.toggle === "off" || choice.consent === "withdrawn" || choice.consent === "refused";

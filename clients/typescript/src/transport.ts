@@ -13,9 +13,9 @@ const QUICK_TIMEOUT_MS = 4000;
 /** A router works on a request for at most 60 seconds. */
 const SLOW_TIMEOUT_MS = 65_000;
 
-const HOME_ROUTES = /^\/v1\/(events|me|erasures)\b/;
+const HOME_ROUTES = /^\/v1\/(events|feedback|me|erasures)\b/;
 const QUICK_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/consent)(\?|$)/;
-const REPEATABLE_POSTS = /^\/v1\/(recommendations|events|tokens|me\/(merge|move))\b/;
+const REPEATABLE_POSTS = /^\/v1\/(recommendations|events|feedback|tokens|me\/(merge|move))\b/;
 
 interface Answer {
   response: Response;

@@ -11,7 +11,7 @@
 //! | `policy::cases` | tables of cases, and the proof of a guarantee over all requests |
 //! | `policy::wording` | English for rules, decisions and reason codes |
 //! | `ranking` | `pipeline` runs the stages. `filter` drops items, also sold-out ones. `blend` weighs, `slate` chooses |
-//! | `report` | the arithmetic of reports: counts, the floor under each cell, the lift of an experiment |
+//! | `report` | the arithmetic of reports: counts, the floor under each cell, the lift and the shares of an A/B test, the debts to creators |
 //! | `routing`, `placement` | the domains that may answer a request; the nodes that may be members of a group |
 //! | `distance` | the time that a call across a border gets for its way |
 //! | `pinned` | the type of values that may not leave their domain |
@@ -38,4 +38,5 @@ pub mod rng;
 pub mod routing;
 pub mod simd;
 pub mod spelling;
+mod statistics;
 pub mod time;

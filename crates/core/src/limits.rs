@@ -15,7 +15,7 @@ pub const ISSUER_BYTES_MAX: usize = 256;
 /// Bytes of an event's id.
 pub const EVENT_ID_BYTES_MAX: usize = 128;
 /// Bytes of the answer's id in an event.
-pub const LOG_ID_BYTES_MAX: usize = 256;
+pub const LOG_ID_BYTES_MAX: usize = 320;
 /// The most items of an order that make pairs. Their number grows with its square.
 pub const ORDER_LINES_MAX: usize = 50;
 /// The highest price of one piece.

@@ -59,6 +59,8 @@ fn no_translation_is_left_in_english() {
             if Language::ENGLISH.find_text(&key) == Some(text.as_str())
                 && fill_placeholders(&text, &blanks).contains(char::is_alphabetic)
                 && !key.starts_with("place.")
+                // Spanish and Italian have the same word.
+                && text != "No"
             {
                 untranslated.push((language, text));
             }

@@ -10,6 +10,7 @@ const toPath = (name) => `rows/${encodeURIComponent(name)}`;
 const isSamePin = (one, other) => one.item === other.item && String(one.with ?? []) === String(other.with ?? []);
 const isBuiltIn = (name) => [...find("#definition").kind.options].some(({ value }) => value === name);
 const nameKind = (kind) => [...find("#definition").kind.options].find(({ value }) => value === kind).text;
+const nameGoal = (goal) => [...find("#start-experiment").goal.options].find(({ value }) => value === goal).text.toLowerCase();
 
 /** Moves down the pins that would share a position with this one. Pins with times may share one on purpose. */
 function makeRoom(pins, pin) {
@@ -47,11 +48,14 @@ export class RowEditor {
     });
     connect("#definition", (fields) => this.#saveDefinition(fields));
     connect("#pin", ({ product }) => this.pin(product.value.trim()));
-    connect("#start-experiment", ({ kind, share }) => this.#changeRow("The experiment runs.", (row) => {
-      row.experiment = { kind: kind.value, share: share.valueAsNumber / 100 };
+    connect("#start-experiment", ({ kind, share, goal }) => this.#changeRow("The experiment runs.", (row) => {
+      row.experiment = { kind: kind.value, share: share.valueAsNumber / 100, goal: goal.value || undefined };
     }));
     connect("#end-experiment", () => this.#changeRow("The experiment has ended. All users get your row.", (row) => {
       delete row.experiment;
+    }));
+    find("#restart-experiment").onclick = () => page.act(() => this.#changeRow("The experiment has begun again.", (row) => {
+      if (row.experiment) row.experiment.run = (row.experiment.run ?? 0) + 1;
     }));
     for (const button of ["#delete-row", "#reset-row"]) find(button).onclick = () => page.act(() => this.#deleteRow());
     find("#new-row").onclick = () => {
@@ -153,8 +157,9 @@ export class RowEditor {
     find("#pin-subject").textContent = product ? `“${nameProduct(product)}”` : "";
     find("#pin-subject").parentElement.hidden = !product;
     if (row.experiment) {
-      const { share = 0.5, kind = "popular" } = row.experiment;
-      find("#arms").textContent = `${Number((100 * share).toFixed(2))} % of the users get “${nameKind(kind)}” instead.`;
+      const { share = 0.5, kind = "popular", goal } = row.experiment;
+      const split = `${Number((100 * share).toFixed(2))} % of the users get “${nameKind(kind)}” instead`;
+      find("#arms").textContent = goal ? `At the start, ${split}. They move to the row with more ${nameGoal(goal)}.` : `${split}.`;
       find("#result").search = new URLSearchParams({ row: row.name });
     }
     const pins = [];

@@ -98,11 +98,13 @@ pub enum Mutant {
     ShareBeyondReach,
     /// A visitor's events feed shared counts, wherever the visitor's own pack reaches.
     CountAllVisitors,
+    /// Each result and each reaction of one user counts as another person for shares, exposure and answers.
+    SteerByOnePerson,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 47] = [
+    pub const ALL: [Self; 48] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -150,6 +152,7 @@ impl Mutant {
         Self::CountIds,
         Self::ShareBeyondReach,
         Self::CountAllVisitors,
+        Self::SteerByOnePerson,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -202,6 +205,7 @@ impl Mutant {
             Self::CountIds => "count-ids",
             Self::ShareBeyondReach => "share-beyond-reach",
             Self::CountAllVisitors => "count-all-visitors",
+            Self::SteerByOnePerson => "steer-by-one-person",
         }
     }
 }

@@ -7,6 +7,7 @@
 //! freshness_half_life_days = 30   # an item of this age counts half as fresh
 //! nearness = 0.1                  # weight of items from where the user is, 0 to 1
 //! small_creators = 0.1            # weight of creators with few items, 0 to 1
+//! fair_attention = 0.2            # weight of creators who have got less attention than is due, 0 to 1
 //! creator_share_max = 0.3         # largest share of a slate by one creator, above 0; 1 sets no limit
 //! exploration_share_max = 0.1     # largest share of a slate for exploring new items; 0 turns it off
 //! ```
@@ -40,6 +41,9 @@ pub struct RawRanking {
     /// The weight, 0 to 1, that prefers creators with few items.
     #[schemars(extend("default" = 0.0))]
     pub small_creators: Option<f64>,
+    /// The weight, 0 to 1, that prefers creators who have got less attention in a row than their share of users.
+    #[schemars(extend("default" = 0.0))]
+    pub fair_attention: Option<f64>,
     /// The largest share of a slate's items by one creator, above 0. 1 sets no limit.
     #[schemars(extend("default" = 1.0))]
     pub creator_share_max: Option<f64>,
@@ -161,6 +165,7 @@ impl RankingConfig {
             freshness_half_life_days,
             nearness,
             small_creators,
+            fair_attention,
             creator_share_max,
             ..
         } = *raw;
@@ -170,6 +175,7 @@ impl RankingConfig {
             freshness_half_life_days,
             nearness,
             small_creators,
+            fair_attention,
             creator_share_max,
         }) {
             Ok(objectives) => found.objectives = objectives,

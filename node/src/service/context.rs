@@ -69,6 +69,7 @@ pub struct ServiceContext {
     pub decision_log: DecisionLog,
     pub(crate) stage_meter: super::stage_meter::StageMeter,
     pub(crate) degraded_answers: super::degraded::DegradedAnswers,
+    pub(crate) consent_answers: super::report::ConsentAnswers,
     /// Limits of reads and writes.
     pub time_limits: TimeLimits,
     pub clock: Clock,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::report::TestGoal;
 use bailiwick_node_ranking::catalog::{FORMAT, read};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::NamedRowRow;
@@ -36,6 +37,9 @@ grpc_service!(
             if checked.has_language_switch() {
                 self.catalog_group()?.require_log_version(LogVersion::LANGUAGES)?;
             }
+            if checked.has_feedback_fields() {
+                self.catalog_group()?.require_log_version(LogVersion::FEEDBACK)?;
+            }
             let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
             if checked.list_arms().any(|arm| arm.fill.is_some())
                 || pins().any(|pin| !pin.with.is_empty())
@@ -66,6 +70,12 @@ grpc_service!(
             // The row is stored, so a failed look is no error.
             if let Ok(read) = self.read_latest(&caller, list_unknown).await {
                 answer.get_mut().notices = read.value;
+            }
+            if checked.experiment.as_ref().is_some_and(|it| it.goal == Some(TestGoal::Revenue)) {
+                let text = "the goal revenue counts only purchases with a price, a currency and a log_id; \
+                    without them the share stays as it starts";
+                let notice = v1::Notice { key: "goal_needs_prices".into(), text: text.into() };
+                answer.get_mut().notices.push(notice);
             }
             Ok(answer)
         }

@@ -62,6 +62,7 @@ impl NodeComponents {
             revisions: Arc::clone(&self.revisions),
             buffer: Arc::clone(&self.event_buffer),
             unsent_counts: Default::default(),
+            steering: Default::default(),
             offload,
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
@@ -432,6 +433,7 @@ impl StartContext<'_> {
         Ok(ServiceContext {
             stage_meter: Default::default(),
             degraded_answers: Default::default(),
+            consent_answers: Default::default(),
             identity: self.identity.clone(),
             local_domain: LocalDomain::from_certificate(domain.clone()),
             policy: Arc::new(policy),

@@ -21,5 +21,6 @@ mod outbox;
 mod owners;
 mod retention;
 mod shipping;
+mod steering;
 mod visitors;
 mod world;

@@ -72,5 +72,5 @@ pub use rows::outcome::{CommandOutcome, CommandRefusal};
 pub use rows::record::RetentionLimits;
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;
-pub use rows::tally::{StoredTally, TallyPeriod};
+pub use rows::tally::{ReportChanges, StoredTally, TallyPeriod};
 pub use rows::tally::{census_to_row, counts_to_change, label_to_cells, label_to_revenue_cells};

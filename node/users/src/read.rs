@@ -53,7 +53,9 @@ pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
 pub use self::shop::{StoredShop, read_shop, read_shop_history};
-pub use self::tallies::{read_census, read_revenue, read_tallies};
+pub use self::tallies::{
+    StoredExposure, read_census, read_exposure, read_revenue, read_tallies, read_test_state,
+};
 use self::user_rows::UserRows;
 use super::last_choice::TombstoneTimes;
 use super::rows::consent::{ConsentState, DeclaredInterests};

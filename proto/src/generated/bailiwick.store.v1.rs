@@ -1843,6 +1843,11 @@ pub struct AggregateBody {
     pub baskets: ::core::option::Option<BasketChange>,
     #[prost(enumeration = "EventWitness", tag = "6")]
     pub witness: i32,
+    /// These two from log version 16 on.
+    #[prost(message, repeated, tag = "7")]
+    pub exposures: ::prost::alloc::vec::Vec<ExposureChange>,
+    #[prost(message, repeated, tag = "8")]
+    pub test_states: ::prost::alloc::vec::Vec<TestStateRow>,
 }
 /// The part of a command that only baskets need.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1976,6 +1981,19 @@ pub struct ListLabel {
     /// Only in the key of a RevenueRow.
     #[prost(string, tag = "12")]
     pub currency: ::prost::alloc::string::String,
+    /// The rest is from log version 16 on. In a test with a goal: the probability of the list's arm in thousandths, while both
+    /// arms have traffic.
+    #[prost(uint32, optional, tag = "13")]
+    pub arm_chance: ::core::option::Option<u32>,
+    /// A short hash of each item that exploration has drawn.
+    #[prost(uint32, repeated, tag = "14")]
+    pub explored: ::prost::alloc::vec::Vec<u32>,
+    /// A hash of the domain that takes the answer, if the list asks whether it was useful.
+    #[prost(fixed32, optional, tag = "15")]
+    pub asking_domain: ::core::option::Option<u32>,
+    /// Beside `arm_chance`: the place of the test's goal in its list.
+    #[prost(uint32, tag = "16")]
+    pub goal: u32,
 }
 /// Adds to the tallies of a label.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1994,9 +2012,84 @@ pub struct TallyChange {
     /// From log version 13 on: the keyed hash of list and kind. It counts the reactions against the length of the list.
     #[prost(bytes = "vec", tag = "5")]
     pub list_mark: ::prost::alloc::vec::Vec<u8>,
+    /// The rest is from log version 16 on. A keyed hash of the person who has reached a test's goal, or has answered.
+    #[prost(fixed32, optional, tag = "6")]
+    pub reacting_person: ::core::option::Option<u32>,
+    /// For an answer: the keyed hash of its list. Unlike `mark`, it outlasts the day.
+    #[prost(bytes = "vec", optional, tag = "7")]
+    pub answer_mark: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// For a click on an explored item.
+    #[prost(message, optional, tag = "8")]
+    pub exposure: ::core::option::Option<ExposureChange>,
+}
+/// The name of a count of exposure.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExposureLabel {
+    #[prost(enumeration = "ExposureKind", tag = "1")]
+    pub kind: i32,
+    /// Only for attention: the row, its A/B test and the arm, as in ListLabel.
+    #[prost(string, tag = "2")]
+    pub row: ::prost::alloc::string::String,
+    #[prost(fixed32, tag = "3")]
+    pub experiment: u32,
+    #[prost(bool, tag = "4")]
+    pub is_control: bool,
+}
+/// From log version 16 on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExposureChange {
+    /// The first day of the month.
+    #[prost(uint32, tag = "1")]
+    pub month: u32,
+    #[prost(message, optional, tag = "2")]
+    pub label: ::core::option::Option<ExposureLabel>,
+    /// The hash of the creator or the item.
+    #[prost(fixed64, tag = "3")]
+    pub subject: u64,
+    #[prost(uint64, tag = "4")]
+    pub count: u64,
+    /// The bit of each person. A keyed hash chooses another one for each subject.
+    #[prost(uint32, repeated, tag = "5")]
+    pub people: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExposureRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+    /// 1024 bits. Each person sets one.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub people: ::prost::alloc::vec::Vec<u64>,
+}
+/// The decisions of a test with a goal, and its shares so far. As a change, it is merged with the stored one. From log
+/// version 16 on.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TestStateRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(fixed32, tag = "2")]
+    pub experiment: u32,
+    /// main or control. The first one stays.
+    #[prost(string, optional, tag = "3")]
+    pub winner: ::core::option::Option<::prost::alloc::string::String>,
+    /// The places and age bands that get the control.
+    #[prost(string, repeated, tag = "4")]
+    pub guarded_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The oldest first.
+    #[prost(message, repeated, tag = "5")]
+    pub shares: ::prost::alloc::vec::Vec<StoredShare>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredShare {
+    #[prost(int64, tag = "1")]
+    pub at_ms: i64,
+    /// In thousandths.
+    #[prost(uint32, tag = "2")]
+    pub control_share: u32,
 }
 /// The counts of one day's cell, or of one cell of an experiment's arm.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TallyRow {
     #[prost(uint32, tag = "1")]
     pub format: u32,
@@ -2013,6 +2106,23 @@ pub struct TallyRow {
     /// The other five numbers of each bucket, unless all are 0. From log version 15 on.
     #[prost(uint64, repeated, tag = "6")]
     pub further_counts: ::prost::alloc::vec::Vec<u64>,
+    /// The rest is from log version 16 on. The next four numbers of each bucket, unless all are 0.
+    #[prost(uint64, repeated, tag = "7")]
+    pub feedback_counts: ::prost::alloc::vec::Vec<u64>,
+    /// 1024 bits, unless nobody has answered.
+    #[prost(fixed64, repeated, tag = "8")]
+    pub respondents: ::prost::alloc::vec::Vec<u64>,
+    /// In a test with a goal: the weighted sums, and the plain counts behind them.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub weighted: ::core::option::Option<::prost::alloc::boxed::Box<TallyRow>>,
+    #[prost(uint64, repeated, tag = "10")]
+    pub weighted_counts: ::prost::alloc::vec::Vec<u64>,
+    /// Only in `weighted`: the revenue by currency.
+    #[prost(btree_map = "string, message", tag = "11")]
+    pub revenue: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        RevenueRow,
+    >,
 }
 /// Adds a purchase to the revenue of its list's cell, or takes it back.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3428,6 +3538,41 @@ impl EventWitness {
             "EVENT_WITNESS_SHOP" => Some(Self::Shop),
             "EVENT_WITNESS_BROWSER" => Some(Self::Browser),
             "EVENT_WITNESS_SHOP_AFTER_BROWSER" => Some(Self::ShopAfterBrowser),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ExposureKind {
+    Unspecified = 0,
+    /// The attention for a creator, in thousandths.
+    Attention = 1,
+    /// The lists into which exploration has drawn an item.
+    Showings = 2,
+    /// The clicks on an item in those lists.
+    Clicks = 3,
+}
+impl ExposureKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "EXPOSURE_KIND_UNSPECIFIED",
+            Self::Attention => "EXPOSURE_KIND_ATTENTION",
+            Self::Showings => "EXPOSURE_KIND_SHOWINGS",
+            Self::Clicks => "EXPOSURE_KIND_CLICKS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "EXPOSURE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "EXPOSURE_KIND_ATTENTION" => Some(Self::Attention),
+            "EXPOSURE_KIND_SHOWINGS" => Some(Self::Showings),
+            "EXPOSURE_KIND_CLICKS" => Some(Self::Clicks),
             _ => None,
         }
     }

@@ -212,6 +212,10 @@ pub struct Row {
     #[prost(bool, optional, tag = "14")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub infer_language: ::core::option::Option<bool>,
+    /// The share of results that ask "Were these useful?", 0 to 1. It applies to both arms of an A/B test.
+    #[prost(double, optional, tag = "15")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ask: ::core::option::Option<f64>,
 }
 /// The goals of a row besides relevance. The four weights are 0 to 1, and so is their sum.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -236,13 +240,17 @@ pub struct Objectives {
     /// The largest share of a list by one creator, above 0. The default, 1, sets no limit.
     #[prost(double, optional, tag = "6")]
     pub creator_share_max: ::core::option::Option<f64>,
+    /// The weight that prefers creators who have got less attention in this row than their share of users. 0.2 is a good choice.
+    #[prost(double, optional, tag = "7")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fair_attention: ::core::option::Option<f64>,
 }
 /// The control arm of an experiment. Its fields are those of a row, and it inherits none.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Experiment {
-    /// The share of users in the control arm, above 0 and below 1. The default is 0.5.
+    /// The share of users in the control arm, above 0 and below 1. The default is 0.5. With a goal, it is the share at the start.
     #[prost(double, optional, tag = "1")]
     pub share: ::core::option::Option<f64>,
     /// The default is popular.
@@ -281,6 +289,14 @@ pub struct Experiment {
     #[prost(bool, optional, tag = "12")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub infer_language: ::core::option::Option<bool>,
+    /// clicks, plays, finished, purchases or revenue. With a goal, traffic moves to the better arm.
+    #[prost(string, optional, tag = "13")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub goal: ::core::option::Option<::prost::alloc::string::String>,
+    /// A number of your choice. Change it to restart the test with the same definitions.
+    #[prost(uint32, optional, tag = "14")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: ::core::option::Option<u32>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -535,6 +551,31 @@ pub struct RecommendResponse {
     /// The kind of that row, such as `similar`. In an experiment it is that of the list's arm.
     #[prost(string, optional, tag = "15")]
     pub kind: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if this result was drawn to ask "Were these useful?". Send the answer to `POST /v1/feedback`.
+    #[prost(bool, optional, tag = "16")]
+    pub ask: ::core::option::Option<bool>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FeedbackRequest {
+    /// The `decision.log_id` of a result with `ask`.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub log_id: ::prost::alloc::string::String,
+    /// The user's answer. It is required.
+    #[prost(bool, optional, tag = "2")]
+    pub useful: ::core::option::Option<bool>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FeedbackResponse {
+    /// False if the result had been answered before. Only the first answer counts.
+    #[prost(bool, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub counted: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -953,6 +994,47 @@ pub struct ReportLine {
     /// Only in an experiment's arm: the mean share of attention for small creators, 0 to 1.
     #[prost(double, optional, tag = "15")]
     pub small_creators: ::core::option::Option<f64>,
+    /// The disliked items.
+    #[prost(uint64, tag = "16")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub dislikes: u64,
+    /// Only for a row or an arm that asks "Were these useful?".
+    #[prost(message, optional, tag = "17")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub satisfaction: ::core::option::Option<Satisfaction>,
+    /// Only for a row, or an arm of a running test: the share of attention that would have to move for each creator to get its
+    /// due, 0 to 1. It covers this month and the last.
+    #[prost(double, optional, tag = "18")]
+    pub misplaced_attention: ::core::option::Option<f64>,
+}
+/// The answers to the question "Were these useful?".
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Satisfaction {
+    /// The results that have asked.
+    #[prost(uint64, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub asked: u64,
+    /// Absent until `k_min` people have answered.
+    #[prost(uint64, optional, tag = "2")]
+    pub answers: ::core::option::Option<u64>,
+    /// The share of yes among them, 0 to 1.
+    #[prost(double, optional, tag = "3")]
+    pub useful: ::core::option::Option<f64>,
+}
+/// The share of a test's control arm from some moment on.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SharePoint {
+    /// RFC 3339.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub at: ::prost::alloc::string::String,
+    #[prost(double, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub share: f64,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -985,6 +1067,23 @@ pub struct ExperimentReport {
     pub main_kind: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "9")]
     pub control_kind: ::core::option::Option<::prost::alloc::string::String>,
+    /// The rest is for tests with a goal. The goal, while the test runs.
+    #[prost(string, optional, tag = "10")]
+    pub goal: ::core::option::Option<::prost::alloc::string::String>,
+    /// The control's share now, outside the guarded groups.
+    #[prost(double, optional, tag = "11")]
+    pub share: ::core::option::Option<f64>,
+    /// main or control, once the test has its verdict.
+    #[prost(string, optional, tag = "12")]
+    pub winner: ::core::option::Option<::prost::alloc::string::String>,
+    /// The places and age bands that get the control, because the main arm was worse for them.
+    #[prost(string, repeated, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub guarded_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The control's share over time, the oldest first.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub shares: ::prost::alloc::vec::Vec<SharePoint>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1007,7 +1106,8 @@ pub struct ExperimentResult {
     #[prost(message, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub purchases: ::core::option::Option<Lift>,
-    /// By revenue a list, for each currency with 20 purchases in each arm. Places and age bands have none.
+    /// By revenue a list, for each currency with 20 purchases in each arm. Places and age bands have it only in a test
+    /// with a goal.
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub revenue: ::prost::alloc::vec::Vec<Lift>,
@@ -1019,6 +1119,10 @@ pub struct ExperimentResult {
     #[prost(message, optional, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub finished: ::core::option::Option<Lift>,
+    /// The same for dislikes. More of them is `worse`.
+    #[prost(message, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub dislikes: ::core::option::Option<Lift>,
 }
 /// The gain of the main arm over the control: 0.1 is 10 % more. The 95 % interval holds however often it is read.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -4622,6 +4726,31 @@ pub mod events_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Events", "RecordBatch"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/feedback: the answer to a result's question "Were these useful?"
+        pub async fn record_feedback(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FeedbackRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FeedbackResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Events/RecordFeedback",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Events", "RecordFeedback"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4651,6 +4780,14 @@ pub mod events_server {
             request: tonic::Request<super::RecordEventsBatchRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RecordEventsBatchResponse>,
+            tonic::Status,
+        >;
+        /// POST /v1/feedback: the answer to a result's question "Were these useful?"
+        async fn record_feedback(
+            &self,
+            request: tonic::Request<super::FeedbackRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FeedbackResponse>,
             tonic::Status,
         >;
     }
@@ -4806,6 +4943,49 @@ pub mod events_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecordBatchSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Events/RecordFeedback" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecordFeedbackSvc<T: Events>(pub Arc<T>);
+                    impl<T: Events> tonic::server::UnaryService<super::FeedbackRequest>
+                    for RecordFeedbackSvc<T> {
+                        type Response = super::FeedbackResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FeedbackRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Events>::record_feedback(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecordFeedbackSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -204,6 +204,15 @@ routes! {
             ..DEFAULTS
         };
 
+    /// Answering the question whether a result was useful.
+    RecordFeedback, "record_feedback", POST "/v1/feedback",
+        "Events/RecordFeedback"(FeedbackRequest) -> FeedbackResponse,
+        RouteRules {
+            access: AccessRule::Open(TokenScope::Events),
+            class: RouteClass::Events,
+            ..DEFAULTS
+        };
+
     /// Importing past events of many users.
     ImportEvents, "import_events", POST "/v1/import/events",
         "Imports/Events"(ImportedEvent: stream) -> ImportEventsResponse,

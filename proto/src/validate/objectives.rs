@@ -45,6 +45,14 @@ pub fn validate_objectives(found: &v1::Objectives) -> Result<SlateObjectives, Ve
                 .into(),
         }),
     }
+    let fair_attention = parse_weight("fair_attention", found.fair_attention(), &mut faults);
+    match objectives.with_fair_attention(fair_attention) {
+        Some(weighed) => objectives = weighed,
+        None => faults.push(ObjectiveFault {
+            field: "fair_attention",
+            problem: "with the other weights it is more than 1: lower one".into(),
+        }),
+    }
     if let Some(days) = found.freshness_half_life_days {
         match NonZeroU64::new((days * DAY_MS as f64) as u64).filter(|_| days <= HALF_LIFE_DAYS_MAX)
         {

@@ -6,6 +6,7 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{LocalHour, ParseEnumError, Ratio};
 use bailiwick_core::ranking::{AttributeFilter, SlateObjectives};
+use bailiwick_core::report::TestGoal;
 use bailiwick_core::rng::SplitMix64;
 use prost::Message as _;
 
@@ -62,6 +63,11 @@ const KIND_NAMES: [(RowKind, &str); 10] = [
 ];
 
 impl RowKind {
+    /// Returns the names of all built-in rows.
+    pub fn list_names() -> impl Iterator<Item = &'static str> {
+        KIND_NAMES.into_iter().map(|(_, name)| name)
+    }
+
     /// Returns whether a request for such a row must name an item.
     #[must_use]
     pub fn needs_item(self) -> bool {
@@ -115,6 +121,8 @@ pub struct NamedRow {
     pub fatigue: Option<bool>,
     /// Whether a request without a language follows those of the user or the country. Without it, it does.
     pub infer_language: Option<bool>,
+    /// The share of results that ask whether they were useful. The main arm's applies to both arms.
+    pub ask: Option<Ratio>,
     /// The items with fixed places.
     pub pins: Vec<RowPin>,
     /// The items with a higher score.
@@ -152,6 +160,15 @@ impl NamedRow {
         self.list_arms().any(|arm| arm.infer_language.is_some())
     }
 
+    /// Returns whether the row has a goal, a question or fair attention, which releases before 0.7 don't know.
+    #[must_use]
+    pub fn has_feedback_fields(&self) -> bool {
+        let mut objectives = self.list_arms().filter_map(|arm| arm.objectives);
+        self.ask.is_some()
+            || self.experiment.as_ref().is_some_and(|it| it.goal.is_some() || it.run.is_some())
+            || objectives.any(|objectives| objectives.has_fair_attention())
+    }
+
     /// Returns the definitions of all arms.
     pub fn list_arms(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(self.experiment.as_ref().map(|experiment| &experiment.control))
@@ -163,8 +180,12 @@ impl NamedRow {
 pub struct RowExperiment {
     /// A hash of the whole row, which is never 0. So figures from before a change don't mix with later ones.
     pub id: u32,
-    /// The share of the control arm, above 0 and below 1.
+    /// The share of the control arm, above 0 and below 1. With a goal, it is the share at the start.
     pub share: f64,
+    /// The measure by which traffic moves to the better arm.
+    pub goal: Option<TestGoal>,
+    /// The number by which the operator restarts the test.
+    pub run: Option<u32>,
     /// The definition of the control arm.
     pub control: NamedRow,
 }
@@ -266,7 +287,10 @@ fn validate_experiment(
         fatigue,
         distinct,
         infer_language,
+        goal,
+        run,
     } = found;
+    let goal = validate_optional(goal, |goal| parse_enum("goal", &goal))?;
     let share = share.unwrap_or(0.5);
     if !(share > 0.0 && share < 1.0) {
         let words = "share must be above 0 and below 1, such as 0.1 for 10 %; to end the experiment, leave it out";
@@ -295,7 +319,7 @@ fn validate_experiment(
     }
     let words: Vec<_> = row.encode_to_vec().into_iter().map(u64::from).collect();
     let id = (SplitMix64::from_words(0, &words).next_u64() as u32).max(1);
-    Ok(RowExperiment { id, share, control })
+    Ok(RowExperiment { id, share, goal, run, control })
 }
 
 fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
@@ -322,7 +346,8 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
         hide: parse_hidden_kinds(found.hide.clone())?,
         fill: found.fill,
         objectives: found.objectives.as_ref().map(parse_objectives).transpose()?,
-        exploration: found.exploration.map(parse_exploration).transpose()?,
+        exploration: parse_share("exploration", found.exploration, "a list")?,
+        ask: parse_share("ask", found.ask, "the results")?,
         fatigue: found.fatigue,
         infer_language: found.infer_language,
         distinct: validate_optional(found.distinct.clone(), |name| {
@@ -346,9 +371,12 @@ fn parse_objectives(found: &v1::Objectives) -> ValidationResult<SlateObjectives>
     })
 }
 
-fn parse_exploration(share: f64) -> ValidationResult<Ratio> {
-    let message = "exploration must be 0 to 1, such as 0.1 for 10 % of a list";
-    Ratio::new(share).ok_or_else(|| Failure::invalid_field("exploration", message))
+fn parse_share(field: &str, share: Option<f64>, whole: &str) -> ValidationResult<Option<Ratio>> {
+    let refuse = || {
+        let message = format!("{field} must be 0 to 1, such as 0.1 for 10 % of {whole}");
+        Failure::invalid_field(field, message)
+    };
+    share.map(|share| Ratio::new(share).ok_or_else(refuse)).transpose()
 }
 
 pub(super) fn parse_hidden_kinds(list: Vec<String>) -> ValidationResult<Option<EventKindSet>> {
@@ -446,6 +474,11 @@ mod tests {
         assert_eq!(name_fault(too_much), "objectives.nearness");
         let percent = serde_json::json!({"experiment": {"exploration": 10}});
         assert_eq!(name_fault(percent), "experiment.exploration");
+        assert_eq!(name_fault(serde_json::json!({"ask": 2})), "ask");
+        let unknown = serde_json::json!({"experiment": {"goal": "sales"}});
+        assert_eq!(name_fault(unknown), "experiment.goal");
+        let unfair = serde_json::json!({"objectives": {"freshness": 0.9, "fair_attention": 0.2}});
+        assert_eq!(name_fault(unfair), "objectives.fair_attention");
     }
 
     #[test]

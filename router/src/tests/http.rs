@@ -72,7 +72,13 @@ async fn who_may_ask_is_decided_before_anything_else() {
     assert_eq!(anonymous(list, &[("authorization", "Basic x")]).await.0, 401);
     assert_eq!(anonymous(("GET", "/v1/edges"), &[]).await, (200, "ok".into()));
     let is_public = |operation| {
-        matches!(operation, Operation::Recommend | Operation::ListEdges | Operation::GetShop)
+        matches!(
+            operation,
+            Operation::Recommend
+                | Operation::RecordFeedback
+                | Operation::ListEdges
+                | Operation::GetShop
+        )
     };
     for operation in Operation::ALL.into_iter().filter(|operation| !is_public(*operation)) {
         let path = real(operation.path());
@@ -203,6 +209,7 @@ async fn the_document_and_the_routes_are_one() {
 pub(super) fn good_body(operation: Operation) -> &'static str {
     match operation {
         Operation::RecordEvents => r#"{"events": [{"id": "1", "item": "318", "kind": "view"}]}"#,
+        Operation::RecordFeedback => r#"{"log_id": "x", "useful": true}"#,
         Operation::PutConsent => r#"{"consent": "granted"}"#,
         Operation::Merge => r#"{"token": "x"}"#,
         Operation::Complain => r#"{"text": "Why?"}"#,

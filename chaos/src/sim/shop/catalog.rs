@@ -15,7 +15,7 @@ fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
     skus.dedup();
     let vector: [f32; DIMENSIONS] = dice.random();
     json!({
-        "item": pick_name(dice), "title": pick_name(dice), "skus": skus, "category": [pick_name(dice)],
+        "item": pick_name(dice), "title": pick_name(dice), "creator": pick_name(dice), "skus": skus, "category": [pick_name(dice)],
         "attributes": {"price": dice.random_range(1..100)},
         "vector": if takes_vectors { vector.as_slice() } else { &[] },
     })
@@ -72,7 +72,8 @@ impl<H: ShopHost> Shop<H> {
                 &staff,
                 Route::PutRow,
                 name,
-                json!({"kind": "popular", "experiment": {"kind": "new"}}),
+                json!({"kind": "for_you", "ask": 1, "exploration": 0.4, "objectives": {"fair_attention": 0.2},
+                    "experiment": {"kind": "new", "goal": "revenue"}}),
             )
             .await?;
         }

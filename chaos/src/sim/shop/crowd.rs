@@ -113,7 +113,7 @@ impl<H: ShopHost> Shop<H> {
         self.offer(user, Route::PutInterests, "", interests).await
     }
 
-    /// Asks for a named row, which has an experiment. Then the user clicks and buys its first item.
+    /// Asks for a named row, which has an experiment. Then the user answers its question, and clicks and buys its first item.
     async fn react_to_list(&self, user: &ShopCaller, dice: &mut ChaCha8Rng) -> Option<Value> {
         let rows =
             self.offer(&self.staff(pick_home(dice)), Route::ListRows, "", Value::Null).await?;
@@ -127,6 +127,10 @@ impl<H: ShopHost> Shop<H> {
         let events = ["impression", "view", "purchase"]
             .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id,
                 "reason": reason, "reason_item": reason_item, "price": 9.5, "currency": "EUR"}));
+        if list.get("ask") == Some(&Value::Bool(true)) {
+            let answer = json!({"log_id": log_id, "useful": dice.random::<bool>()});
+            self.offer(user, Route::RecordFeedback, "", answer).await;
+        }
         self.offer(user, Route::RecordEvents, "", json!({"events": events})).await
     }
 

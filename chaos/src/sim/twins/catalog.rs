@@ -51,6 +51,12 @@ pub(super) fn list_items(step_count: usize) -> impl Iterator<Item = String> {
     shared.chain((0..step_count).map(name_souvenir))
 }
 
+/// Returns the items whose counts are released, or lack only a few people for that.
+pub(super) fn list_counted_items() -> Vec<&'static str> {
+    let single = [COMMON_ITEM, SENSITIVE_ITEM, NEARLY_POPULAR_ITEM, SKIPPED_ITEM];
+    single.into_iter().chain(TIED_ITEMS).chain(BOOKS.map(|(item, ..)| item)).collect()
+}
+
 /// Returns the number of the person's order in a step. Observers guess it.
 pub(super) fn name_order(step: usize) -> String {
     (1000 + step).to_string()
@@ -116,7 +122,7 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
         let sensitive: Vec<_> = (item == SENSITIVE_ITEM).then_some("health").into_iter().collect();
         json!({
             "item": item, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive,
-            "language": find_language(&item),
+            "language": find_language(&item), "creator": word,
         })
     });
     world.demand(&world.staff(GERMANY)?, Route::PutItems, items.collect()).await?;

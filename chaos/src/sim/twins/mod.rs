@@ -24,6 +24,7 @@ mod restore;
 mod script;
 mod sharing;
 mod statements;
+mod steering;
 mod thief;
 mod world;
 
@@ -138,6 +139,9 @@ async fn play_steps(
         person.lookalike.settle(world).await?;
     }
     world.send_visitors(person.is_some()).await?;
+    if world.is_ranked {
+        observers.observations.extend(world.try_steering(person.is_some()).await?);
+    }
     world.wait_for_tallies().await;
     let mut is_narrow = false;
     for (number, step) in script.steps.iter().enumerate() {

@@ -142,6 +142,7 @@ impl ObserverClues {
                 );
                 json!({"requests": requests})
             }
+            Route::RecordFeedback => json!({"log_id": "guessed", "useful": true}),
             Route::ImportEvents => {
                 let to_line = |event| event_to_line(&event, PERSON_ID, self.home, "granted");
                 let view = json!({"id": self.step.to_string(), "kind": "view", "item": COMMON_ITEM, "former": {"person": PERSON_ID}});

@@ -360,6 +360,7 @@ impl SlateRequest {
             // Each slate is the user's first, so nothing is kept for it.
             history: &user.history.clone().into(),
             popular: &Default::default(),
+            exposure: Default::default(),
             objectives: SlateObjectives::default(),
             exploration_share_max: Ratio::ZERO,
             rng: CounterRng::new(SEED),

@@ -28,10 +28,10 @@ from .generated.models import ErrorBody
 T = TypeVar("T")
 
 KEY_PREFIX = "bwk_"
-HOME_PATHS = ("/v1/events", "/v1/me", "/v1/erasures")
+HOME_PATHS = ("/v1/events", "/v1/feedback", "/v1/me", "/v1/erasures")
 LIST_PATH = "/v1/recommendations"
 QUICK_PATHS = (LIST_PATH, "/v1/events", "/v1/tokens", "/v1/me/consent")
-REPEATABLE_POSTS = re.compile(r"/v1/(recommendations|events|tokens|me/(merge|move))\b")
+REPEATABLE_POSTS = re.compile(r"/v1/(recommendations|events|feedback|tokens|me/(merge|move))\b")
 SLOW_TIMEOUT_S = 60
 BACKOFF_S = 0.2
 

@@ -13,7 +13,7 @@ from .errors import InvalidError, StaleError
 from .events import parse_event
 from .generated.api.backends import create_token
 from .generated.api.person import erase, get_consent, get_erasure, merge, move_home, put_consent
-from .generated.api.recommendations import recommend, record_events
+from .generated.api.recommendations import recommend, record_events, record_feedback
 from .generated.types import UNSET, Unset
 from .messages import Json, parse_message
 from .models import (
@@ -23,6 +23,7 @@ from .models import (
     ErasureReceipt,
     Event,
     EventError,
+    FeedbackRequest,
     MergeRequest,
     MergeResponse,
     MoveRequest,
@@ -102,6 +103,11 @@ class User:
             _add_answer(total, answer, offset)
             offset += len(batch)
         return total
+
+    def send_feedback(self, log_id: str, *, useful: bool) -> bool:
+        """Answers the question of a result with `ask`. Returns False if it had an answer before."""
+        body = FeedbackRequest(log_id=log_id, useful=useful)
+        return unwrap(record_feedback.sync(client=self.api, body=body)).counted
 
     def get_consent(self) -> Consent:
         def ask(revision: str | Unset) -> Consent:

@@ -17,6 +17,7 @@ import { createCard, itemToSlot } from "./card.js";
 import { createControls } from "./controls.js";
 import { createPart } from "./dom.js";
 import { createExplanation } from "./explanation.js";
+import { createFeedback } from "./feedback.js";
 import { ImpressionWatcher } from "./impressions.js";
 import { noteView, placeQuestion, recordView } from "./page.js";
 import { loadStyle } from "./style.js";
@@ -266,6 +267,9 @@ export class BailiwickRow extends BaseElement {
 
     this.#cards.append(...this.#createCards(client, list, decision.log_id));
     this.#renderTemplate(list);
+    if (list.ask && !list.is_kept) {
+      this.#footer.append(createFeedback(this.#texts, (useful) => this.#sendFeedback(client, decision.log_id, useful)));
+    }
     this.#footer.append(createExplanation(client, list, this.#texts));
     const controls = createControls(client, list, this.#texts, (choice) => void this.#choose(client, choice));
     this.#controls.append(...controls.settings, ...controls.question);
@@ -313,7 +317,7 @@ export class BailiwickRow extends BaseElement {
           this.#emit("cart", place);
         },
         onBlock: (isBlocked, announcement) => {
-          client.track({ item: ranked.item, kind: isBlocked ? "dislike" : "unblock" });
+          client.track(isBlocked ? { ...place, kind: "dislike" } : { item: ranked.item, kind: "unblock" });
           this.#status.textContent = announcement;
         },
       });
@@ -355,6 +359,15 @@ export class BailiwickRow extends BaseElement {
       this.#reportError(error);
     }
     this.#controls.ariaBusy = null;
+  }
+
+  async #sendFeedback(client: Bailiwick, log_id: string, useful: boolean): Promise<void> {
+    try {
+      await client.sendFeedback({ log_id, useful });
+    } catch (error) {
+      this.#reportError(error);
+      throw error;
+    }
   }
 
   #reportError(error: unknown): void {

@@ -27,11 +27,12 @@ const STYLE = `
 :focus-visible { outline: 2px solid var(--accent); outline-offset: 2px }
 button { font: inherit; color: inherit; background: none; border: 0; padding: 0; cursor: pointer }
 
-[part=header], [part=controls], [part=shop] { display: flex; flex-wrap: wrap; align-items: center; gap: 0.5em 0.75em }
+[part=header], [part=controls], [part=shop], [part=feedback] { display: flex; flex-wrap: wrap; align-items: center; gap: 0.5em 0.75em }
 [part=header] { justify-content: space-between; margin-bottom: 0.5em }
 [part=heading], ::slotted([slot=heading]) { margin: 0 }
 [part=heading] { font-size: 1.25em }
-[part=controls], [part=note], [part~=reason], [part~=less], [part~=undo], [part=hidden], [part=why] { font-size: 0.875em }
+[part=controls], [part=feedback], [part=note], [part~=reason], [part~=less], [part~=undo], [part=hidden], [part=why] { font-size: 0.875em }
+[part=feedback] { min-height: 2em; margin-bottom: 0.25em }
 [part=note], [part~=shared] { margin: 0 0 0.5em }
 [part=status] { position: absolute; width: 1px; height: 1px; margin: 0; overflow: hidden; clip-path: inset(50%) }
 [aria-busy] button { cursor: progress }

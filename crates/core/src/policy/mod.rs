@@ -11,7 +11,7 @@
 //! choose a variant that the law forbids.
 
 mod cases;
-mod closed_enum;
+pub(crate) mod closed_enum;
 mod decide;
 mod decision;
 mod domains;

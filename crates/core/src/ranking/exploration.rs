@@ -1,8 +1,10 @@
-//! Exploration: it gives a few places of a slate to random items about which nothing is known yet.
+//! Exploration: it gives a few places of a slate to random new items.
 //!
-//! The places are filled one after the other. Each time, all items that are allowed there have the same chance. So
-//! each item's probability (its propensity) is known exactly, and the outcome can be judged without bias. Nothing is
-//! inferred about any user.
+//! The places are filled one after the other. Each time, an item's chance is its share of the weights of all allowed
+//! items. So each item's probability (its propensity) is known exactly, and the outcome can be judged without bias.
+//! Nothing is inferred about any user.
+
+use std::sync::Arc;
 
 use super::{ItemLookup, RowId, SlateConstraints, SourceScore};
 use crate::policy::Ratio;
@@ -10,8 +12,6 @@ use crate::rng::CounterRng;
 
 /// The most places explored in one slate, whatever its length.
 const PLACES_MAX: usize = 10;
-/// The most items to draw from.
-const POOL_MAX: usize = 100;
 /// The number of places tried for each draw, from the last one upwards. A place is suitable if a change there breaks
 /// no further minimum.
 const PLACES_TRIED_MAX: usize = 8;
@@ -21,16 +21,27 @@ const PLACES_TRIED_MAX: usize = 8;
 pub struct ExplorationOptions {
     /// The largest share of the slate's places to explore.
     pub share_max: Ratio,
-    /// Rows about which nothing is known yet. The first 100 of them that pass the filters enter the draw.
-    pub rows: Vec<RowId>,
+    /// The items that may be drawn, the newest first.
+    pub candidates: Arc<[ExplorationCandidate]>,
     /// The random numbers. The same numbers and the same catalog give the same slate.
     pub draws: CounterRng,
 }
 
 impl Default for ExplorationOptions {
     fn default() -> Self {
-        Self { share_max: Ratio::ZERO, rows: Vec::new(), draws: CounterRng::new(0) }
+        Self { share_max: Ratio::ZERO, candidates: Arc::default(), draws: CounterRng::new(0) }
     }
+}
+
+/// An item that may be drawn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExplorationCandidate {
+    /// The item.
+    pub row: RowId,
+    /// Its chance, relative to the others.
+    pub weight: u32,
+    /// Whether it is recent. Of the others, only the first 100 that pass the filters enter a draw.
+    pub is_recent: bool,
 }
 
 /// An item that was drawn at random.
@@ -47,6 +58,8 @@ pub struct ExploredRow {
 impl ExplorationOptions {
     /// The name of exploration among sources and weights.
     pub const NAME: &'static str = "exploration";
+    /// The most items in a draw that are not recent.
+    pub const OLDER_ITEMS_MAX: usize = 100;
 
     /// Returns the score entry that marks an item as drawn at random. It adds nothing to the item's score.
     pub(super) fn source_score() -> SourceScore {
@@ -56,7 +69,8 @@ impl ExplorationOptions {
     /// Replaces items of a finished slate by random new items that `admit` accepts, from the last place upwards. Returns
     /// the new items.
     ///
-    /// An item is replaced only if the slate then misses no more minimums than before.
+    /// An item is replaced only if the slate then misses no more minimums than before. A draw that fits no place is lost,
+    /// because a second try would change the probabilities.
     pub(super) fn explore_slate(
         &self,
         catalog: &dyn ItemLookup,
@@ -68,58 +82,54 @@ impl ExplorationOptions {
         if places == 0 {
             return Vec::new();
         }
-        let fresh = self.rows.iter().copied().filter(|row| !rows.contains(row) && admit(*row));
-        let mut pool = ExplorationPool {
-            catalog,
-            constraints,
-            rows: fresh.take(POOL_MAX).collect(),
-            unmet_max: constraints.find_unmet(catalog, rows).len(),
-        };
+
+        let mut pool = self.collect_pool(|row| !rows.contains(&row) && admit(row));
+        let unmet_max = constraints.find_unmet(catalog, rows).len();
         let mut explored: Vec<ExploredRow> = Vec::new();
         for draw in 0..places {
-            let Some((place, fit)) = pool.find_place(rows, &explored) else { break };
-            let row = self.draw_row(draw, &fit);
-            rows.copy_from_slice(&replace_row(rows, place, row));
-            pool.rows.retain(|other| *other != row);
-            explored.push(ExploredRow { row, place, propensity: 1.0 / fit.len() as f64 });
+            let total: u64 = pool.iter().map(|candidate| u64::from(candidate.weight)).sum();
+            let point = self.draws.draw_below(draw as u64, total);
+            let Some(drawn) = find_at_weight(&pool, point) else { break };
+            let ExplorationCandidate { row, weight, .. } = pool.remove(drawn);
+
+            let is_free = |place: &usize| explored.iter().all(|earlier| earlier.place != *place);
+            let fits = |place: &usize| {
+                constraints.find_unmet(catalog, &replace_row(rows, *place, row)).len() <= unmet_max
+            };
+            let mut free = (1..=rows.len()).rev().filter(is_free).take(PLACES_TRIED_MAX);
+            if let Some(place) = free.find(fits) {
+                rows.copy_from_slice(&replace_row(rows, place, row));
+                let propensity = f64::from(weight) / total as f64;
+                explored.push(ExploredRow { row, place, propensity });
+            }
         }
         explored
     }
 
-    #[expect(clippy::indexing_slicing, reason = "a place is found only with rows that fit it")]
-    fn draw_row(&self, draw: usize, fit: &[RowId]) -> RowId {
-        fit[self.draws.draw_below(draw as u64, fit.len() as u64) as usize]
-    }
-}
-
-/// The rows that may still be drawn into one slate.
-struct ExplorationPool<'a> {
-    catalog: &'a dyn ItemLookup,
-    constraints: &'a SlateConstraints,
-    rows: Vec<RowId>,
-    /// The number of minimums that the slate missed before exploration.
-    unmet_max: usize,
-}
-
-impl ExplorationPool<'_> {
-    /// Returns the last unexplored place where some rows may stand, with these rows.
-    fn find_place(&self, slate: &[RowId], explored: &[ExploredRow]) -> Option<(usize, Vec<RowId>)> {
-        let places = (1..=slate.len()).rev();
-        let free = places.filter(|place| explored.iter().all(|earlier| earlier.place != *place));
-        for place in free.take(PLACES_TRIED_MAX) {
-            let mut fit = Vec::new();
-            for &row in &self.rows {
-                let tried = replace_row(slate, place, row);
-                if self.constraints.find_unmet(self.catalog, &tried).len() <= self.unmet_max {
-                    fit.push(row);
-                }
-            }
-            if !fit.is_empty() {
-                return Some((place, fit));
+    fn collect_pool(&self, mut admit: impl FnMut(RowId) -> bool) -> Vec<ExplorationCandidate> {
+        let mut pool = Vec::new();
+        let mut older_count = 0;
+        for candidate in self.candidates.iter() {
+            if (candidate.is_recent || older_count < Self::OLDER_ITEMS_MAX) && admit(candidate.row)
+            {
+                older_count += usize::from(!candidate.is_recent);
+                pool.push(*candidate);
             }
         }
-        None
+        pool
     }
+}
+
+/// Returns the index of the candidate whose weight covers `point`, if all weights are laid end to end.
+fn find_at_weight(pool: &[ExplorationCandidate], point: u64) -> Option<usize> {
+    let mut end = 0;
+    for (index, candidate) in pool.iter().enumerate() {
+        end += u64::from(candidate.weight);
+        if point < end {
+            return Some(index);
+        }
+    }
+    None
 }
 
 /// Returns the rows with `row` at `place`.

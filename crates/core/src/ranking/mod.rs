@@ -12,6 +12,7 @@ mod calibration;
 mod candidate;
 mod constraints;
 mod exploration;
+mod exploration_weights;
 mod filter;
 mod grouping;
 mod item;
@@ -34,7 +35,8 @@ pub use calibration::{CategoryDistribution, calibration_divergence};
 pub use candidate::{Candidate, CandidateTable, ScoreCell, SourceScore};
 pub(crate) use constraints::is_row_from;
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
-pub use exploration::{ExplorationOptions, ExploredRow};
+pub use exploration::{ExplorationCandidate, ExplorationOptions, ExploredRow};
+pub use exploration_weights::{ItemTrial, weigh_item_trials};
 pub use filter::{
     CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter, RowSet,
     UnavailableFilter,

@@ -1,5 +1,5 @@
-//! Objectives besides relevance: the category mix of the user's history, new items, near items, small creators, and a
-//! limit for each creator.
+//! Objectives besides relevance: the category mix of the user's history, new items, near items, small creators, fair
+//! attention, and a limit for each creator.
 //!
 //! ```text
 //! max  (1 - c - f) * relevance + f * freshness - c * C_KL(history, slate)
@@ -9,28 +9,52 @@
 //! instead. With the mean, a weight has the same effect at every slate length.
 //!
 //! An item's relevance is its score divided by the best score. Its freshness is `2^(-age / half-life)`. The slate is
-//! filled greedily. Nearness and small creators enter like freshness, each with its own weight.
+//! filled greedily. Nearness, small creators and the debt to an item's creator enter like freshness, each with its own
+//! weight.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
+use std::sync::Arc;
 
 use super::calibration::{CalibrationState, ItemCategories, position_weight};
 use super::{CategoryDistribution, ItemLookup, ItemMetadata, RankingParameter, RowId};
 use crate::ids::{Jurisdiction, UnixMillis};
 use crate::policy::Ratio;
+use crate::report::CreatorDebts;
 
 /// The default age at which an item counts half as fresh as a new one: 30 days.
 const HALF_LIFE_MS: NonZeroU64 = NonZeroU64::MIN.saturating_add(30 * 24 * 3_600_000 - 1);
 
+/// The bonus of a full debt, as a multiple of the weight of fair attention. With it, a weight of 0.2 is a good choice.
+const DEBT_BONUS: f64 = 2.0;
+
 /// The objectives that an operator sets besides relevance. By default there are none.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct SlateObjectives {
     calibration: Ratio,
     freshness: Ratio,
     nearness: Ratio,
     small_creators: Ratio,
+    fair_attention: Ratio,
     half_life_ms: NonZeroU64,
     creator_share_max: Ratio,
+}
+
+/// Nodes compare their settings by a hash of this text, so an unused newer objective must not change it.
+impl std::fmt::Debug for SlateObjectives {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut text = f.debug_struct("SlateObjectives");
+        text.field("calibration", &self.calibration)
+            .field("freshness", &self.freshness)
+            .field("nearness", &self.nearness)
+            .field("small_creators", &self.small_creators)
+            .field("half_life_ms", &self.half_life_ms)
+            .field("creator_share_max", &self.creator_share_max);
+        if self.has_fair_attention() {
+            text.field("fair_attention", &self.fair_attention);
+        }
+        text.finish()
+    }
 }
 
 impl Default for SlateObjectives {
@@ -40,6 +64,7 @@ impl Default for SlateObjectives {
             freshness: Ratio::ZERO,
             nearness: Ratio::ZERO,
             small_creators: Ratio::ZERO,
+            fair_attention: Ratio::ZERO,
             half_life_ms: HALF_LIFE_MS,
             creator_share_max: Ratio::ONE,
         }
@@ -55,10 +80,24 @@ impl SlateObjectives {
 
     /// Sets the weights of nearness and of small creators. Returns `None` if all weights together exceed 1.
     pub fn with_fairness(self, nearness: Ratio, small_creators: Ratio) -> Option<Self> {
-        let total = [self.freshness, nearness, small_creators]
+        Self { nearness, small_creators, ..self }.check_weights()
+    }
+
+    /// Sets the weight of fair attention. Returns `None` if all weights together exceed 1.
+    pub fn with_fair_attention(self, fair_attention: Ratio) -> Option<Self> {
+        Self { fair_attention, ..self }.check_weights()
+    }
+
+    fn check_weights(self) -> Option<Self> {
+        let total = [self.freshness, self.nearness, self.small_creators, self.fair_attention]
             .into_iter()
             .fold(self.calibration, Ratio::saturating_add);
-        (total <= Ratio::ONE).then_some(Self { nearness, small_creators, ..self })
+        (total <= Ratio::ONE).then_some(self)
+    }
+
+    /// Returns whether fair attention has a weight.
+    pub fn has_fair_attention(&self) -> bool {
+        self.fair_attention > Ratio::ZERO
     }
 
     /// Returns whether nearness has a weight.
@@ -96,6 +135,8 @@ pub struct ObjectiveContext {
     pub now: UnixMillis,
     /// The user's location. Without one, nearness doesn't count.
     pub location: Option<Jurisdiction>,
+    /// The row's debts to creators. Without them, fair attention doesn't count.
+    pub creator_debts: Option<Arc<CreatorDebts>>,
 }
 
 impl ObjectiveContext {
@@ -106,6 +147,10 @@ impl ObjectiveContext {
 
     fn nearness_weight(&self) -> Ratio {
         if self.location.is_none() { Ratio::ZERO } else { self.objectives.nearness }
+    }
+
+    fn fair_attention_weight(&self) -> Ratio {
+        if self.creator_debts.is_none() { Ratio::ZERO } else { self.objectives.fair_attention }
     }
 
     /// Returns whether anything besides relevance has a weight.
@@ -134,6 +179,7 @@ impl ObjectiveContext {
             objective("freshness", self.objectives.freshness),
             objective("nearness", self.nearness_weight()),
             objective("small_creators", self.objectives.small_creators),
+            objective("fair_attention", self.fair_attention_weight()),
         ];
         parameters.extend(weighed.into_iter().filter(|objective| objective.weight > 0.0));
         parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
@@ -148,17 +194,21 @@ impl ObjectiveContext {
             - f64::from(self.objectives.freshness.get())
             - f64::from(self.nearness_weight().get())
             - f64::from(self.objectives.small_creators.get())
+            - f64::from(self.fair_attention_weight().get())
     }
 
-    /// Returns the weighted sum of an item's freshness, its nearness, and the smallness of its creator.
+    /// Returns the weighted sum of an item's freshness, its nearness, the smallness of its creator, and the debt to it.
     fn item_bonus(&self, catalog: &dyn ItemLookup, item: &ItemMetadata) -> f64 {
         let smallness = item
             .creator
             .as_deref()
             .map_or(0.0, |name| (catalog.count_creator_rows(name).max(1) as f64).sqrt().recip());
+        let debts = self.creator_debts.as_ref().zip(item.creator.as_deref());
+        let debt = debts.map_or(0.0, |(debts, creator)| debts.find_debt(creator));
         f64::from(self.objectives.freshness.get()) * self.item_freshness(item.published)
             + f64::from(self.nearness_weight().get()) * self.item_nearness(item).unwrap_or_default()
             + f64::from(self.objectives.small_creators.get()) * smallness
+            + f64::from(self.objectives.fair_attention.get()) * DEBT_BONUS * debt
     }
 
     /// Returns the share of the location's levels that hold the item's origin. In `EU-DE`, `EU-FR` has 1/2.

@@ -5,6 +5,7 @@
 //! so a user with a hundred clicks counts as one user, and not as a hundred observations.
 
 use super::{BUCKETS, Tally, TallyKind};
+use crate::statistics::normal_cdf;
 
 /// The chance that an interval ever misses the true lift.
 const ERROR_RATE: f64 = 0.05;
@@ -12,6 +13,10 @@ const ERROR_RATE: f64 = 0.05;
 pub const REACTIONS_MIN: u64 = 20;
 /// The interval is tightest at about eight times this many reactions. That is where a lift of 10 % shows.
 const MIXTURE_REACTIONS: f64 = 500.0;
+
+/// A bandit acts on its first verdict and looks every few seconds, so it would find the moment at which 32 buckets
+/// understate the variance. Student's t distribution asks for this factor at its bound.
+const BANDIT_VARIANCE_FACTOR: f64 = 1.2;
 
 /// The relative gain in reactions a list: 0.1 is 10 % more.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -22,6 +27,26 @@ pub struct LiftInterval {
     pub low: f64,
     /// The upper end.
     pub high: f64,
+    /// The standard error of the logarithm of the arms' ratio.
+    standard_error: f64,
+}
+
+impl LiftInterval {
+    /// Returns the probability that the true gain is above `gain`.
+    pub fn probability_above(&self, gain: f64) -> f64 {
+        let gap = self.estimate.ln_1p() - gain.ln_1p();
+        normal_cdf(gap / self.standard_error.max(f64::MIN_POSITIVE))
+    }
+
+    /// Returns whether the whole interval lies above 0.
+    pub fn is_gain(&self) -> bool {
+        self.low > 0.0
+    }
+
+    /// Returns whether the whole interval lies below 0.
+    pub fn is_loss(&self) -> bool {
+        self.high < 0.0
+    }
 }
 
 /// One arm by one measure.
@@ -52,12 +77,27 @@ impl ArmMeasure<'_> {
 
 /// Returns the lift of the first arm over the second. The intervals of `groups` such pairs hold together.
 pub fn estimate_lift(arms: &[Tally; 2], kind: TallyKind, groups: usize) -> Option<LiftInterval> {
-    let [main, control] = arms.each_ref().map(|arm| ArmMeasure {
-        lists: arm,
-        values: arm.buckets.iter().map(|counts| kind.pick_count(counts)).collect(),
-        reactions: arm.sum_kind(kind),
+    let [main, control] = select_sums(arms)?;
+    let measure = |sums: &'_ Tally| sums.buckets.iter().map(|it| kind.pick_count(it)).collect();
+    let [main_reactions, control_reactions] = arms.each_ref().map(|arm| match &arm.weighted {
+        Some(weighted) => kind.pick_count(&weighted.counts),
+        None => arm.sum_kind(kind),
     });
-    compare_arms(&main, &control, groups)
+    compare_arms(
+        &ArmMeasure { lists: main, values: measure(main), reactions: main_reactions },
+        &ArmMeasure { lists: control, values: measure(control), reactions: control_reactions },
+        groups,
+        choose_variance_factor(arms),
+    )
+}
+
+/// Returns the sums that may be compared: the weighted ones, if the test has any.
+fn select_sums([main, control]: &[Tally; 2]) -> Option<[&Tally; 2]> {
+    match (&main.weighted, &control.weighted) {
+        (Some(main), Some(control)) => Some([&main.sums, &control.sums]),
+        (None, None) => Some([main, control]),
+        _ => None,
+    }
 }
 
 /// Does the same for the revenue a list in one currency.
@@ -66,7 +106,7 @@ pub fn estimate_revenue_lift(
     currency: &str,
     groups: usize,
 ) -> Option<LiftInterval> {
-    let [main, control] = arms.each_ref().map(|arm| {
+    let [main, control] = select_sums(arms)?.map(|arm| {
         let revenue = arm.revenue.get(currency)?;
         Some(ArmMeasure {
             lists: arm,
@@ -74,13 +114,18 @@ pub fn estimate_revenue_lift(
             reactions: revenue.purchases,
         })
     });
-    compare_arms(&main?, &control?, groups)
+    compare_arms(&main?, &control?, groups, choose_variance_factor(arms))
+}
+
+fn choose_variance_factor([main, _]: &[Tally; 2]) -> f64 {
+    if main.weighted.is_some() { BANDIT_VARIANCE_FACTOR } else { 1.0 }
 }
 
 fn compare_arms(
     main: &ArmMeasure<'_>,
     control: &ArmMeasure<'_>,
     groups: usize,
+    variance_factor: f64,
 ) -> Option<LiftInterval> {
     let (rate, variance) = main.measure_rate()?;
     let (base, base_variance) = control.measure_rate()?;
@@ -88,11 +133,12 @@ fn compare_arms(
     let error_rate = ERROR_RATE / groups as f64;
     let squared_errors = (1.0 + 1.0 / progress) * ((progress + 1.0) / error_rate.powi(2)).ln();
     let ratio = rate / base;
-    let factor = (squared_errors * (variance + base_variance)).sqrt().exp();
+    let factor = (squared_errors * variance_factor * (variance + base_variance)).sqrt().exp();
     Some(LiftInterval {
         estimate: ratio - 1.0,
         low: ratio / factor - 1.0,
         high: ratio * factor - 1.0,
+        standard_error: (variance + base_variance).sqrt(),
     })
 }
 

@@ -1,5 +1,6 @@
 //! The public value of a list, and the gaps in it between groups of users.
 
+use super::position_to_attention;
 use crate::ranking::{ItemLookup, RowId, intra_list_diversity, is_row_from};
 
 /// A creator with at most this many items in the catalog is small.
@@ -50,7 +51,7 @@ pub fn measure_list(
     let mut small = 0.0;
     let mut local = 0.0;
     for (position, row) in (1_u32..).zip(rows) {
-        let weight = f64::from(1 + position).log2().recip();
+        let weight = position_to_attention(position);
         let creator = catalog.metadata(*row).and_then(|item| item.creator.as_deref());
         let items = creator.map(|name| catalog.count_creator_rows(name));
         novelty -= share_of(*row).log2();

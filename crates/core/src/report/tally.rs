@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::RevenueTally;
+use super::{RevenueTally, TrafficShare};
 
 /// The number of buckets into which an arm's users fall at random. The spread between buckets gives the variance, so
 /// nothing is stored about a single user.
@@ -29,14 +29,24 @@ pub enum TallyKind {
     Diversity,
     /// Their attention for small creators, in hundredths.
     SmallCreators,
+    /// An item of it was disliked.
+    Dislike,
+    /// The list carried the question whether it was useful.
+    Asked,
+    /// The question was answered.
+    Answer,
+    /// The answer was yes.
+    Useful,
 }
 
 /// One number for each [`TallyKind`], in their order.
-pub type TallyCounts = [u64; TallyKind::SmallCreators as usize + 1];
+pub type TallyCounts = [u64; TallyKind::Useful as usize + 1];
 
 impl TallyKind {
     /// The number of kinds that releases before 0.6 know.
     pub const FIRST_KINDS: usize = Self::Play as usize;
+    /// The number of kinds that release 0.6 knows.
+    pub const RELEASE_0_6_KINDS: usize = Self::Dislike as usize;
 
     /// Returns the number of this kind.
     #[expect(clippy::indexing_slicing, reason = "there is a count for each kind")]
@@ -68,6 +78,18 @@ impl PeopleSketch {
         }
     }
 
+    /// Returns the numbers of the bits that are set. As hashes, they give the same sketch again.
+    pub fn list_bits(&self) -> Vec<u32> {
+        let mut bits = Vec::new();
+        for (first, mut word) in (0..).step_by(64).zip(self.0) {
+            while word != 0 {
+                bits.push(first + word.trailing_zeros());
+                word &= word - 1;
+            }
+        }
+        bits
+    }
+
     /// Returns a number that is never above that of the people.
     pub fn count_people(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
@@ -83,6 +105,35 @@ pub struct Tally {
     pub people: PeopleSketch,
     /// The revenue by currency.
     pub revenue: BTreeMap<String, RevenueTally>,
+    /// The people who answered the question.
+    pub respondents: PeopleSketch,
+    /// The sums by which the arms of a test with a goal are compared.
+    pub weighted: Option<Box<WeightedTally>>,
+}
+
+/// The figures of an arm whose share moves. Each is divided by the probability that the arm had for its list (inverse
+/// probability weighting). Plain sums would favor the arm that happens to have more traffic on the days with more clicks.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct WeightedTally {
+    /// The weighted counts in thousandths, and the weighted revenue. Its people are those who have reached the goal.
+    pub sums: Tally,
+    /// The plain counts behind these sums.
+    pub counts: TallyCounts,
+}
+
+impl WeightedTally {
+    /// Adds the counts of lists that an arm has got with the probability `chance`.
+    pub fn add_counts(&mut self, bucket: usize, counts: &TallyCounts, chance: TrafficShare) {
+        let weight = (1000.0 / chance.to_probability()).round() as u64;
+        self.sums.add_counts(bucket, &counts.map(|count| count.saturating_mul(weight)));
+        add_each_count(&mut self.counts, counts);
+    }
+}
+
+fn add_each_count(sums: &mut TallyCounts, counts: &TallyCounts) {
+    for (sum, count) in sums.iter_mut().zip(counts) {
+        *sum = sum.saturating_add(*count);
+    }
 }
 
 impl Tally {
@@ -91,9 +142,7 @@ impl Tally {
     pub fn add_counts(&mut self, bucket: usize, counts: &TallyCounts) {
         let bucket = bucket % BUCKETS;
         self.buckets.resize(self.buckets.len().max(bucket + 1), TallyCounts::default());
-        for (own, count) in self.buckets[bucket].iter_mut().zip(counts) {
-            *own = own.saturating_add(*count);
-        }
+        add_each_count(&mut self.buckets[bucket], counts);
     }
 
     /// Adds the figures and the people of another tally.
@@ -104,6 +153,12 @@ impl Tally {
         self.people.add_people(&other.people);
         for (currency, revenue) in &other.revenue {
             self.add_revenue(currency, revenue);
+        }
+        self.respondents.add_people(&other.respondents);
+        if let Some(more) = &other.weighted {
+            let own = self.weighted.get_or_insert_default();
+            own.sums.add_tally(&more.sums);
+            add_each_count(&mut own.counts, &more.counts);
         }
     }
 

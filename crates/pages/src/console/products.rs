@@ -1,5 +1,7 @@
 //! The page for those who sell. Its script fills it from the public API, so it holds no text of the catalog.
 
+use bailiwick_core::policy::ClosedEnum as _;
+use bailiwick_core::report::TestGoal;
 use maud::{Markup, html};
 
 use super::StaffView;
@@ -125,19 +127,36 @@ fn render_definition(is_feed: bool) -> Markup {
     }
 }
 
+pub(super) fn label_goal(goal: TestGoal) -> &'static str {
+    match goal {
+        TestGoal::Clicks => "Clicks",
+        TestGoal::Plays => "Plays",
+        TestGoal::Finished => "Finished plays",
+        TestGoal::Purchases => "Purchases",
+        TestGoal::Revenue => "Revenue",
+    }
+}
+
 fn render_experiment(is_feed: bool) -> Markup {
     html! {
         form #start-experiment data-for="untested" {
             p.muted { "A share of the users gets a plain row instead, without your filter and pins. The report compares both." }
             label { "Compare with" select name="kind" { (render_kinds("popular", is_feed)) } }
             label { "Share of users, in %" input name="share" type="number" min="1" max="99" value="50" required; }
+            label { "Move users to the better row, by" select name="goal" {
+                option value="" { "Nothing, keep the share" }
+                @for goal in TestGoal::ALL { option value=(goal) { (label_goal(*goal)) } }
+            } }
             button.button.primary { "Start the experiment" }
             output {}
         }
         form #end-experiment data-for="tested" {
             p { span.state data-state="active" { "running" } " " span #arms {} }
             p { a #result href="/console/report" { "See the result in the report" } }
-            button.button { "End the experiment" }
+            .buttons {
+                button.button { "End the experiment" }
+                button.button #restart-experiment type="button" { "Restart" }
+            }
             output {}
         }
     }

@@ -177,6 +177,8 @@ impl LogVersion {
     pub const LANGUAGES: Self = Self(16);
     /// Domains share their counts and models. Counters and baskets tell the aggregate events that may be shared.
     pub const SHARING: Self = Self(16);
+    /// Tests have goals, and rows ask for feedback. The report counts dislikes, answers and exposure.
+    pub const FEEDBACK: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

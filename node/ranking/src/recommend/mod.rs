@@ -4,6 +4,7 @@ mod backing;
 mod blend_learning;
 mod evidence;
 mod explain;
+mod exploration;
 mod fatigue;
 mod filters;
 mod fit;
@@ -30,13 +31,16 @@ pub use explain::{
     HistoryDisclosure, explored_to_proto, has_shop_choice, items_to_proto, main_parameters,
     unmet_constraints_to_proto,
 };
+pub use exploration::ItemTrials;
 pub use history::{InterestProfile, PastInteraction, UserHistory};
 pub use kept::{KeptHistory, KeptValue};
 pub use notices::{check_against_catalog, list_notices};
 pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
 pub use quality::QualityTest;
-pub use row::{find_exploration, find_row_kind};
+pub use row::{find_exploration, find_objectives, find_row_kind};
+
+use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
@@ -45,6 +49,7 @@ use bailiwick_core::ranking::{
     RankingRequest, RankingResult, RowGrouping, RowId, ScoredItem, SlateConstraints,
     SlateObjectives, rank_grouped_items,
 };
+use bailiwick_core::report::CreatorDebts;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::{RecommendQuery, RowKind};
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -53,6 +58,7 @@ use tokio::task::block_in_place;
 
 use crate::catalog::CatalogView;
 use evidence::{Evidence, is_from_elsewhere};
+use exploration::build_exploration;
 use filters::{HiddenRows, build_filters};
 use groups::{GroupRule, ItemGroups};
 use language_preference::LanguagePreference;
@@ -63,6 +69,15 @@ use sources::{FollowedSource, prefer_languages};
 
 /// The size of a catalog from which a ranking may take as long as Raft waits for a heartbeat.
 const LONG_RANKING_ITEMS_MIN: usize = 50_000;
+
+/// The released counts of what earlier results have shown.
+#[derive(Clone, Copy, Default)]
+pub struct ReleasedExposure<'a> {
+    /// The showings and clicks of explored items.
+    pub item_trials: Option<&'a ItemTrials>,
+    /// The debts of the requested row to creators.
+    pub creator_debts: Option<&'a Arc<CreatorDebts>>,
+}
 
 /// The input of one ranking.
 pub struct RecommendationInput<'a> {
@@ -86,6 +101,8 @@ pub struct RecommendationInput<'a> {
     pub shown: &'a ShownItems,
     /// Released popularity of this domain, best first.
     pub popular: &'a PopularItems,
+    /// Released exposure of this domain.
+    pub exposure: ReleasedExposure<'a>,
     /// The node's objectives besides relevance. A row may have its own.
     pub objectives: SlateObjectives,
     /// The largest share of the slate that exploration may fill.
@@ -169,6 +186,7 @@ fn rank_row(
             now: request.now,
             location: (objectives.has_nearness() && granted.contains(Signal::Context))
                 .then(|| request.location.clone()),
+            creator_debts: request.exposure.creator_debts.cloned(),
         },
         exploration: if row.is_explorable(request) {
             build_exploration(request, catalog)
@@ -222,18 +240,6 @@ fn rank_row(
         score.explanation_item.take_if(|row| !request.can_use_row(catalog, *row));
     }
     result
-}
-
-fn build_exploration(
-    request: &RecommendationInput<'_>,
-    catalog: &CatalogView<'_>,
-) -> ExplorationOptions {
-    let share_max = request.exploration_share_max;
-    if share_max == Ratio::ZERO {
-        return ExplorationOptions::default();
-    }
-    let rows = request.popular.find_rows(catalog).uncounted_rows(catalog).to_vec();
-    ExplorationOptions { share_max, rows, draws: request.rng }
 }
 
 fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstraints {

@@ -11,11 +11,12 @@ use std::time::Duration;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::CountFloors;
-use bailiwick_core::ranking::{ItemLookup as _, RowId};
+use bailiwick_core::ranking::{ExplorationCandidate, ItemLookup as _, RowId};
 use bailiwick_learning::PopularItem;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::exploration::CandidatesBasis;
 use super::kept::KeptValue;
 use super::shared::SharedSlates;
 use crate::catalog::CatalogView;
@@ -25,8 +26,6 @@ const CACHE_AGE_MAX: Duration = Duration::from_secs(1);
 /// The same for a long list. It takes milliseconds to compute, and a few seconds of events hardly change it.
 const LONG_LIST_AGE_MAX: Duration = Duration::from_secs(5);
 const LONG_LIST_ITEMS_MIN: usize = 500;
-/// The number of newest items among which exploration looks for candidates.
-const EXPLORATION_ITEMS_MAX: usize = 2000;
 
 /// The popular items under one floor.
 #[derive(Default)]
@@ -123,7 +122,8 @@ pub(super) struct PopularRows {
     /// The way to the other rows, if the lists have more.
     further: Option<ListedAccess>,
     by_category: OnceLock<HashMap<String, Vec<RowId>>>,
-    uncounted: OnceLock<Vec<RowId>>,
+    /// The items that exploration may draw.
+    pub(super) exploration: KeptValue<CandidatesBasis, Arc<[ExplorationCandidate]>>,
     /// The slates that rest on these rows.
     pub(super) slates: SharedSlates,
 }
@@ -206,22 +206,6 @@ impl PopularRows {
             by_category
         });
         by_category.get(category).map_or(&[], Vec::as_slice)
-    }
-
-    /// Returns the items that exploration may insert: the newest ones without a released count. So no user's choice
-    /// influences them.
-    pub(super) fn uncounted_rows(&self, catalog: &CatalogView<'_>) -> &[RowId] {
-        self.uncounted.get_or_init(|| {
-            let newest = catalog.newest_rows().take(EXPLORATION_ITEMS_MAX);
-            let mut rows: Vec<_> =
-                newest.filter(|row| self.score(catalog, *row).is_none()).collect();
-            // Row numbers differ between nodes. Sorted by date and id, the items have one order on all nodes. So a
-            // repeated request draws the same items on any node.
-            rows.sort_by_key(|row| {
-                catalog.metadata(*row).map(|it| (Reverse(it.published.unwrap_or_default()), &it.id))
-            });
-            rows
-        })
     }
 }
 

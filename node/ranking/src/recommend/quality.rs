@@ -137,6 +137,7 @@ impl QualityTest {
                 disclosure: HistoryDisclosure::Named,
                 shown: ShownItems::NONE,
                 popular: &self.popular,
+                exposure: Default::default(),
                 objectives: SlateObjectives::default(),
                 exploration_share_max: Ratio::ZERO,
                 rng: CounterRng::new(0),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Ratio, Signal};
-use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedRow};
+use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedRow, SlateObjectives};
 use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
 };
@@ -58,6 +58,14 @@ pub fn find_row_kind(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Optio
 /// Returns the share of exploration that the query's row sets.
 pub fn find_exploration(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<Ratio> {
     find_definition(query, catalog)?.exploration
+}
+
+/// Returns the objectives that the query's row sets.
+pub fn find_objectives(
+    query: &RecommendQuery,
+    catalog: &CatalogView<'_>,
+) -> Option<SlateObjectives> {
+    find_definition(query, catalog)?.objectives
 }
 
 /// Returns the signal that leads a row. `new` needs none, and the variant's name says what leads `for_you`.

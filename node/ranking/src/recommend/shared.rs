@@ -24,7 +24,7 @@ const SLATES_MAX: usize = 64;
 /// The longest life of a slate. An item whose time of publication comes waits this long at most.
 const SLATE_LIFE_MS: i64 = 1000;
 
-/// All inputs of a shared slate, besides the catalog, the popular items and the time.
+/// All inputs of a shared slate, besides the catalog, the released counts and the time.
 #[derive(PartialEq)]
 struct SlateBasis {
     query: RecommendQuery,
@@ -56,6 +56,7 @@ impl SlateBasis {
             disclosure,
             shown,
             popular: _,
+            exposure: _,
             objectives,
             exploration_share_max,
             rng: _,

@@ -410,6 +410,7 @@ fn request<'a>(
         disclosure: HistoryDisclosure::Named,
         shown: ShownItems::NONE,
         popular: Box::leak(Box::new(popular.to_vec().into())),
+        exposure: Default::default(),
         objectives: SlateObjectives::default(),
         exploration_share_max: Ratio::new(0.3).unwrap(),
         rng: CounterRng::new(seed),

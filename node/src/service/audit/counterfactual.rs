@@ -174,6 +174,7 @@ impl RecommendService {
             shown: &ShownItems::default(),
             floors: self.find_floors(&case.decision),
             popular: &self.popular_items(&case.decision),
+            exposure: Default::default(),
             objectives: self.ranking.objectives,
             exploration_share_max: Ratio::ZERO,
             rng: CounterRng::new(0),

@@ -8,6 +8,7 @@
 
 mod batch;
 mod buffered;
+mod feedback;
 mod former;
 mod from_abroad;
 mod import;
@@ -166,6 +167,8 @@ pub struct EventService {
     /// Events whose group lacks a quorum.
     pub(crate) buffer: Arc<EventBuffer>,
     pub(crate) unsent_counts: super::UnsentCounts,
+    /// The released counts that steer A/B tests and rankings.
+    pub(crate) steering: super::report::Steering,
     pub(crate) offload: BlockingExecutor,
     /// Tells the time of events and of buffered batches.
     pub(crate) clock_monitor: ClockMonitor,
@@ -209,6 +212,14 @@ grpc_service!(
             let (backend, batch) = self.context.accept(request)?;
             Ok(Response::new(self.answer_batch(&backend, Some(&stated), batch).await?))
         }
+
+        async fn record_feedback(
+            &self,
+            request: Request<v1::FeedbackRequest>,
+        ) -> RpcResult<v1::FeedbackResponse> {
+            let (caller, request) = self.context.accept(request)?;
+            Ok(Response::new(self.count_feedback(&caller, &request).await?))
+        }
     }
 );
 
@@ -239,7 +250,7 @@ impl EventService {
         // Events that have waited in vain for their group leave no time to count.
         let is_late = response.revision.is_none() && began.elapsed() >= limits.events_timeout;
         if response.accepted > 0 && !is_late {
-            let counted = self.count_reactions(&request.events, &response.errors);
+            let counted = self.count_reactions(caller, &request.events, &response.errors);
             if !matches!(timeout(limits.read_timeout, counted).await, Ok(Ok(_))) {
                 tracing::debug!("the report may miss some reactions");
             }

@@ -10,6 +10,7 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::from_abroad::error_to_failure;
+use super::tallies::exclude_from_steering;
 use super::{EventService, PendingEvents};
 
 impl EventService {
@@ -26,9 +27,12 @@ impl EventService {
         for (event, is_refund) in purchases.chain(refunds.iter().map(|event| (event, true))) {
             let opened =
                 self.context.keys.cluster.open_stored(|keys| keys.log_ids.open_id(&event.log_id));
-            let Some((id, label)) = opened else {
+            let Some((id, mut label)) = opened else {
                 continue;
             };
+            if self.find_listed_item(&event.item).is_some_and(|(_, is_sensitive)| is_sensitive) {
+                exclude_from_steering(&mut label);
+            }
             let line = event.order_line.filter(|_| !is_refund).map(u64::to_be_bytes);
             let mut change = RevenueChange {
                 label: Some(label.clone()),

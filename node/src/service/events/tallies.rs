@@ -4,15 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits;
-use bailiwick_core::report::TallyKind;
+use bailiwick_core::policy::ClosedEnum as _;
+use bailiwick_core::report::{TallyKind, TestGoal};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::{
-    CommandOutcome, EventKind, counts_to_change, decode_anonymous_outcome, retry_time,
+    CommandOutcome, EventKind, ReportChanges, counts_to_change, decode_anonymous_outcome,
+    retry_time,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{CensusRow, ListLabel, TallyChange};
+use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::validate::PlayOutcome;
 use bailiwick_proto::{v1, validate};
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::EventService;
@@ -20,6 +23,7 @@ use super::from_abroad::error_to_failure;
 use crate::join::join_all;
 use crate::keys::LIST_GRACE_MS;
 use crate::service::caller::VerifiedCaller;
+use crate::service::report::exposure::{build_click, is_explored};
 
 /// The days after its list on which a reaction still counts.
 const LIST_DAYS_MAX: u32 = 7;
@@ -60,18 +64,21 @@ impl EventService {
     pub(in crate::service) async fn propose_tallies(
         &self,
         group: usize,
-        tallies: &[TallyChange],
-        census: &[CensusRow],
+        changes: ReportChanges<'_>,
     ) -> Result<CommandOutcome, Failure> {
         let shard = &self.users.shards.shard_at(group, None);
         shard.group.open().await?;
         shard.group.require_log_version(LogVersion::REPORT)?;
+        let version = shard.group.reader().log_version();
+        let tallies = keep_known_counts(changes.tallies, version);
+        if version < LogVersion::FEEDBACK && tallies.is_empty() && changes.census.is_empty() {
+            return Ok(CommandOutcome::default());
+        }
         let now = self.clock_monitor.now()?;
         let build = |attempt| {
             shard.builder.record_tallies(
                 shard.group.reader(),
-                tallies,
-                census,
+                ReportChanges { tallies: &tallies, ..changes },
                 retry_time(now, attempt),
             )
         };
@@ -95,7 +102,7 @@ impl EventService {
                 .and(caller.require_token().err())
                 .unwrap_or(failure));
         }
-        let (outcome, refused) = self.count_reactions(&request.events, &errors).await?;
+        let (outcome, refused) = self.count_reactions(caller, &request.events, &errors).await?;
         errors.extend(refused);
         if let Some(first) = errors.first()
             && errors.len() == request.events.len()
@@ -115,6 +122,7 @@ impl EventService {
     /// Counts the reactions among events, except the `faulty` ones. Also returns why some don't count.
     pub(super) async fn count_reactions(
         &self,
+        caller: &VerifiedCaller,
         events: &[v1::Event],
         faulty: &[v1::EventError],
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
@@ -125,7 +133,7 @@ impl EventService {
             if event.log_id().is_empty() || faulty.contains(&at) {
                 continue;
             }
-            let added = self.read_reaction(event).and_then(|reaction| match reaction {
+            let added = self.read_reaction(caller, event).and_then(|reaction| match reaction {
                 Some((group, changes)) => by_group.entry(group).or_default().add_reaction(changes),
                 None => Ok(()),
             });
@@ -150,19 +158,12 @@ impl EventService {
         group: usize,
         reactions: &GroupReactions,
     ) -> Result<CommandOutcome, Failure> {
-        let outcome = self.propose_tallies(group, &reactions.first, &[]).await?;
-        if self.has_play_tallies(group) {
-            for changes in reactions.further.chunks(limits::EVENTS_MAX) {
-                self.propose_tallies(group, changes, &[]).await?;
-            }
+        let to_changes = |tallies| ReportChanges { tallies, ..ReportChanges::default() };
+        let outcome = self.propose_tallies(group, to_changes(&reactions.first)).await?;
+        for changes in reactions.further.chunks(limits::EVENTS_MAX) {
+            self.propose_tallies(group, to_changes(changes)).await?;
         }
         Ok(outcome)
-    }
-
-    /// Returns whether a group knows more than the first four kinds of counts.
-    pub(in crate::service) fn has_play_tallies(&self, group: usize) -> bool {
-        let shard = self.users.shards.shard_at(group, None);
-        shard.group.require_log_version(LogVersion::PLAY_TALLIES).is_ok()
     }
 
     pub(in crate::service) fn today(&self) -> u32 {
@@ -195,6 +196,7 @@ impl EventService {
     /// Returns the changes that an event makes, and the group that has the deduplication hashes of its list.
     fn read_reaction(
         &self,
+        caller: &VerifiedCaller,
         event: &v1::Event,
     ) -> Result<Option<(usize, Vec<TallyChange>)>, FieldProblem> {
         let is_finished =
@@ -207,26 +209,76 @@ impl EventService {
                 &[TallyKind::Click, TallyKind::Play, TallyKind::Finished]
             }
             Ok(EventKind::Play) => &[TallyKind::Click, TallyKind::Play],
+            Ok(EventKind::Dislike) => &[TallyKind::Dislike],
             _ => return Ok(None),
         };
-        let (id, label) = self.open_list(event.log_id())?;
-        let catalog = self.item_catalog.view();
-        let item = ItemId::new(event.item.as_str()).ok();
-        let item = item.as_ref().map(|item| catalog.find_sku_owner(item).unwrap_or(item));
-        let item = item
-            .filter(|item| catalog.find_row(item).is_some())
-            .ok_or(("item", "is not in the catalog"))?;
+        let (id, mut label) = self.open_list(event.log_id())?;
+        let (item, is_sensitive) =
+            self.find_listed_item(&event.item).ok_or(("item", "is not in the catalog"))?;
+        if is_sensitive {
+            exclude_from_steering(&mut label);
+        }
+
+        let goal = label.arm_chance.and(TestGoal::ALL.get(label.goal as usize));
         let mut changes = Vec::new();
         for kind in kinds {
             let list_mark = [&id, &[*kind as u8][..]].concat();
-            changes.push(TallyChange {
+            let mut change = TallyChange {
                 label: Some(label.clone()),
                 counts: counts_to_change(&kind.to_counts(1)),
-                people: Vec::new(),
                 mark: [&list_mark, item.as_str().as_bytes()].concat(),
                 list_mark,
-            });
+                ..TallyChange::default()
+            };
+            if goal.is_some_and(|goal| goal.to_kind() == *kind) {
+                change.reacting_person = Some(self.number_reacting_person(caller, &id) as u32);
+            }
+            if *kind == TallyKind::Click && is_explored(&label, &item) {
+                change.exposure =
+                    Some(build_click(&label, &item, self.number_reacting_person(caller, &id)));
+            }
+            changes.push(change);
         }
         Ok((!label.is_uncounted).then(|| (self.choose_group(&id, &label), changes)))
     }
+
+    /// Returns the item that a list has shown for an id or a SKU, and whether it is sensitive.
+    pub(super) fn find_listed_item(&self, id: &str) -> Option<(ItemId, bool)> {
+        let catalog = self.item_catalog.view();
+        let id = ItemId::new(id).ok()?;
+        let item = catalog.find_sku_owner(&id).unwrap_or(&id);
+        Some((item.clone(), catalog.is_sensitive(catalog.find_row(item)?)))
+    }
+
+    /// Returns the number that stands for the sender of a reaction. Without a token, each list counts as another person.
+    pub(super) fn number_reacting_person(&self, caller: &VerifiedCaller, list: &[u8; 16]) -> u64 {
+        let shards = &self.users.shards;
+        let hash = match &caller.verified {
+            Some(user) if !is_planted(Mutant::SteerByOnePerson) => {
+                shards.case_id(&self.users.derive_key(user), &[b"reaction"])
+            }
+            _ => shards.secret.hash_sale(list),
+        };
+        u128::from_le_bytes(hash) as u64
+    }
+}
+
+/// Keeps a reaction in the report's counts, but out of those that move a test's share or an item's weight.
+pub(super) fn exclude_from_steering(label: &mut ListLabel) {
+    label.arm_chance = None;
+    label.explored.clear();
+}
+
+/// Leaves out the kinds of counts that a group's log does not know yet. It would refuse the whole command for one of them.
+fn keep_known_counts(tallies: &[TallyChange], version: LogVersion) -> Vec<TallyChange> {
+    let mut tallies = tallies.to_vec();
+    for tally in &mut tallies {
+        if version < LogVersion::PLAY_TALLIES {
+            tally.counts.truncate(TallyKind::FIRST_KINDS);
+        } else if version < LogVersion::FEEDBACK {
+            tally.counts.truncate(TallyKind::RELEASE_0_6_KINDS);
+        }
+    }
+    tallies.retain(|tally| tally.counts.iter().any(|count| *count > 0));
+    tallies
 }

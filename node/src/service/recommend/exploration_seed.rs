@@ -1,12 +1,11 @@
-//! The random numbers for exploration. Their seed comes from the request, so the same request gets the same slate
-//! again.
+//! The random numbers for exploration. A known user's seed comes from the request, so the same request gets the same
+//! slate again. Each anonymous request has its own.
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{Decision, Ratio};
+use bailiwick_core::policy::Decision;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::NamedRow;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
@@ -17,14 +16,6 @@ use crate::service::caller::VerifiedCaller;
 const HASH_PREFIX: &[u8] = b"bailiwick exploration 1";
 
 impl RecommendService {
-    /// Returns true if the node's settings or any row allow exploration.
-    pub(super) fn is_exploration_enabled(&self) -> bool {
-        let catalog = self.catalog.view();
-        let mut arms = catalog.named_rows().values().flat_map(NamedRow::list_arms);
-        self.ranking.exploration_share_max > Ratio::ZERO
-            || arms.any(|arm| arm.exploration > Some(Ratio::ZERO))
-    }
-
     /// Returns the random numbers for one request. `None` away from home, because the probability of an explored item
     /// may not be stored there.
     pub(super) fn exploration_rng(
@@ -32,15 +23,16 @@ impl RecommendService {
         caller: &VerifiedCaller,
         decision: &Decision,
         asked: v1::RecommendRequest,
+        nonce: [u8; 8],
     ) -> Option<CounterRng> {
         if decision.home_domain.as_ref() != Some(self.context.domain()) {
             return None;
         }
-        let key = caller.user_identity().map(|(issuer, subject)| {
-            self.users.derive_person_key(issuer, subject, self.context.domain())
-        });
-        let user = key.as_ref().map_or(&[][..], |key| key.as_bytes());
-        Some(seeded_rng(user, self.context.now(), asked))
+        let Some((issuer, subject)) = caller.user_identity() else {
+            return Some(CounterRng::new(u64::from_le_bytes(nonce)));
+        };
+        let key = self.users.derive_person_key(issuer, subject, self.context.domain());
+        Some(seeded_rng(key.as_bytes(), self.context.now(), asked))
     }
 }
 

@@ -1,10 +1,11 @@
-//! The label by which the report counts a list, and the draw of its arm in an experiment.
+//! The label by which the report counts a list, and the draws of its arm and of its question.
 
+use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::{
     AgeBand, ApplicableLaw, ClosedEnum as _, Decision, Signal, SignalSet,
 };
-use bailiwick_core::report::BUCKETS;
-use bailiwick_core::rng::CounterRng;
+use bailiwick_core::report::{BUCKETS, TestGoal, TrafficShare, TrafficSplit};
+use bailiwick_core::rng::{CounterRng, hash_text};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_proto::failure::Failure;
@@ -13,6 +14,7 @@ use bailiwick_proto::validate::RecommendQuery;
 
 use super::RecommendService;
 use crate::service::caller::VerifiedCaller;
+use crate::service::report::name_counted_place;
 use crate::service::user::context::UserContext;
 
 /// The bytes of a row's name that the report keeps. With more, a `log_id` would be too long for an event.
@@ -38,6 +40,11 @@ impl LabeledList {
 
 fn key_to_draws(key: UserKey) -> CounterRng {
     CounterRng::new(key.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes))
+}
+
+/// Returns the number by which a label names a domain.
+pub(in crate::service) fn hash_domain(domain: &DomainId) -> u32 {
+    hash_text(domain.as_str()) as u32
 }
 
 /// Returns a row's name as the report has it.
@@ -68,7 +75,8 @@ impl RecommendService {
                 .home
                 .resolution
                 .as_pack()
-                .map(|pack| pack.pack().to_string())
+                .and(law.packs.first())
+                .map(|pack| name_counted_place(pack, caller.home()))
                 .unwrap_or_default(),
             is_uncounted: !decision.granted_signals.contains(Signal::Context)
                 || decision.epsilon_max().is_some(),
@@ -87,10 +95,14 @@ impl RecommendService {
             identity.map(|(issuer, subject)| self.users.derive_person_key(issuer, subject, here));
         let chance = CounterRng::new(u64::from_le_bytes(chance));
         let person = key.map_or(chance, key_to_draws);
-        let experiment = self.catalog.view().named_rows().get(&query.row).and_then(|row| {
-            row.experiment.as_ref().map(|experiment| (experiment.id, experiment.share))
-        });
-        if let Some((id, share)) = experiment {
+        let (ask, experiment) =
+            self.catalog.view().named_rows().get(&query.row).map_or((None, None), |row| {
+                (row.ask, row.experiment.as_ref().map(|test| (test.id, test.share, test.goal)))
+            });
+        if ask.is_some_and(|share| chance.bernoulli(1, share.get().into())) {
+            label.asking_domain = Some(hash_domain(here));
+        }
+        if let Some((id, share, goal)) = experiment {
             let has_profile =
                 !decision.variant.required_signals().intersection(SignalSet::STORED).is_empty();
             let draws = if !has_profile {
@@ -104,10 +116,33 @@ impl RecommendService {
             let draws = draws.derive_stream(id.into());
             label.experiment = id;
             label.age_band = age_band.index();
-            label.is_control = draws.bernoulli(0, share);
+            match goal {
+                Some(goal) => self.draw_moving_arm(&mut label, draws, goal, share, age_band),
+                None => label.is_control = draws.bernoulli(0, share),
+            }
             label.bucket = draws.draw_below(1, BUCKETS as u64) as u32;
         }
         let person = newest_id.map_or(person, key_to_draws).draw_u64(0) as u32;
         Ok(LabeledList { label, nonce, person: Some(person), newest_id })
+    }
+
+    /// Draws the arm in a test with a goal. A user's draw is fixed, so the arm changes only when the share passes it.
+    fn draw_moving_arm(
+        &self,
+        label: &mut ListLabel,
+        draws: CounterRng,
+        goal: TestGoal,
+        start_share: f64,
+        age_band: AgeBand,
+    ) {
+        let split = self.events.steering.find_split(label.experiment);
+        let split = split.unwrap_or_else(|| TrafficSplit::new(start_share).into());
+        let control_share = split.find_control_share(&label.place, age_band.as_str());
+        label.is_control = draws.bernoulli(0, control_share.to_probability());
+
+        let chance = if label.is_control { control_share } else { control_share.complement() };
+        label.arm_chance = TrafficShare::from_thousandths(chance.to_thousandths())
+            .map(TrafficShare::to_thousandths);
+        label.goal = goal.index();
     }
 }

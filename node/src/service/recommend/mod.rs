@@ -22,8 +22,9 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
     HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput, ShownItems,
-    check_against_catalog, explored_to_proto, find_exploration, find_row_kind, has_shop_choice,
-    items_to_proto, list_notices, main_parameters, recommend_items, unmet_constraints_to_proto,
+    check_against_catalog, explored_to_proto, find_exploration, find_objectives, find_row_kind,
+    has_shop_choice, items_to_proto, list_notices, main_parameters, recommend_items,
+    unmet_constraints_to_proto,
 };
 use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
@@ -40,6 +41,7 @@ use tonic::{Request, Response};
 use super::caller::VerifiedCaller;
 use super::degraded::Degradation;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
+use super::report::exposure::ListExposure;
 use super::report::{ListMeter, MeasuredList};
 use super::stage_meter::RequestStage;
 use super::user::context::{ContextUse, UserContext, build_history};
@@ -81,6 +83,7 @@ struct RankedResponse {
     floors_unmet: Vec<v1::FloorUnmet>,
     explored: Vec<ExploredItem>,
     measured: Option<MeasuredList>,
+    exposure: ListExposure,
 }
 
 /// The user for whom a list is ranked.
@@ -89,6 +92,8 @@ struct RankedUser<'a> {
     caller: &'a VerifiedCaller,
     context: &'a UserContext,
     record: Option<&'a Arc<OpenUser>>,
+    /// The label of the user's list, which has the arm.
+    label: &'a ListLabel,
 }
 
 /// Recommends items.
@@ -149,7 +154,7 @@ impl RecommendService {
         if caller.verified.is_some() {
             caller.require_scope(TokenScope::Recommend)?;
         }
-        let asked = self.is_exploration_enabled().then(|| request.clone());
+        let asked = self.events.is_exploration_enabled(&self.ranking).then(|| request.clone());
         let mut query = validate::validate_recommend_request(request)?;
         query.attribute_access = caller.attribute_access();
         if self.context.require_policy_lease().is_ok() {
@@ -183,12 +188,15 @@ impl RecommendService {
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
-        let list = self.label_list(caller, &user, &query, &law, &decision, facts.age_band).await?;
+        let mut list =
+            self.label_list(caller, &user, &query, &law, &decision, facts.age_band).await?;
         query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &user, &decision, &law).await?;
-        let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
-        let ranked_for = RankedUser { caller, context: &user, record: record.as_ref() };
-        let RankedResponse { response: mut answer, floors_unmet, explored, measured } =
+        let draws =
+            asked.and_then(|asked| self.exploration_rng(caller, &decision, asked, list.nonce));
+        let ranked_for =
+            RankedUser { caller, context: &user, record: record.as_ref(), label: &list.label };
+        let RankedResponse { response: mut answer, floors_unmet, explored, measured, exposure } =
             self.rank_items(ranked_for, &query, shown, &decision, draws)?;
         if answer.encoded_len() > ANSWER_BYTES_MAX {
             let message = format!(
@@ -202,20 +210,31 @@ impl RecommendService {
             let text = "the user's home did not answer, so this list could not use their profile";
             answer.notices.push(v1::Notice { key: "home_unreachable".into(), text: text.into() });
         }
-        let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
+        // A key's guest has no home but the domain that has counted the list. The clicks belong there.
+        let is_key_guest = caller.server_key.is_some() && caller.verified.is_none();
+        let home =
+            if is_key_guest { Some(self.context.domain()) } else { known.home.domain.as_ref() };
+        // An app sends the answer to `home_edge`, and only this domain could count it.
+        if answer.items.is_empty() || home.is_some_and(|home| home != self.context.domain()) {
+            list.label.asking_domain = None;
+        }
+        answer.ask = list.label.asking_domain.map(|_| true);
+        let label = ListLabel {
+            items: Some(answer.items.len() as u32),
+            explored: list.person.map(|_| exposure.name_explored()).unwrap_or_default(),
+            ..list.label.clone()
+        };
         let log = || self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label);
         let (log_id, text_id) = meter.run_stage(RequestStage::Log, log)?;
         self.users.log_explored(&log_id, explored)?;
         let told = decision_with_source(&decision, source, text_id);
         answer.decision = Some(v1::Decision { floors_unmet, ..told });
         answer.arm = list.name_arm();
-        meter.run_stage(RequestStage::Count, || self.events.count_list(caller, &list, measured));
+        meter.run_stage(RequestStage::Count, || {
+            self.events.count_list(caller, &list, measured, &exposure)
+        });
         answer.receipt = user.receipt;
         answer.can_store_consent = Some(self.users.can_store_consent(caller, &known));
-        // A key's guest has no home but the domain that has counted the list. The clicks belong there.
-        let is_key_guest = caller.server_key.is_some() && caller.verified.is_none();
-        let home =
-            if is_key_guest { Some(self.context.domain()) } else { known.home.domain.as_ref() };
         answer.home_edge = self.home_edge_url(home);
         answer.served_by = Some(self.context.served_by());
         answer.took_ms = began.elapsed().as_secs_f64() * 1000.0;
@@ -289,7 +308,7 @@ impl RecommendService {
         decision: &Decision,
         draws: Option<CounterRng>,
     ) -> Result<RankedResponse, Failure> {
-        let RankedUser { caller, context: user, record } = ranked_for;
+        let RankedUser { caller, context: user, record, label } = ranked_for;
         let history = self.find_history(record, &user.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
         let now = self.context.now();
@@ -299,9 +318,12 @@ impl RecommendService {
         } else {
             HistoryDisclosure::Hidden
         };
+        let floors = self.find_floors(decision);
+        let can_read_counts = decision.granted_signals.contains(Signal::Aggregate);
+        let released = self.events.steering.find_exposure().filter(|_| can_read_counts);
         let request = RecommendationInput {
             decision,
-            floors: self.find_floors(decision),
+            floors,
             query,
             now,
             location: &caller.location,
@@ -310,6 +332,7 @@ impl RecommendService {
             disclosure,
             shown: &shown,
             popular: &popular,
+            exposure: released.as_ref().map(|it| it.select_for(label, floors)).unwrap_or_default(),
             objectives: self.ranking.objectives,
             exploration_share_max: draws.map_or(Ratio::ZERO, |_| {
                 find_exploration(query, &catalog).unwrap_or(self.ranking.exploration_share_max)
@@ -325,6 +348,9 @@ impl RecommendService {
         let rows: Vec<_> = ranking.items.iter().map(|item| item.row).collect();
         let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
         let measured = meter.run_stage(RequestStage::Measure, measure);
+        let objectives = find_objectives(query, &catalog).unwrap_or(self.ranking.objectives);
+        let exposure =
+            ListExposure::from_ranking(&ranking, &catalog, objectives.has_fair_attention());
         let notices = list_notices(&request, &catalog, &ranking);
         let next_page = ranking.has_more.then(|| {
             let shown = ShownItems::after_page(&request, &catalog, &ranking);
@@ -356,6 +382,7 @@ impl RecommendService {
             floors_unmet: unmet_constraints_to_proto(&ranking),
             explored,
             measured,
+            exposure,
         })
     }
 

@@ -8,13 +8,16 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, Consent, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, Tally, TallyKind, day_to_month};
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::{KnownUser, census_to_row, counts_to_change};
+use bailiwick_node_users::{KnownUser, ReportChanges, census_to_row, counts_to_change};
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::v1;
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use parking_lot::Mutex;
 use prost::Message as _;
 
 use super::census::{CensusName, MeasuredList, name_counted_place};
+use super::consent_answers::SWITCHED_OFF;
+use super::exposure::{ListExposure, UnsentExposure};
 use crate::service::EventService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::recommend::label::LabeledList;
@@ -27,7 +30,10 @@ const CENSUS_CELLS_PER_COMMAND: usize = 128;
 
 /// The counts that the domain does not have yet.
 #[derive(Default)]
-pub(crate) struct UnsentCounts(Mutex<CountedCells>);
+pub(crate) struct UnsentCounts {
+    cells: Mutex<CountedCells>,
+    pub(super) exposure: UnsentExposure,
+}
 
 #[derive(Default)]
 struct CountedCells {
@@ -73,6 +79,7 @@ impl EventService {
         caller: &VerifiedCaller,
         list: &LabeledList,
         measured: Option<MeasuredList>,
+        exposure: &ListExposure,
     ) {
         if caller.is_probe() {
             return;
@@ -82,9 +89,17 @@ impl EventService {
         let person = self
             .number_person(caller, list.newest_id, day)
             .unwrap_or(u64::from_le_bytes(list.nonce));
-        let is_compared = list.label.experiment != 0 && self.has_play_tallies(0);
+        if list.person.is_some() {
+            let person = if is_planted(Mutant::SteerByOnePerson) {
+                u64::from_le_bytes(list.nonce)
+            } else {
+                person
+            };
+            self.unsent_counts.exposure.count_list(&list.label, exposure, person);
+        }
+        let is_compared = list.label.experiment != 0;
         let values = measured.as_ref().and_then(|measured| measured.values).filter(|_| is_compared);
-        let mut unsent = self.unsent_counts.0.lock();
+        let mut unsent = self.unsent_counts.cells.lock();
         if let Some(mut measured) = measured {
             let name = std::mem::take(&mut measured.name);
             measured.add_to_cell(unsent.count_in_census(day, name, Some(person)));
@@ -92,6 +107,9 @@ impl EventService {
         if let Some(person) = list.person {
             let (tally, people) = unsent.tallies.entry(label).or_default();
             tally.add_counts(0, &TallyKind::List.to_counts(1));
+            if list.label.asking_domain.is_some() {
+                tally.add_counts(0, &TallyKind::Asked.to_counts(1));
+            }
             if let Some([diversity, _, small_creators, _]) = values {
                 tally.add_counts(0, &TallyKind::MeasuredList.to_counts(1));
                 for (kind, share) in
@@ -128,10 +146,11 @@ impl EventService {
             after.toggle != before.toggle && after.toggle == PersonalizationToggle::Off.as_str();
         let consent = (after.consent != before.consent).then(|| after.consent.parse().ok());
         let consent = consent.flatten().map(Consent::as_str);
-        for consent in consent.into_iter().chain(is_off.then_some("switched_off")) {
+        for consent in consent.into_iter().chain(is_off.then_some(SWITCHED_OFF)) {
+            self.context.consent_answers.count_answer(consent);
             let place = name_counted_place(pack, caller.home());
             let name = CensusName { place, consent, ..CensusName::default() };
-            self.unsent_counts.0.lock().count_in_census(day, name, person);
+            self.unsent_counts.cells.lock().count_in_census(day, name, person);
         }
     }
 
@@ -144,7 +163,8 @@ impl EventService {
 
     /// Proposes each count once. After an unknown outcome, a second try could count it twice.
     pub(crate) async fn flush_counts(&self) {
-        let CountedCells { tallies, census } = std::mem::take(&mut *self.unsent_counts.0.lock());
+        let CountedCells { tallies, census } =
+            std::mem::take(&mut *self.unsent_counts.cells.lock());
         let tallies: Vec<_> = tallies
             .into_iter()
             .map(|(label, (tally, people))| TallyChange {
@@ -170,9 +190,12 @@ impl EventService {
         let mut tallies = tallies.chunks(limits::EVENTS_MAX);
         let mut census = census.chunks(CENSUS_CELLS_PER_COMMAND);
         while tallies.len() + census.len() > 0 {
-            let changes = tallies.next().unwrap_or_default();
-            let rows = census.next().unwrap_or_default();
-            if let Err(failure) = self.propose_tallies(0, changes, rows).await {
+            let changes = ReportChanges {
+                tallies: tallies.next().unwrap_or_default(),
+                census: census.next().unwrap_or_default(),
+                ..ReportChanges::default()
+            };
+            if let Err(failure) = self.propose_tallies(0, changes).await {
                 tracing::debug!(%failure, "the reports miss some counts");
             }
         }

@@ -8,7 +8,7 @@ use bailiwick_node_users::StoredTally;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
 
-use super::{ReportTerms, StoredRevenue, format_day, tally_to_line};
+use super::{ReportTerms, StoredRevenue, format_day, tally_to_line, tally_to_satisfaction};
 
 /// The purpose, the row, the variant and the place.
 type CellNames = [String; 4];
@@ -93,7 +93,10 @@ impl<'a> DaySums<'a> {
             }
         }
         let to_line = |(LineNames { purpose, row, variant, place }, sums): (_, Tally)| {
-            v1::ReportLine { purpose, row, variant, place, ..tally_to_line(&sums) }
+            // Answers are few. In finer lines, a row minus its large places would show those of a few people.
+            let is_row = row.is_some() && place.is_none();
+            let satisfaction = tally_to_satisfaction(&sums, self.terms.k_min).filter(|_| is_row);
+            v1::ReportLine { purpose, row, variant, place, satisfaction, ..tally_to_line(&sums) }
         };
         let mut lines: Vec<_> = sums.into_iter().map(to_line).collect();
         lines.sort_by_key(|line| std::cmp::Reverse(line.lists));

@@ -13,7 +13,7 @@ use prost::Message as _;
 
 use super::ReportTerms;
 use super::days::DaySums;
-use super::experiments::report_experiments;
+use super::experiments::{RunningTest, StoredTests, report_experiments};
 
 const DAYS: u32 = 30;
 const SHOPPERS: u64 = 20_000;
@@ -139,8 +139,11 @@ pub(super) fn simulate_shop(terms: &ReportTerms<'_>) -> (v1::Report, f64) {
     for (day, stored) in days {
         sums.add_day(day, stored, &revenue);
     }
-    let running = [((TESTED_ROW.to_owned(), EXPERIMENT_ID), [RowKind::ForYou, RowKind::Popular])];
-    let experiments = report_experiments(arms, &revenue, &running.into(), terms);
+    let test =
+        RunningTest { kinds: [RowKind::ForYou, RowKind::Popular], start_share: 0.5, goal: None };
+    let running = [((TESTED_ROW.to_owned(), EXPERIMENT_ID), test)];
+    let stored = StoredTests { cells: arms, revenue: &revenue, states: BTreeMap::new() };
+    let experiments = report_experiments(stored, &running.into(), terms);
     (v1::Report { experiments, is_made_up: true, ..sums.into_report() }, paid)
 }
 

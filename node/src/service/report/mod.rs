@@ -1,10 +1,15 @@
 //! The report of one domain: it adds the cells of all groups, applies the floor, and sums what is left.
 
 mod census;
+mod consent_answers;
 mod counting;
 mod days;
 mod experiments;
+pub(super) mod exposure;
 mod made_up;
+mod steering;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::report::{RevenueTally, Tally, TallyKind};
 use bailiwick_core::time::DAY_MS;
@@ -21,9 +26,12 @@ use tonic::{Request, Response};
 
 pub(crate) use self::census::ListMeter;
 pub(super) use self::census::{MeasuredList, name_counted_place};
+pub(crate) use self::consent_answers::ConsentAnswers;
 pub(crate) use self::counting::UnsentCounts;
 use self::days::DaySums;
-use self::experiments::report_experiments;
+use self::experiments::{RunningTest, StoredTests, report_experiments};
+pub(crate) use self::steering::Steering;
+use self::steering::list_row_arms;
 use super::grpc::RpcResult;
 use super::recommend::label::shorten_row_name;
 use super::{EventService, UserShard};
@@ -57,6 +65,7 @@ fn tally_to_line(tally: &Tally) -> v1::ReportLine {
         purchases: tally.sum_kind(TallyKind::Purchase),
         plays: tally.sum_kind(TallyKind::Play),
         finished: tally.sum_kind(TallyKind::Finished),
+        dislikes: tally.sum_kind(TallyKind::Dislike),
         revenue: tally
             .revenue
             .iter()
@@ -64,6 +73,15 @@ fn tally_to_line(tally: &Tally) -> v1::ReportLine {
             .collect(),
         ..v1::ReportLine::default()
     }
+}
+
+/// Returns the answers of a row or an arm that has asked, once `k_min` people have answered.
+fn tally_to_satisfaction(tally: &Tally, k_min: u32) -> Option<v1::Satisfaction> {
+    let asked = tally.sum_kind(TallyKind::Asked);
+    let is_released = tally.respondents.count_people() >= k_min.max(1);
+    let answers = is_released.then(|| tally.sum_kind(TallyKind::Answer));
+    let useful = answers.map(|answers| tally.sum_kind(TallyKind::Useful) as f64 / answers as f64);
+    (asked > 0).then_some(v1::Satisfaction { asked, answers, useful })
 }
 
 grpc_service!(
@@ -82,6 +100,7 @@ impl EventService {
         let context = &self.context;
         let now = self.context.now();
         self.flush_counts().await;
+        self.flush_exposure(&self.unsent_counts.exposure.reported).await;
         let shards = self.users.shards.list_confirmed(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
         context.require_policy_lease()?;
@@ -115,17 +134,52 @@ impl EventService {
             sums.add_day(day, read_cells(shards, TallyPeriod::Day(day)).await?, &revenue);
             tokio::task::yield_now().await;
         }
-        let arms = read_cells(shards, TallyPeriod::Experiment).await?;
-        let catalog = self.item_catalog.view();
-        let running = catalog.named_rows().iter().filter_map(|(name, row)| {
-            let experiment = row.experiment.as_ref()?;
-            let name = (shorten_row_name(name).to_owned(), experiment.id);
-            Some((name, [row.kind, experiment.control.kind]))
-        });
-        let experiments = report_experiments(arms, &revenue, &running.collect(), terms);
-        let result = catalog.served_lists().and_then(|lists| lists.stamp.quality.clone());
+
+        let cells = read_cells(shards, TallyPeriod::Experiment).await?;
+        let running = RunningTest::list_all(&self.item_catalog.view());
+        let mut states = BTreeMap::new();
+        let counted = cells.iter().filter(|(_, own)| own.tally.weighted.is_some());
+        let ids = running.keys().map(|(_, id)| *id).chain(counted.map(|(it, _)| it.experiment));
+        for id in ids.collect::<BTreeSet<_>>() {
+            states.insert(id, self.read_test_state(id).await?);
+        }
+        let stored = StoredTests { cells, revenue: &revenue, states };
+        let experiments = report_experiments(stored, &running, terms);
+
+        let result =
+            self.item_catalog.view().served_lists().and_then(|it| it.stamp.quality.clone());
         let quality = Some(report_quality(result.unwrap_or_default(), terms.k_min));
-        Ok(v1::Report { experiments, quality, ..sums.into_report() })
+        let mut report = v1::Report { experiments, quality, ..sums.into_report() };
+        self.add_misplaced_attention(&mut report, terms.k_min).await?;
+        Ok(report)
+    }
+
+    /// Adds the misplaced share to each row, and to the arms of running tests.
+    async fn add_misplaced_attention(
+        &self,
+        report: &mut v1::Report,
+        k_min: u32,
+    ) -> Result<(), Failure> {
+        for line in report.rows.iter_mut().filter(|line| line.purpose.is_none()) {
+            line.misplaced_attention =
+                self.measure_misplaced(&self.find_row_arms(line.row()), k_min).await?;
+        }
+        for test in report.experiments.iter_mut().filter(|test| test.is_running) {
+            let Some(result) = &mut test.result else { continue };
+            for arm in self.find_row_arms(&test.row) {
+                let line = if arm.is_control { &mut result.control } else { &mut result.main };
+                line.get_or_insert_default().misplaced_attention =
+                    self.measure_misplaced(&[arm], k_min).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the arms of the row that the report calls `name`.
+    fn find_row_arms(&self, name: &str) -> Vec<exposure::RowArm> {
+        let catalog = self.item_catalog.view();
+        let row = catalog.named_rows().iter().find(|(own, _)| shorten_row_name(own) == name);
+        list_row_arms(name, row.map(|(_, row)| row)).into_iter().map(|(arm, _)| arm).collect()
     }
 }
 

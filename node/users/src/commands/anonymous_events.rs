@@ -6,14 +6,17 @@ use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
     AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, EventWitness,
-    OrderLine, OrderRow, RevenueChange, SaltRow, TallyChange, UsersRefusal,
+    ExposureChange, OrderLine, OrderRow, RevenueChange, SaltRow, TallyChange, TestStateRow,
+    UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::baskets::BasketWriter;
-use super::orders::note_counted_line;
+use super::exposure::add_exposure;
+use super::orders::{mark_sale, note_counted_line};
 use super::tallies::{add_revenue, add_tally, add_to_census};
+use super::test_states::merge_test_state;
 use crate::crypto::{DataKey, UserKey};
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::counters::{
@@ -50,7 +53,7 @@ pub(crate) fn apply(
         );
     }
     let salt = salt_for_day(batch, change)?;
-    let OpenBody { events, tallies, revenue, census, baskets, witness } =
+    let OpenBody { events, tallies, revenue, census, exposures, test_states, baskets, witness } =
         open_body(batch, change, &salt)?;
     let is_small = batch.log_version() >= LogVersion::SMALL_DELETIONS;
     delete_expired_hashes(
@@ -88,7 +91,7 @@ pub(crate) fn apply(
         purchases.iter().try_for_each(|event| count_pairs(batch, day, now, &salt, event))?;
     }
     for tally in &tallies {
-        if tally.mark.is_empty() || admit_reaction(batch, day, tally)? {
+        if admit_tally(batch, day, tally)? {
             outcome.accepted += 1;
             add_tally(batch, &salt, tally)?;
         } else {
@@ -101,6 +104,12 @@ pub(crate) fn apply(
         }
     }
     add_to_census(batch, &census)?;
+    for change in &exposures {
+        add_exposure(batch, change)?;
+    }
+    for change in &test_states {
+        merge_test_state(batch, change)?;
+    }
     Ok(outcome)
 }
 
@@ -175,12 +184,21 @@ impl EventCounter<'_> {
     }
 }
 
-/// Marks a reaction. Returns false for a repeated one, and once the list has as many of its kind as it had items.
-fn admit_reaction(
+/// Marks a reaction or an answer. Returns false for a repeated one, and once the list has as many reactions of its kind
+/// as it had items.
+fn admit_tally(
     batch: &mut CommandBatch<'_, '_>,
     day: u32,
     tally: &TallyChange,
 ) -> Result<bool, ApplyError> {
+    if let Some(mark) = &tally.answer_mark
+        && batch.log_version() >= LogVersion::FEEDBACK
+    {
+        return mark_sale(batch, mark, day);
+    }
+    if tally.mark.is_empty() {
+        return Ok(true);
+    }
     let is_bounded = batch.log_version() >= LogVersion::SALES && !tally.list_mark.is_empty();
     let items = match tally.label.as_ref().and_then(|label| label.items) {
         Some(items) if is_bounded => items,
@@ -295,6 +313,8 @@ struct OpenBody {
     tallies: Vec<TallyChange>,
     revenue: Vec<RevenueChange>,
     census: Vec<CensusRow>,
+    exposures: Vec<ExposureChange>,
+    test_states: Vec<TestStateRow>,
     baskets: Option<BasketChange>,
     witness: EventWitness,
 }
@@ -318,6 +338,10 @@ fn open_body(
     let census =
         if batch.log_version() >= LogVersion::REPORT_CELLS { body.census } else { Vec::new() };
     check_event_count(tallies.len().max(revenue.len()).max(census.len()))?;
+    let has_feedback = batch.log_version() >= LogVersion::FEEDBACK;
+    let exposures = if has_feedback { body.exposures } else { Vec::new() };
+    let test_states = if has_feedback { body.test_states } else { Vec::new() };
+    check_event_count(exposures.len().max(test_states.len()))?;
     let baskets = body.baskets.filter(|_| batch.log_version() >= LogVersion::BASKETS);
     let checked =
         body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
@@ -326,6 +350,8 @@ fn open_body(
         tallies,
         revenue,
         census,
+        exposures,
+        test_states,
         baskets,
         witness,
     })

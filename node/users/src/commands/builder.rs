@@ -13,10 +13,10 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvents, BasketChange, CensusRow, ChangeOrigin, ComplaintRow,
-    ErasePerson, ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow,
-    MovingProfile, NoteErased, PersonBody, PersonChange, ResetPerson, ResidentHome, RevenueChange,
-    Sealed, SharedCommands, SliceNote, TallyChange, UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvents, BasketChange, ChangeOrigin, ComplaintRow, ErasePerson,
+    ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow, MovingProfile,
+    NoteErased, PersonBody, PersonChange, ResetPerson, ResidentHome, RevenueChange, Sealed,
+    SharedCommands, SliceNote, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -35,6 +35,7 @@ use crate::rows::facts::StoredRequestFacts;
 use crate::rows::outcome::CommandRefusal;
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, pair_key_to_items};
+use crate::rows::tally::ReportChanges;
 use crate::rows::tombstone::EventArrival;
 
 /// The error for a command that could not be built. Nothing was proposed.
@@ -397,17 +398,22 @@ impl CommandBuilder {
     pub fn record_tallies(
         &self,
         reader: &RowReader,
-        tallies: &[TallyChange],
-        census: &[CensusRow],
+        changes: ReportChanges<'_>,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         self.build_aggregate(reader, now, |salt| {
-            let mut tallies = tallies.to_vec();
+            let mut tallies = changes.tallies.to_vec();
             for tally in tallies.iter_mut().filter(|tally| !tally.mark.is_empty()) {
                 tally.mark = salt.keyed_hash("reaction", &[&tally.mark]).into();
                 tally.list_mark = salt.keyed_hash("reactions", &[&tally.list_mark]).into();
             }
-            AggregateBody { tallies, census: census.into(), ..AggregateBody::default() }
+            AggregateBody {
+                tallies,
+                census: changes.census.into(),
+                exposures: changes.exposures.into(),
+                test_states: changes.test_states.into(),
+                ..AggregateBody::default()
+            }
         })
     }
 

@@ -84,7 +84,7 @@ pub(super) fn note_counted_line(
     Ok(())
 }
 
-/// Marks a sale in the revenue of a day. Returns whether it is new.
+/// Marks a sale in the revenue of a day, or the answer to a result. Returns whether it is new.
 pub(super) fn mark_sale(
     batch: &mut CommandBatch<'_, '_>,
     mark: &[u8],

@@ -1,6 +1,8 @@
 //! Adds lists and reactions to the cells of the reports.
 
-use bailiwick_core::report::{PeopleSketch, TallyKind, day_to_month};
+use bailiwick_core::report::{
+    PeopleSketch, RevenueTally, Tally, TallyKind, TrafficShare, day_to_month,
+};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::store::{
     CensusRow, ListLabel, RevenueChange, RevenueRow, TallyChange, TallyRow,
@@ -8,13 +10,14 @@ use bailiwick_proto::store::{
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::exposure::add_exposure;
 use super::orders::mark_sale;
 use crate::crypto::DataKey;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::rows::schema::UsersRowKind;
 use crate::rows::tally::{
-    ListCells, StoredTally, TallyPeriod, census_key, census_to_row, label_to_cells,
+    ALL_KINDS, ListCells, StoredTally, TallyPeriod, census_key, census_to_row, label_to_cells,
     label_to_revenue_cells, numbers_to_counts, revenue_to_row, row_to_census, row_to_revenue,
     tally_key,
 };
@@ -33,28 +36,64 @@ pub(super) fn add_tally(
     let has_purposes = batch.log_version() >= LogVersion::SALES;
     let label = ListLabel { purpose: if has_purposes { label.purpose } else { 0 }, ..label };
     let counts = numbers_to_counts(&change.counts);
-    let has_all = change.counts == counts && batch.log_version() >= LogVersion::PLAY_TALLIES;
-    if change.counts.len() != TallyKind::FIRST_KINDS && !has_all {
+    let has_feedback = batch.log_version() >= LogVersion::FEEDBACK;
+    let is_known = match change.counts.len() {
+        TallyKind::FIRST_KINDS => true,
+        TallyKind::RELEASE_0_6_KINDS => batch.log_version() >= LogVersion::PLAY_TALLIES,
+        length => length == ALL_KINDS && has_feedback,
+    };
+    if !is_known {
         return Err(malformed().into());
     }
-    let ListLabel { day, experiment, bucket, .. } = label;
-    let mut add_to_cell = |key: Vec<u8>, bucket: u32, seed: u64| {
-        let stored = skip_damaged(batch.get_plain::<TallyRow>(&key))?.flatten();
-        let mut stored =
-            stored.map_or_else(|| StoredTally { days: [day; 2], ..Default::default() }, Into::into);
-        stored.days = [stored.days[0].min(day), stored.days[1].max(day)];
-        stored.tally.add_counts(bucket as usize, &counts);
+
+    let respondent = change.reacting_person.filter(|_| TallyKind::Answer.pick_count(&counts) > 0);
+    let add_counts = |tally: &mut Tally, bucket: u32, seed: u64| {
+        tally.add_counts(bucket as usize, &counts);
         for person in &change.people {
-            stored.tally.people.add_person(CounterRng::new(seed).draw_u64((*person).into()));
+            tally.people.add_person(CounterRng::new(seed).draw_u64((*person).into()));
         }
-        batch.put_plain(key, &stored.into_row())
+        if let Some(person) = respondent {
+            tally.respondents.add_person(person.into());
+        }
     };
     let ListCells { of_day, of_experiment } = label_to_cells(&label);
     if let Some(cell) = of_experiment {
-        add_to_cell(tally_key(TallyPeriod::Experiment, &cell), bucket, experiment.into())?;
+        let chance = find_arm_chance(&label).filter(|_| has_feedback);
+        change_tally(batch, tally_key(TallyPeriod::Experiment, &cell), label.day, |tally| {
+            add_counts(tally, label.bucket, label.experiment.into());
+            let Some(chance) = chance else { return };
+            let weighted = tally.weighted.get_or_insert_default();
+            weighted.add_counts(label.bucket as usize, &counts, chance);
+            if let Some(person) = change.reacting_person.filter(|_| respondent.is_none()) {
+                weighted.sums.people.add_person(person.into());
+            }
+        })?;
+    }
+    if let Some(exposure) = change.exposure.as_ref().filter(|_| has_feedback) {
+        add_exposure(batch, exposure)?;
     }
     let seed = u128::from_le_bytes(salt.keyed_hash("people", &[])) as u64;
-    add_to_cell(tally_key(TallyPeriod::Day(day), &of_day), 0, seed)
+    let key = tally_key(TallyPeriod::Day(label.day), &of_day);
+    change_tally(batch, key, label.day, |tally| add_counts(tally, 0, seed))
+}
+
+fn find_arm_chance(label: &ListLabel) -> Option<TrafficShare> {
+    TrafficShare::from_thousandths(label.arm_chance?)
+}
+
+/// Changes a cell for a list of `day`.
+fn change_tally(
+    batch: &mut CommandBatch<'_, '_>,
+    key: Vec<u8>,
+    day: u32,
+    change: impl FnOnce(&mut Tally),
+) -> Result<(), ApplyError> {
+    let stored = skip_damaged(batch.get_plain::<TallyRow>(&key))?.flatten();
+    let mut stored =
+        stored.map_or_else(|| StoredTally { days: [day; 2], ..Default::default() }, Into::into);
+    stored.days = [stored.days[0].min(day), stored.days[1].max(day)];
+    change(&mut stored.tally);
+    batch.put_plain(key, &stored.into_row())
 }
 
 /// Adds a purchase to the revenue of the day on which it was booked, or takes it back there.
@@ -84,14 +123,27 @@ pub(super) fn add_revenue(
         let stored: RevenueRow = stored.unwrap_or_default();
         let buyers = if has_claims { Vec::new() } else { add_buyer(&stored.buyers, change, day) };
         let mut tally = row_to_revenue(stored);
-        if change.is_refund {
-            tally.refund_purchase(bucket, amount);
-        } else {
-            tally.add_purchase(bucket, amount);
-        }
+        book_amount(&mut tally, change, bucket, amount);
         batch.put_plain(key, &RevenueRow { buyers, ..revenue_to_row(tally) })?;
     }
-    Ok(())
+
+    let chance = find_arm_chance(label).filter(|_| batch.log_version() >= LogVersion::FEEDBACK);
+    let Some((chance, cell)) = chance.zip(label_to_cells(label).of_experiment) else {
+        return Ok(());
+    };
+    change_tally(batch, tally_key(TallyPeriod::Experiment, &cell), label.day, |tally| {
+        let revenue = &mut tally.weighted.get_or_insert_default().sums.revenue;
+        let revenue = revenue.entry(sale.currency.clone()).or_default();
+        book_amount(revenue, change, label.bucket as usize, amount / chance.to_probability());
+    })
+}
+
+fn book_amount(tally: &mut RevenueTally, change: &RevenueChange, bucket: usize, amount: f64) {
+    if change.is_refund {
+        tally.refund_purchase(bucket, amount);
+    } else {
+        tally.add_purchase(bucket, amount);
+    }
 }
 
 /// Returns the bits of a cell's buyers after a change. Only release 0.4 reads them.

@@ -182,6 +182,8 @@ pub fn list_expired_rows(
         UsersRowKind::KindCounter,
         UsersRowKind::OrderHash,
         UsersRowKind::Revenue,
+        UsersRowKind::Exposure,
+        UsersRowKind::TestState,
     ] {
         let rows = scan_all(reader, &kind.prefix())?;
         found.extend(

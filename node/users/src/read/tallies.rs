@@ -1,14 +1,16 @@
 //! Reads the cells of the reports.
 
-use bailiwick_core::report::{CensusCell, RevenueTally};
-use bailiwick_proto::store::{CensusLabel, ListLabel, TallyRow};
+use bailiwick_core::report::{CensusCell, PeopleSketch, RevenueTally};
+use bailiwick_proto::store::{
+    CensusLabel, ExposureLabel, ExposureRow, ListLabel, TallyRow, TestStateRow,
+};
 
 use super::{RowReader, UserReadError, scan_all};
 use crate::StoredTally;
 use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::UsersRowKind;
+use crate::rows::schema::{UsersRowKind, exposure_prefix, test_state_key};
 use crate::rows::tally::{
-    TallyPeriod, census_key, key_to_cell, row_to_census, row_to_revenue, tally_key,
+    TallyPeriod, census_key, key_to_cell, row_to_census, row_to_revenue, tally_key, words_to_people,
 };
 
 /// Returns the cells of one period.
@@ -41,4 +43,34 @@ pub fn read_census(
 ) -> Result<Vec<(CensusLabel, CensusCell)>, UserReadError> {
     let rows = scan_all(reader, &census_key(day, &CensusLabel::default()))?;
     rows.iter().map(|(_, value)| Ok(row_to_census(decode_row(value)?))).collect()
+}
+
+/// The exposure of one creator or item in one month.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct StoredExposure {
+    /// The attention in thousandths, the showings or the clicks.
+    pub count: u64,
+    /// The people behind the count.
+    pub people: PeopleSketch,
+}
+
+/// Returns one month's exposure under a label, with the hash of each creator or item.
+pub fn read_exposure(
+    reader: &RowReader,
+    month: u32,
+    label: &ExposureLabel,
+) -> Result<Vec<(u64, StoredExposure)>, UserReadError> {
+    let mut found = Vec::new();
+    for (key, value) in scan_all(reader, &exposure_prefix(month, label))? {
+        let ExposureRow { count, people, .. } = decode_row(&value)?;
+        let exposure = StoredExposure { count, people: words_to_people(people) };
+        found.extend(key.last_chunk().map(|subject| (u64::from_be_bytes(*subject), exposure)));
+    }
+    Ok(found)
+}
+
+/// Returns the decisions and shares of an A/B test. They are empty until a node has noted some.
+pub fn read_test_state(reader: &RowReader, experiment: u32) -> Result<TestStateRow, UserReadError> {
+    let row = reader.get(&test_state_key(experiment))?;
+    Ok(row.map(|row| decode_row(&row)).transpose()?.unwrap_or_default())
 }

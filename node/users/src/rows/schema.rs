@@ -5,9 +5,10 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::report::day_to_month;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, OrderMarkRow, OutboxRow,
-    RevenueRow, TallyRow, TombstoneRow,
+    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, ExposureLabel, LogHeadRow, OrderMarkRow,
+    OutboxRow, RevenueRow, TallyRow, TestStateRow, TombstoneRow,
 };
+use prost::Message as _;
 
 use super::row_cipher::decode_row;
 use super::tombstone::find_written_at;
@@ -108,7 +109,7 @@ pub enum UsersRowKind {
     /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
     KindCounter = b'K',
     /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
-    /// group has those of lines. Those of sales stand beside their revenue.
+    /// group has those of lines. Those of sales stand beside their revenue, and those of answers beside their tally.
     OrderHash = b'O',
     /// -> `OrderSpanRow`, in plain text. Only a domain's first group has it.
     OrderSpan = b'S',
@@ -116,11 +117,16 @@ pub enum UsersRowKind {
     Revenue = b'R',
     /// -> `LineageRow`, in plain text. Only groups that a restore has divided have it.
     Lineage = b'L',
+    /// first day of a month, `ExposureLabel`, hash of a creator or an item -> `ExposureRow`, in plain text. It names no
+    /// user.
+    Exposure = b'E',
+    /// id of an A/B test -> `TestStateRow`, in plain text. Only a domain's first group has them.
+    TestState = b'T',
 }
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 38] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -157,6 +163,8 @@ impl UsersRowKind {
         Self::OrderSpan,
         Self::Revenue,
         Self::Lineage,
+        Self::Exposure,
+        Self::TestState,
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
@@ -196,6 +204,8 @@ impl UsersRowKind {
             | Self::OrderSpan
             | Self::Revenue
             | Self::Lineage
+            | Self::Exposure
+            | Self::TestState
             | Self::Departures
             | Self::Scan => false,
         }
@@ -358,6 +368,8 @@ roots! {
     OrderSpanRow: "the span of orders",
     RevenueRow: "a cell of revenue",
     LineageRow: "the row of the lineage",
+    ExposureRow: "a count of exposure",
+    TestStateRow: "the state of an A/B test",
 }
 
 /// Returns whether a row that belongs to no living user is past its time.
@@ -387,6 +399,14 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
             .is_some_and(|(day, _)| i64::from(day) * DAY_MS < limits.counters_before_ms),
         Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
             i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
+        }),
+        // Only this month and the last are read.
+        Some(kind @ UsersRowKind::Exposure) => kind.read_day_part(key).is_some_and(|(month, _)| {
+            (i64::from(month) + 2 * 31) * DAY_MS < limits.heads_before_ms
+        }),
+        // A running test notes its share each day.
+        Some(UsersRowKind::TestState) => decode_row(value).is_ok_and(|row: TestStateRow| {
+            row.shares.iter().all(|share| share.at_ms < limits.counters_before_ms)
         }),
         Some(UsersRowKind::Case) => decode_row(value).is_ok_and(|row: CaseRow| {
             row.answered_ms.is_some_and(|answered_ms| answered_ms < limits.traces_before_ms)
@@ -418,6 +438,16 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
 /// Returns the key of an erasure's row, by the hash of the receipt's id.
 pub(crate) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
     UsersRowKind::Erasure.named_key(receipt)
+}
+
+/// Returns the start of the keys of one month's exposure under a label. The subject follows.
+pub(crate) fn exposure_prefix(month: u32, label: &ExposureLabel) -> Vec<u8> {
+    UsersRowKind::Exposure.day_key(month, &label.encode_length_delimited_to_vec())
+}
+
+/// Returns the key of an A/B test's state.
+pub(crate) fn test_state_key(experiment: u32) -> Vec<u8> {
+    UsersRowKind::TestState.named_key(experiment.to_be_bytes())
 }
 
 /// Returns the key of the shop's history. No language has that name.

@@ -1,20 +1,28 @@
 //! The rows behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
 
 use bailiwick_core::report::{
-    CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally, TallyCounts, TallyKind,
+    CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally, TallyCounts,
+    TallyKind, WeightedTally,
 };
-use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, RevenueRow, TallyRow};
+use bailiwick_proto::store::{
+    CensusLabel, CensusRow, ExposureChange, ListLabel, RevenueRow, TallyChange, TallyRow,
+    TestStateRow,
+};
 use prost::Message as _;
 
 use super::schema::{FORMAT, UsersRowKind};
 
 /// The number of counts that log version 15 has added to each bucket.
-const FURTHER_KINDS: usize = size_of::<TallyCounts>() / size_of::<u64>() - TallyKind::FIRST_KINDS;
+const FURTHER_KINDS: usize = TallyKind::RELEASE_0_6_KINDS - TallyKind::FIRST_KINDS;
+/// The same for log version 16.
+const FEEDBACK_KINDS: usize = ALL_KINDS - TallyKind::RELEASE_0_6_KINDS;
+pub(crate) const ALL_KINDS: usize = size_of::<TallyCounts>() / size_of::<u64>();
 
-/// Returns counts as a command holds them. Without further kinds, a replica of any release can apply them.
+/// Returns counts as a command holds them, in the oldest form that has them all. So earlier releases can apply it.
 pub fn counts_to_change(counts: &TallyCounts) -> Vec<u64> {
-    let (first, further) = counts.split_at(TallyKind::FIRST_KINDS);
-    if further == [0; FURTHER_KINDS] { first.into() } else { counts.into() }
+    let has_all = |length: &usize| counts.iter().skip(*length).all(|count| *count == 0);
+    let length = [TallyKind::FIRST_KINDS, TallyKind::RELEASE_0_6_KINDS].into_iter().find(has_all);
+    counts.iter().copied().take(length.unwrap_or(ALL_KINDS)).collect()
 }
 
 /// Returns counts that begin with these numbers. Missing ones are 0.
@@ -24,6 +32,19 @@ pub(crate) fn numbers_to_counts<'a>(numbers: impl IntoIterator<Item = &'a u64>) 
         *count = *number;
     }
     counts
+}
+
+/// The changes of one command to the reports.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ReportChanges<'a> {
+    /// Lists, reactions and answers.
+    pub tallies: &'a [TallyChange],
+    /// The regulator's cells.
+    pub census: &'a [CensusRow],
+    /// The exposure of creators and explored items.
+    pub exposures: &'a [ExposureChange],
+    /// The decisions of A/B tests.
+    pub test_states: &'a [TestStateRow],
 }
 
 /// One stored cell.
@@ -37,39 +58,66 @@ pub struct StoredTally {
 
 impl From<TallyRow> for StoredTally {
     fn from(row: TallyRow) -> Self {
-        let people = PeopleSketch(row.people.try_into().unwrap_or_default());
-        let mut further = row.further_counts.chunks(FURTHER_KINDS);
-        let mut tally = Tally { people, ..Tally::default() };
-        for first in row.counts.chunks_exact(TallyKind::FIRST_KINDS) {
-            tally
-                .buckets
-                .push(numbers_to_counts(first.iter().chain(further.next().unwrap_or_default())));
-        }
-        Self { days: [row.first_day, row.last_day], tally }
+        Self { days: [row.first_day, row.last_day], tally: row_to_tally(row) }
     }
 }
 
 impl StoredTally {
     pub(crate) fn into_row(self) -> TallyRow {
         let [first_day, last_day] = self.days;
-        let Tally { buckets, people, .. } = self.tally;
-        let mut row = TallyRow {
-            format: FORMAT,
-            first_day,
-            last_day,
-            people: people.0.into(),
-            ..TallyRow::default()
-        };
-        for counts in &buckets {
-            let (first, further) = counts.split_at(TallyKind::FIRST_KINDS);
-            row.counts.extend(first);
-            row.further_counts.extend(further);
-        }
-        if row.further_counts.iter().all(|count| *count == 0) {
-            row.further_counts.clear();
-        }
-        row
+        TallyRow { format: FORMAT, first_day, last_day, ..tally_to_row(self.tally) }
     }
+}
+
+pub(crate) fn words_to_people(words: Vec<u64>) -> PeopleSketch {
+    PeopleSketch(words.try_into().unwrap_or_default())
+}
+
+fn row_to_tally(row: TallyRow) -> Tally {
+    let mut further = row.further_counts.chunks(FURTHER_KINDS);
+    let mut feedback = row.feedback_counts.chunks(FEEDBACK_KINDS);
+    let mut buckets = Vec::new();
+    for first in row.counts.chunks_exact(TallyKind::FIRST_KINDS) {
+        let further = further.next().unwrap_or(&[0; FURTHER_KINDS]);
+        let feedback = feedback.next().unwrap_or_default();
+        buckets.push(numbers_to_counts(first.iter().chain(further).chain(feedback)));
+    }
+    let counts = numbers_to_counts(&row.weighted_counts);
+    Tally {
+        buckets,
+        people: words_to_people(row.people),
+        revenue: row.revenue.into_iter().map(|(name, row)| (name, row_to_revenue(row))).collect(),
+        respondents: words_to_people(row.respondents),
+        weighted: row.weighted.map(|row| WeightedTally { sums: row_to_tally(*row), counts }.into()),
+    }
+}
+
+/// Leaves out the parts that are empty, so that a replica of an earlier release writes the same bytes.
+fn tally_to_row(tally: Tally) -> TallyRow {
+    let Tally { buckets, people, revenue, respondents, weighted } = tally;
+    let mut row = TallyRow {
+        people: people.0.into(),
+        respondents: respondents.0.into(),
+        revenue: revenue.into_iter().map(|(name, own)| (name, revenue_to_row(own))).collect(),
+        ..TallyRow::default()
+    };
+    for counts in &buckets {
+        let (first, later) = counts.split_at(TallyKind::FIRST_KINDS);
+        let (further, feedback) = later.split_at(FURTHER_KINDS);
+        row.counts.extend(first);
+        row.further_counts.extend(further);
+        row.feedback_counts.extend(feedback);
+    }
+    for numbers in [&mut row.further_counts, &mut row.feedback_counts, &mut row.respondents] {
+        if numbers.iter().all(|number| *number == 0) {
+            numbers.clear();
+        }
+    }
+    if let Some(weighted) = weighted {
+        row.weighted_counts = weighted.counts.into();
+        row.weighted = Some(tally_to_row(weighted.sums).into());
+    }
+    row
 }
 
 /// The time over which a cell counts.
@@ -165,7 +213,7 @@ pub(crate) fn row_to_census(row: CensusRow) -> (CensusLabel, CensusCell) {
     let moments = row.moments.as_chunks().0;
     let cell = CensusCell {
         count: row.count,
-        people: PeopleSketch(row.people.try_into().unwrap_or_default()),
+        people: words_to_people(row.people),
         values: std::array::from_fn(|at| {
             MeanEstimate(moments.get(at).copied().unwrap_or_default())
         }),

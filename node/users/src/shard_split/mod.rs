@@ -74,6 +74,8 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         | Kind::Complaint
         | Kind::Tally
         | Kind::Revenue
+        | Kind::Exposure
+        | Kind::TestState
         | Kind::LogHead
         | Kind::Census
         | Kind::Statement

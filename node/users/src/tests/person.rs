@@ -253,9 +253,13 @@ fn a_list_takes_no_more_reactions_than_it_had_items() {
             counts: vec![0, 0, 1, 0],
             mark,
             list_mark,
-            people: vec![],
+            ..TallyChange::default()
         };
-        let command = replica.builder.record_tallies(&replica.reader(), &[click], &[], NOW);
+        let command = replica.builder.record_tallies(
+            &replica.reader(),
+            crate::ReportChanges { tallies: &[click], ..Default::default() },
+            NOW,
+        );
         replica.apply(command.unwrap()).unwrap().accepted
     });
     assert_eq!(accepted, [1, 0, 1, 0, 1]);

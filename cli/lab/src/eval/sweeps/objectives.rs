@@ -141,6 +141,7 @@ impl SweepContext<'_> {
                 target_distribution: (*distribution).clone(),
                 now: self.catalog.reference_time(),
                 location: LOCAL_ORIGIN.parse().ok(),
+                creator_debts: None,
             };
             let slate = compose_slate(
                 &self.catalog,

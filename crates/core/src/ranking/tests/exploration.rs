@@ -6,10 +6,16 @@ use crate::rng::CounterRng;
 const SEEDS: u64 = 4000;
 const POOL: std::ops::Range<RowId> = 30..42;
 
+fn weigh(row: RowId) -> u32 {
+    1 + row % 3
+}
+
 fn exploring(share: f64, seed: u64) -> RankingRequest {
     let share_max = Ratio::new(share).unwrap();
     let draws = CounterRng::new(seed);
-    let exploration = ExplorationOptions { share_max, rows: POOL.collect(), draws };
+    let candidates =
+        POOL.map(|row| ExplorationCandidate { row, weight: weigh(row), is_recent: true }).collect();
+    let exploration = ExplorationOptions { share_max, candidates, draws };
     RankingRequest { exploration, ..rules(&[], 10) }
 }
 
@@ -60,9 +66,10 @@ fn what_is_drawn_is_drawn_as_often_as_it_is_said() {
         let ranking = ranked(&exploring(0.3, seed), &[&known()], &[], &catalog);
         let mut left: Vec<RowId> = POOL.collect();
         for (draw, explored) in ranking.explored_rows.iter().enumerate() {
-            // Each remaining item had the same probability as the one drawn.
+            // The probabilities of the remaining items follow from that of the one drawn.
+            let per_weight = explored.propensity / f64::from(weigh(explored.row));
             for row in &left {
-                expected[draw][(row - POOL.start) as usize] += explored.propensity;
+                expected[draw][(row - POOL.start) as usize] += per_weight * f64::from(weigh(*row));
             }
             found[draw][(explored.row - POOL.start) as usize] += 1.0;
             left.retain(|row| *row != explored.row);
@@ -74,6 +81,20 @@ fn what_is_drawn_is_drawn_as_often_as_it_is_said() {
         let statistic: f64 = squares.sum();
         assert!(statistic < BOUND, "{statistic} {found:?}");
     }
+}
+
+#[test]
+fn all_recent_items_are_drawn_and_only_a_hundred_older_ones() {
+    let catalog = Few::plain(330);
+    let to_candidate = |row| ExplorationCandidate { row, weight: 1, is_recent: row < 180 };
+    let mut drawn = std::collections::BTreeSet::new();
+    for seed in 0..400 {
+        let mut request = exploring(1.0, seed);
+        request.exploration.candidates = (30..330).map(to_candidate).collect();
+        let ranking = ranked(&request, &[&known()], &[], &catalog);
+        drawn.extend(ranking.explored_rows.iter().map(|explored| explored.row));
+    }
+    assert!(drawn.into_iter().eq(30..280));
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn weighing(calibration: f64, freshness: f64) -> SlateObjectives {
 
 fn aims(catalog: &Few, history: &[RowId], objectives: SlateObjectives) -> ObjectiveContext {
     let target = CategoryDistribution::from_rows(catalog, history.iter().map(|row| (*row, 1.0)));
-    ObjectiveContext { objectives, target_distribution: target, now: UnixMillis(0), location: None }
+    ObjectiveContext { objectives, target_distribution: target, ..ObjectiveContext::default() }
 }
 
 fn falling(catalog: &Few) -> Vec<(RowId, f32)> {

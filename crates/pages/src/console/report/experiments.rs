@@ -1,13 +1,14 @@
 //! One experiment: the lift of the row over its control arm, for all users and for each group.
 
-use bailiwick_core::report::REACTIONS_MIN;
+use bailiwick_core::report::{REACTIONS_MIN, TestArm, TestGoal};
 use bailiwick_proto::v1::{ExperimentReport, ExperimentResult, Lift, ReportLine};
 use maud::{Markup, html};
 
 use super::ShownResults;
-use super::numbers::format_count;
-use super::plots::render_interval;
+use super::numbers::{format_count, format_share, render_satisfaction};
+use super::plots::{render_interval, render_shares};
 use crate::console::parts::{render_panel, render_state, render_table};
+use crate::console::products::label_goal;
 use crate::console::text::reveal_controls;
 
 fn render_lift(lift: Option<&Lift>) -> Markup {
@@ -24,9 +25,17 @@ fn format_lists(result: &ExperimentResult) -> String {
     format!("{} and {}", format_count(main), format_count(control))
 }
 
-fn render_group(name: &str, result: &ExperimentResult, shown: ShownResults) -> Markup {
+fn render_group(
+    name: &str,
+    result: &ExperimentResult,
+    shown: ShownResults,
+    guarded: &[String],
+) -> Markup {
     html! { tr {
-        th scope="row" { (name) (result.group()) }
+        th scope="row" {
+            (name) (result.group())
+            @if guarded.iter().any(|group| group == result.group()) { small { "gets the control" } }
+        }
         td { (render_lift(result.clicks.as_ref())) }
         td { (render_lift(if shown.has_sales { &result.purchases } else { &result.finished }.as_ref())) }
         td { (format_lists(result)) }
@@ -42,7 +51,7 @@ fn render_arms(
     let shares = result.main.as_ref().and_then(pick).zip(result.control.as_ref().and_then(pick));
     html! { @if let Some((main, control)) = shares { div {
         dt { (name) }
-        dd { b { (format!("{:.0} %", 100.0 * main)) } small { (format!("{:.0} % in the control", 100.0 * control)) } }
+        dd { b { (format_share(main)) } small { (format_share(control)) " in the control" } }
     } } }
 }
 
@@ -57,9 +66,40 @@ fn render_measures(result: &ExperimentResult, shown: ShownResults) -> Markup {
         @for lift in &result.revenue {
             div { dt { "Revenue a list, " (lift.currency()) } dd { (render_lift(Some(lift))) } }
         }
+        @if result.dislikes.is_some() { div { dt { "Dislikes a list" } dd { (render_lift(result.dislikes.as_ref())) } } }
+        @for (name, arm) in [("Found useful", &result.main), ("Found useful, control", &result.control)] {
+            @if let Some(answers) = arm.as_ref().and_then(|arm| arm.satisfaction.as_ref()) {
+                div { dt { (name) } dd { (render_satisfaction(answers)) } }
+            }
+        }
         (render_arms("Diversity", result, |arm| arm.diversity))
         (render_arms("Small creators", result, |arm| arm.small_creators))
+        (render_arms("Misplaced attention", result, |arm| arm.misplaced_attention))
     } }
+}
+
+/// Renders where the traffic of a test with a goal goes, and why.
+fn render_traffic(experiment: &ExperimentReport) -> Markup {
+    let goal = experiment.goal().parse().ok();
+    html! {
+        @if let Some((goal, share)) = goal.zip(experiment.share) {
+            p {
+                "Goal: " (label_goal(goal).to_lowercase()) ". "
+                @match experiment.winner.as_deref().and_then(|arm| arm.parse().ok()) {
+                    Some(TestArm::Main) => b { "Your row has won, and gets the traffic." },
+                    Some(TestArm::Control) => b { "The control has won, and gets all traffic." },
+                    None => { "The control gets " b { (format_share(share)) } " of the users now." },
+                }
+                @if goal == TestGoal::Revenue && experiment.result.iter().all(|it| it.revenue.is_empty()) {
+                    " The share moves once each arm has " (REACTIONS_MIN) " purchases with a price."
+                }
+            }
+        }
+        @if !experiment.guarded_groups.is_empty() {
+            p.alert { "The row was worse for " (experiment.guarded_groups.join(", ")) ". So these users get the control." }
+        }
+        (render_shares(&experiment.shares))
+    }
 }
 
 pub(super) fn render_experiment(
@@ -81,13 +121,14 @@ pub(super) fn render_experiment(
                 @if let Some(from) = &experiment.from { ", " (from) " to " (experiment.until()) }
                 ". Each 95 % interval holds however often you look."
             }
+            (render_traffic(experiment))
             @if let Some(result) = &experiment.result {
                 (render_measures(result, shown))
                 details {
                     summary { (format_lists(result)) " lists, by place and age" }
                     (render_table(&title, &columns, html! {
-                        @for place in &experiment.places { (render_group("Place ", place, shown)) }
-                        @for age in &experiment.age_bands { (render_group("Age ", age, shown)) }
+                        @for place in &experiment.places { (render_group("Place ", place, shown, &experiment.guarded_groups)) }
+                        @for age in &experiment.age_bands { (render_group("Age ", age, shown, &experiment.guarded_groups)) }
                     }))
                 }
             } @else { p { "An arm has too few people so far. Each needs " (k_min) "." } }

@@ -10,7 +10,7 @@ use bailiwick_proto::v1::{Report, ReportLine};
 use maud::{Markup, html};
 
 use self::experiments::render_experiment;
-use self::numbers::{format_count, render_revenue};
+use self::numbers::{format_count, format_share, render_revenue, render_satisfaction};
 use self::plots::{render_bar, render_days, render_revenue_days};
 use super::parts::{render_intro, render_named_variant, render_panel, render_table};
 use super::text::reveal_controls;
@@ -50,6 +50,7 @@ fn sum_lines<'a>(lines: impl IntoIterator<Item = &'a ReportLine>) -> ReportLine 
         sum.impressions += line.impressions;
         sum.clicks += line.clicks;
         sum.purchases += line.purchases;
+        sum.dislikes += line.dislikes;
         sum.plays += line.plays;
         sum.finished += line.finished;
         for (currency, amount) in &line.revenue {
@@ -124,9 +125,31 @@ fn name_row(line: &ReportLine) -> Markup {
     html! { (reveal_controls(line.row())) @if let Some(purpose) = line.purpose.as_ref().filter(|it| *it != line.row()) { small { (purpose) } } }
 }
 
-/// The pack `EU` stands for the member states without a pack of their own.
+/// Up to release 0.6, the pack `EU` stood for all member states without a pack of their own.
 fn name_place(line: &ReportLine) -> Markup {
     html! { @if line.place() == "EU" { "Rest of the EU" } @else { (line.place()) } }
+}
+
+/// Renders what clicks don't tell about the rows, if there is something to tell.
+fn render_public_value(rows: &[ReportLine]) -> Markup {
+    let has_figures = |line: &&ReportLine| {
+        line.dislikes > 0 || line.satisfaction.is_some() || line.misplaced_attention.is_some()
+    };
+    let rows: Vec<_> = rows.iter().filter(has_figures).collect();
+    let title = "Satisfaction and fairness";
+    let columns = ["Row", "Found useful", "Dislikes", "Misplaced attention"];
+    html! { @if !rows.is_empty() { (render_panel(title, html! {
+        p.muted {
+            "A row with " code { "ask" } " asks some users whether it was useful. Misplaced attention would have to move "
+            "for each creator to get as much as its share of users. The objective " code { "fair_attention" } " lowers it."
+        }
+        (render_table(title, &columns, html! { @for line in rows { tr {
+            th scope="row" { (name_row(line)) }
+            td { @if let Some(answers) = &line.satisfaction { (render_satisfaction(answers)) } @else { span.muted { "not asked" } } }
+            td { (format_count(line.dislikes)) }
+            td { @if let Some(share) = line.misplaced_attention { (format_share(share)) } @else { span.muted { "not known" } } }
+        } } }))
+    })) } }
 }
 
 fn render_figures(report: &Report, query: &PageQuery, shown: ShownResults) -> Markup {
@@ -149,6 +172,7 @@ fn render_figures(report: &Report, query: &PageQuery, shown: ShownResults) -> Ma
         @if query.get("row").is_none_or(String::is_empty) {
             (render_panel("By row", render_lines(shown, "Row", &report.rows, name_row)))
         }
+        (render_public_value(&report.rows))
         (render_panel("By variant", html! {
             p.muted {
                 "Users who refuse get a less personal variant, as guests do. The gap between the variants estimates what "

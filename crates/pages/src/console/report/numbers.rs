@@ -1,6 +1,6 @@
 //! Numbers as the report writes them.
 
-use bailiwick_proto::v1::ReportLine;
+use bailiwick_proto::v1::{ReportLine, Satisfaction};
 use maud::{Markup, html};
 
 /// Writes 27047 as `27,047`.
@@ -22,6 +22,18 @@ pub(super) fn render_revenue(ReportLine { revenue, purchases, .. }: &ReportLine)
         @for (currency, amount) in revenue { div { (format_amount(*amount)) " " (currency) } }
         @if revenue.is_empty() { span.muted { @if *purchases == 0 { "no purchases" } @else { "no prices" } } }
     }
+}
+
+pub(super) fn format_share(share: f64) -> String {
+    format!("{:.0} %", 100.0 * share)
+}
+
+/// Renders the share of yes, and how many of the asked users have answered.
+pub(super) fn render_satisfaction(found: &Satisfaction) -> Markup {
+    html! { @if let Some((useful, answers)) = found.useful.zip(found.answers) {
+        b { (format_share(useful)) }
+        small { (format_count(answers)) " answers of " (format_count(found.asked)) " asked" }
+    } @else { span.muted { (format_count(found.asked)) " asked, too few answers so far" } } }
 }
 
 #[cfg(test)]

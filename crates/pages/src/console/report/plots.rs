@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_proto::v1::{Lift, Report, ReportLine};
+use bailiwick_proto::v1::{Lift, Report, ReportLine, SharePoint};
+use jiff::Timestamp;
 use jiff::civil::Date;
 use maud::{Markup, html};
 
-use super::numbers::{format_amount, format_count};
+use super::numbers::{format_amount, format_count, format_share};
 use crate::console::parts::render_panel;
 
 /// The lift that is drawn halfway to the edge. No larger one reaches it.
@@ -109,5 +110,31 @@ pub(super) fn render_interval(lift: &Lift) -> Markup {
         rect.zero x="49.5" width="1" height="10" {}
         rect x=(low) y="4" width=(high - low) height="2" {}
         circle cx=(estimate) cy="5" r="2.5" {}
+    } }
+}
+
+/// Renders the control's share of a test over time, as steps. One share alone gives no plot.
+pub(super) fn render_shares(shares: &[SharePoint]) -> Markup {
+    let parse = |point: &SharePoint| Some((point.at.parse::<Timestamp>().ok()?, point.share));
+    let points: Vec<_> = shares.iter().filter_map(parse).collect();
+    let [(first, start), .., (last, end)] = *points.as_slice() else { return html! {} };
+
+    // The last step is a twentieth of the width, so that the present share shows.
+    let seconds = last.duration_since(first).as_secs_f64().max(1.0);
+    let mut steps = vec![format!("M0 {:.1}", 100.0 * (1.0 - start))];
+    for (at, share) in points {
+        let x = 95.0 * at.duration_since(first).as_secs_f64() / seconds;
+        steps.push(format!("H{x:.2}V{:.1}", 100.0 * (1.0 - share)));
+    }
+    html! { figure.shares {
+        figcaption.muted { "The control's share went from " (format_share(start)) " to " (format_share(end)) "." }
+        .plot {
+            p.scale aria-hidden="true" { @for mark in [1.0, 0.5, 0.0] { small { (format_share(mark)) } } }
+            svg.days viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" {
+                path d="M0 0h100M0 50h100" {}
+                path.steps d={ (steps.concat()) "H100" } {}
+            }
+            p.axis { @for at in [first, last] { small { (at.strftime("%Y-%m-%d %H:%M UTC")) } } }
+        }
     } }
 }
