@@ -135,7 +135,7 @@ async fn a_fair_row_gives_a_neglected_creator_its_due() {
     let has_small_creator = |results: &[v1::RecommendResponse]| {
         let result = results.last().unwrap();
         result.items.iter().any(|own| own.item >= item(4))
-            && result.main_parameters.iter().any(|own| own.name == "fair_attention")
+            && result.main_parameters.iter().any(|own| own.key == "fair_attention")
     };
     serve_until(&world, "the small creator is shown", 2, has_small_creator).await;
     world.stop().await;
