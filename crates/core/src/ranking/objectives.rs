@@ -26,7 +26,7 @@ use crate::report::CreatorDebts;
 const HALF_LIFE_MS: NonZeroU64 = NonZeroU64::MIN.saturating_add(30 * 24 * 3_600_000 - 1);
 
 /// The bonus of a full debt, as a multiple of the weight of fair attention. With it, a weight of 0.2 is a good choice.
-const DEBT_BONUS: f64 = 2.0;
+const DEBT_BONUS: f64 = 1.8;
 
 /// The objectives that an operator sets besides relevance. By default there are none.
 #[derive(Clone, Copy, PartialEq, Eq)]

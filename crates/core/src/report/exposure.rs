@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-/// The mean attention of the first ten positions.
-const MEAN_ATTENTION: f64 = 0.454;
+/// The attention that one person is taken to give a creator at most. A result often has several items of one creator.
+const PERSON_ATTENTION_MAX: f64 = 1.0;
 /// The debt that counts in full, in standard deviations of a creator's attention.
 const DEBT_MAX: f64 = 10.0;
 
@@ -48,7 +48,7 @@ impl CreatorDebts {
 impl RowExposure<'_> {
     /// Returns the debts. A creator below the threshold is taken to have got its due, as far as so few people could give it.
     pub fn compute_debts(&self, k_min: u32) -> CreatorDebts {
-        let hidden_max = f64::from(k_min.saturating_sub(1)) * MEAN_ATTENTION;
+        let hidden_max = f64::from(k_min.saturating_sub(1)) * PERSON_ATTENTION_MAX;
         let mut debts = BTreeMap::new();
         for own in &self.creators {
             let due = own.due_share * self.attention;
