@@ -12,6 +12,7 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::{
     Consent, ListPurpose, LocalHour, ParseEnumError, PersonalizationToggle, SensitiveConsent,
 };
+use bailiwick_core::ranking::spell_category;
 
 use crate::failure::Failure;
 use crate::v1;
@@ -90,6 +91,8 @@ pub struct RecommendQuery {
     pub filter: ItemFilter,
     /// The only items that are ranked.
     pub candidates: Option<Vec<ItemId>>,
+    /// The weight of their order, from 0 to 100.
+    pub candidates_weight: f32,
     /// The kinds of the user's events that keep an item out. Without it, the row decides.
     pub hide: Option<EventKindSet>,
     /// Whether items that no data speak for may fill the slate. Without it, the row decides.
@@ -163,6 +166,10 @@ pub fn validate_recommend_request(
         limit: validate_limit(
             request.limit.or(candidates.as_ref().map(|ids| ids.len().max(1) as u32)),
         )?,
+        candidates_weight: validate_candidates_weight(
+            request.candidates_weight,
+            candidates.is_some(),
+        )?,
         candidates,
         fill: request.fill,
         distinct: validate_optional(request.distinct, |name| validate_label("distinct", name))?,
@@ -178,7 +185,7 @@ pub fn validate_recommend_request(
         session: parse_item_ids("session", &request.session, limits::SESSION_ITEMS_MAX)?,
         item: validate_optional(context.item, |text| parse_id("context.item", &text))?,
         category: validate_optional(context.category, |text| {
-            validate_label("context.category", text)
+            validate_label("context.category", text).map(spell_category)
         })?,
         language: validate_optional(context.language, |text| {
             validate_label("context.language", text)
@@ -191,6 +198,16 @@ pub fn validate_recommend_request(
         revision: validate_optional(request.revision, |text| validate_opaque("revision", text))?,
         receipt: validate_optional(request.receipt, validate_receipt)?,
     })
+}
+
+fn validate_candidates_weight(weight: Option<f64>, has_candidates: bool) -> ValidationResult<f32> {
+    let message = match weight {
+        None => return Ok(0.0),
+        Some(_) if !has_candidates => "candidates_weight needs candidates; send both, or neither",
+        Some(weight) if (0.0..=100.0).contains(&weight) => return Ok(weight as f32),
+        Some(_) => "candidates_weight must be from 0 to 100",
+    };
+    Err(Failure::invalid_field("candidates_weight", message))
 }
 
 fn parse_purpose(text: &str) -> ValidationResult<ListPurpose> {

@@ -48,7 +48,8 @@ pub struct RecommendRequest {
         serialize_with = "crate::json_field::write_present_list"
     )]
     pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The only items that are ranked, at most 1000. gRPC writes an empty list as one empty text.
+    /// The only items that are ranked, at most 1000. They keep their order where nothing speaks for another. gRPC writes
+    /// an empty list as one empty text.
     #[prost(string, repeated, tag = "13")]
     #[serde(
         deserialize_with = "crate::json_field::read_present_list",
@@ -66,6 +67,10 @@ pub struct RecommendRequest {
     #[prost(string, optional, tag = "16")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub distinct: ::core::option::Option<::prost::alloc::string::String>,
+    /// The weight of the order of `candidates`, 0 to 100, for example a search engine's ranking. At 1 it counts about as much
+    /// as the user's taste. The default is 0.
+    #[prost(double, optional, tag = "17")]
+    pub candidates_weight: ::core::option::Option<f64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

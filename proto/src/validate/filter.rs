@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::limits;
-use bailiwick_core::ranking::AttributeCondition;
+use bailiwick_core::ranking::{AttributeCondition, spell_category};
 
 use super::text::{normalize_text, validate_label, validate_optional_text};
 use super::{ValidationResult, check_len, validate_labels};
@@ -54,7 +54,7 @@ pub(super) fn validate_filter(path: &str, found: &v1::Filter) -> ValidationResul
         attributes.push(validate_condition(&format!("{path}.{name}"), name, condition)?);
     }
     Ok(ItemFilter {
-        category: values("category", &found.category)?,
+        category: values("category", &found.category)?.into_iter().map(spell_category).collect(),
         language: values("language", &found.language)?,
         creator: values("creator", &found.creator)?,
         attributes,
@@ -66,11 +66,14 @@ fn validate_condition(
     name: String,
     found: &v1::AttributeCondition,
 ) -> ValidationResult<AttributeCondition> {
+    let is_category = name == "category";
     let texts = |operator: &str, list: &[String]| {
         let path = format!("{path}.{operator}");
         check_len(&path, list.len(), limits::FILTER_VALUES_MAX)?;
         let check = |text: &String| {
-            validate_optional_text(&path, normalize_text(text.clone()), limits::ATTRIBUTE_BYTES_MAX)
+            let text = normalize_text(text.clone());
+            let text = if is_category { spell_category(text) } else { text };
+            validate_optional_text(&path, text, limits::ATTRIBUTE_BYTES_MAX)
         };
         list.iter().map(check).collect::<ValidationResult<Vec<_>>>()
     };

@@ -37,7 +37,10 @@ fn list_request_values() -> Vec<Vec<Value>> {
             .map(|it| json!({"purpose": it, "local_hour": 10}))
             .into(),
         vec![json!({"session": [COMMON_ITEM]}), json!({"context": {"item": COMMON_ITEM}})],
-        vec![json!({"exclude": [COMMON_ITEM]}), json!({"candidates": [COMMON_ITEM]})],
+        vec![
+            json!({"exclude": [COMMON_ITEM]}),
+            json!({"candidates": [COMMON_ITEM], "candidates_weight": 0.5}),
+        ],
         vec![
             json!({"row": "popular", "fill": false}),
             json!({"filter": {}, "hide": []}),

@@ -62,7 +62,15 @@ impl ItemMetadata {
     /// The fields that filters read like attributes.
     pub const FIELD_NAMES: [&'static str; 3] = ["category", "creator", "language"];
 
-    /// Returns the value that a filter reads under a name. A field comes before an attribute of its name.
+    /// Returns the value that a filter reads under a name.
+    pub fn find_filtered_value(&self, name: &str) -> Option<AttributeRef<'_>> {
+        match name {
+            "category" => Some(AttributeRef::Texts(self.list_categories())),
+            _ => self.find_value(name),
+        }
+    }
+
+    /// Returns the value under a name. A field comes before an attribute of its name.
     pub fn find_value(&self, name: &str) -> Option<AttributeRef<'_>> {
         match name {
             "category" => Some(AttributeRef::Texts(&self.category)),
@@ -82,7 +90,7 @@ impl ItemMetadata {
     pub fn list_values(&self) -> impl Iterator<Item = (&str, AttributeRef<'_>)> {
         let names = self.attributes.iter().map(|(name, _)| name.as_str());
         let names = names.filter(|name| !Self::FIELD_NAMES.contains(name)).chain(Self::FIELD_NAMES);
-        names.filter_map(|name| Some((name, self.find_value(name)?)))
+        names.filter_map(|name| Some((name, self.find_filtered_value(name)?)))
     }
 }
 
@@ -124,7 +132,7 @@ impl AttributeCondition {
 
     /// Returns whether an item passes as its SKU with this number.
     fn accepts(&self, item: &ItemMetadata, sku: usize) -> bool {
-        let whole = item.find_value(&self.name);
+        let whole = item.find_filtered_value(&self.name);
         let varying = item.sku_attributes.iter().find(|(name, _)| *name == self.name);
         let own = varying.map_or(whole, |(_, values)| Some(values.get(sku)?.as_ref()?.borrowed()));
         let has = |value: Option<AttributeRef<'_>>, text: &String| {

@@ -21,6 +21,8 @@ pub struct ItemMetadata {
     pub sku_attributes: Vec<(String, Vec<Option<AttributeValue>>)>,
     /// The categories, as the catalog spells them.
     pub category: Vec<String>,
+    /// The categories with the starts and levels of their paths. It is empty if none is a path.
+    pub expanded_categories: Vec<String>,
     /// The language, if known.
     pub language: Option<String>,
     /// The creator, if known.
@@ -66,6 +68,7 @@ impl ItemMetadata {
             attributes: Vec::new(),
             sku_attributes: Vec::new(),
             category: Vec::new(),
+            expanded_categories: Vec::new(),
             language: None,
             creator: None,
             origin: None,
@@ -79,6 +82,11 @@ impl ItemMetadata {
             is_sensitive: false,
             episode: None,
         }
+    }
+
+    /// Returns the categories that the item is in. An item of `Men > Shoes` is in `Men` too.
+    pub fn list_categories(&self) -> &[String] {
+        if self.expanded_categories.is_empty() { &self.category } else { &self.expanded_categories }
     }
 
     /// Returns the time of publication, if the item is open: available, and without a limit of age, place or expiry.

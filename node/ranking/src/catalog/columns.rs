@@ -250,8 +250,9 @@ fn list_differences<'a>(
     other: Option<&'a ItemMetadata>,
 ) -> impl Iterator<Item = (&'a str, AttributeRef<'a>)> {
     let values = item.into_iter().flat_map(ItemMetadata::list_values);
-    values
-        .filter(move |(name, value)| other.and_then(|other| other.find_value(name)) != Some(*value))
+    values.filter(move |(name, value)| {
+        other.and_then(|other| other.find_filtered_value(name)) != Some(*value)
+    })
 }
 
 fn set_row(rows: &mut RoaringBitmap, row: RowId, is_member: bool) {

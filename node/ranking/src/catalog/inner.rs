@@ -293,7 +293,7 @@ impl CatalogState {
         if let Some(origin) = &metadata.origin {
             *self.origin_counts.entry(origin.clone()).or_default() += 1;
         }
-        for category in &metadata.category {
+        for category in metadata.list_categories() {
             self.rows_by_category.entry(category.clone()).or_default().insert(dated);
         }
     }
@@ -313,7 +313,7 @@ impl CatalogState {
         }
         for (sets, names) in [
             (&mut self.rows_by_creator, old.creator.as_slice()),
-            (&mut self.rows_by_category, &old.category),
+            (&mut self.rows_by_category, old.list_categories()),
         ] {
             for name in names {
                 if sets.get_mut(name).is_some_and(|rows| rows.remove(&dated) && rows.is_empty()) {
@@ -350,6 +350,7 @@ fn has_same_lookups(old: &ItemMetadata, new: &ItemMetadata) -> bool {
         && (old.published, old.added, old.editorial_rank)
             == (new.published, new.added, new.editorial_rank)
         && old.episode == new.episode
+        && old.expanded_categories == new.expanded_categories
         && TextIndex::ATTRIBUTES
             .iter()
             .all(|name| old.find_attribute(name) == new.find_attribute(name))

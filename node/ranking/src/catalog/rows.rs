@@ -2,7 +2,9 @@
 
 use bailiwick_ann::{AnnError, Metric, VectorSpace};
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::ranking::{Episode, ItemMetadata};
+use bailiwick_core::ranking::{
+    AttributeValue, CATEGORY_PATHS, Episode, ItemMetadata, expand_categories,
+};
 use bailiwick_proto::store::{ItemPatch, ItemRow, SpaceRow, StoredSku};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{ItemRecord, PatchRecord, normalize_text};
@@ -143,10 +145,17 @@ pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
 pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
     let read_place = |code| Jurisdiction::new(code).map(|place| place.to_canonical());
     let barred: Result<Vec<_>, _> = row.barred_in.iter().map(read_place).collect();
+    let category: Vec<_> = row.category.iter().cloned().map(normalize_text).collect();
+    let attributes = combine_attributes(row);
+    let imported_paths = match attributes.iter().find(|(name, _)| name == CATEGORY_PATHS) {
+        Some((_, AttributeValue::Texts(paths))) => paths.as_slice(),
+        _ => &[],
+    };
     Some(ItemMetadata {
         id: ItemId::new(row.item.as_str()).ok()?,
         title: normalize_text(row.title.clone()),
-        category: row.category.iter().cloned().map(normalize_text).collect(),
+        expanded_categories: expand_categories(&category, imported_paths),
+        category,
         language: non_empty(normalize_text(row.language.clone())),
         creator: non_empty(normalize_text(row.creator.clone())),
         origin: read_place(&row.origin).ok().map(|place| place.to_string()),
@@ -157,7 +166,7 @@ pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
         barred_in: barred.ok()?,
         available: is_available(row),
         description: normalize_text(row.description.clone()),
-        attributes: combine_attributes(row),
+        attributes,
         sku_attributes: list_sku_attributes(row),
         episode: non_empty(row.series.clone())
             .map(|series| Box::new(Episode { series, number: row.episode })),

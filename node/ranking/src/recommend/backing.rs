@@ -24,7 +24,8 @@ pub(super) fn is_evidence(kind: RowKind, score: &SourceScore) -> bool {
         RowKind::Popular => score.source == source_table::POPULAR,
         RowKind::Trending => score.source == source_table::RISING,
         RowKind::ForYou | RowKind::New | RowKind::Again | RowKind::Continue => {
-            ![source_table::CATALOG, source_table::NEW].contains(&score.source)
+            ![source_table::CATALOG, source_table::CANDIDATES, source_table::NEW]
+                .contains(&score.source)
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_core::policy::ListPurpose;
 use bailiwick_core::ranking::RowId;
 use bailiwick_core::time::DAY_MS;
 
@@ -13,6 +14,8 @@ const SHOWING_FACTOR: f32 = 0.6;
 const FACTOR_MIN: f32 = 0.2;
 /// The age at which a showing counts half.
 const HALF_LIFE_MS: f32 = 3.0 * DAY_MS as f32;
+/// The same in a mail, which may come only once a week.
+const MAIL_HALF_LIFE_MS: f32 = 28.0 * DAY_MS as f32;
 
 /// The factors of the scores of one user's ignored items.
 pub(super) struct Fatigue(BTreeMap<RowId, f32>);
@@ -33,12 +36,14 @@ impl Fatigue {
             *at = own.at.max(*at);
         }
         let now = request.faded_to();
+        let is_mail = request.query.purpose == ListPurpose::Notification;
+        let half_life_ms = if is_mail { MAIL_HALF_LIFE_MS } else { HALF_LIFE_MS };
         let mut factors = BTreeMap::new();
         for (item, times) in &history.showings {
             let Some(row) = catalog.find_row(item) else { continue };
             let ignored = times.iter().filter(|at| Some(*at) > taken_at.get(item));
             let count: f32 =
-                ignored.map(|at| ((at.0 - now.0).min(0) as f32 / HALF_LIFE_MS).exp2()).sum();
+                ignored.map(|at| ((at.0 - now.0).min(0) as f32 / half_life_ms).exp2()).sum();
             if count > 0.0 && request.can_use_row(catalog, row) {
                 factors.insert(row, SHOWING_FACTOR.powf(count).max(FACTOR_MIN));
             }

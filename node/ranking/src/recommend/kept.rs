@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{AlgorithmVariant, CountFloors, SignalSet};
+use bailiwick_core::policy::{AlgorithmVariant, CountFloors, ListPurpose, SignalSet};
 use bailiwick_core::ranking::{RowId, RowSet};
 use parking_lot::Mutex;
 
@@ -55,6 +55,7 @@ struct HistoryBasis {
     variant: AlgorithmVariant,
     granted_signals: SignalSet,
     floors: CountFloors,
+    purpose: ListPurpose,
 }
 
 /// The rows of a history. Each part is derived when a request first needs it.
@@ -113,6 +114,7 @@ impl RecommendationInput<'_> {
             variant: self.decision.variant,
             granted_signals: self.decision.granted_signals,
             floors: self.floors,
+            purpose: self.query.purpose,
         };
         self.history.rows.get_or_derive(basis, HistoryRows::default)
     }

@@ -18,9 +18,9 @@ use super::popular::PopularRows;
 use super::row::RequestedRow;
 use super::seeds::SeedItems;
 use super::sources::{
-    AgainSource, BoostSource, CategorySource, EditorialSource, InterestSource, KindSource,
-    LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, ReturnSource, RowKinship,
-    SalesSource, TrendSource,
+    AgainSource, BoostSource, CallerOrderSource, CategorySource, EditorialSource, InterestSource,
+    KindSource, LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, ReturnSource,
+    RowKinship, SalesSource, TrendSource,
 };
 use super::{PastInteraction, RecommendationInput, items_to_rows};
 use crate::catalog::PassingRows;
@@ -50,6 +50,7 @@ pub(super) struct RankingPlan<'a> {
     /// The user's purchases that may raise their items.
     pub(super) purchases: OwnPurchases,
     pub(super) boosts: &'a [&'a RowBoost],
+    pub(super) candidates_weight: f32,
     /// The share in which today's trends count.
     pub(super) trend_share: f32,
 }
@@ -70,6 +71,7 @@ impl<'a> RankingPlan<'a> {
             kinship: None,
             purchases: OwnPurchases::default(),
             boosts: &[],
+            candidates_weight: 0.0,
             trend_share,
         }
     }
@@ -97,6 +99,7 @@ impl<'a> RankingPlan<'a> {
             passing: find_passing_rows(request, row, evidence.catalog),
             seen: find_seen_rows(request, row, evidence.catalog),
             boosts: &row.boosts,
+            candidates_weight: request.query.candidates_weight,
             ..Self::new(evidence, seed_sets).for_row(row.kind)
         };
         if !row.ranks_by_purchases(request) {
@@ -301,12 +304,17 @@ impl<'a> RankingPlan<'a> {
         let catalog = self.evidence.catalog;
         let passing = self.passing.as_ref();
         let popular = request.popular.find_rows(catalog);
-        // The editorial source searches the whole catalog. So it comes first, and the others know if few rows pass.
-        let mut sources: Vec<Box<dyn CandidateSource>> = match self.row_kind {
-            RowKind::New => vec![Box::new(LatestSource { catalog, passing })],
-            kind if kind.is_own_history() && request.query.candidates.is_none() => Vec::new(),
-            _ => vec![Box::new(EditorialSource { catalog, passing })],
-        };
+        // The source that fills the slate searches all rows. So it comes first, and the others know if few rows pass.
+        let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
+        let fills = request.query.candidates.is_none();
+        if let Some(candidates) = &request.query.candidates {
+            sources.push(Box::new(CallerOrderSource::new(items_to_rows(catalog, candidates))));
+        }
+        match self.row_kind {
+            RowKind::New => sources.push(Box::new(LatestSource { catalog, passing })),
+            kind if kind.is_own_history() && fills => {}
+            _ => sources.push(Box::new(EditorialSource { catalog, passing, fills })),
+        }
         if self.row_kind.is_own_history() {
             sources.push(Box::new(match playback.filter(|_| self.row_kind == RowKind::Continue) {
                 Some(playback) => AgainSource::from_playback(playback),

@@ -196,7 +196,9 @@ impl PopularRows {
         let by_category = self.by_category.get_or_init(|| {
             let mut by_category = HashMap::<_, Vec<_>>::new();
             for &(row, _) in &self.leading {
-                for name in catalog.metadata(row).into_iter().flat_map(|item| &item.category) {
+                for name in
+                    catalog.metadata(row).into_iter().flat_map(|item| item.list_categories())
+                {
                     by_category.entry(name.clone()).or_default().push(row);
                 }
             }

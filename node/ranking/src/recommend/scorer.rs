@@ -89,6 +89,7 @@ impl RankingPlan<'_> {
             SourceWeight::Editors => 0.02,
             SourceWeight::Returns if self.row_kind == RowKind::Again => NO_SEEDS_SHARE,
             SourceWeight::Returns => ReturnSource::find_weight(self.evidence),
+            SourceWeight::Caller => self.candidates_weight.max(source_table::FILLER_WEIGHT),
             SourceWeight::Boosts => BoostSource::sum_weights(self.boosts),
         }
     }

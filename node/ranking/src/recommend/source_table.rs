@@ -7,6 +7,9 @@ use bailiwick_core::ranking::{BlendPart, Occasion};
 /// The weight of the whole blend in a slate without seeds. Declared interests and the category in view outweigh it.
 pub(super) const NO_SEEDS_SHARE: f32 = 0.2;
 
+/// The weight of an order that only decides where nothing else does.
+pub(super) const FILLER_WEIGHT: f32 = 1e-6;
+
 /// The rule by which a source gets its weight.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum SourceWeight {
@@ -17,6 +20,8 @@ pub(super) enum SourceWeight {
     Kinship,
     /// It is just enough to order the items that no other source scores.
     Editors,
+    /// The request sets it. It is at least that of the catalog.
+    Caller,
     /// It is the sum of the row's boosts.
     Boosts,
     /// It follows how often the domain's users return to an item. In the row `again` it is fixed.
@@ -50,7 +55,8 @@ source_kinds! {
     SALES "sales" Learned(BlendPart::Sales), "popular";
     POPULAR "popular" Learned(BlendPart::Popular), "popular";
     /// The items that no editor chose.
-    CATALOG "catalog" Fixed(1e-6), "catalog";
+    CATALOG "catalog" Fixed(FILLER_WEIGHT), "catalog";
+    CANDIDATES "candidates" Caller, "catalog";
     RISING "rising" Learned(BlendPart::Rising), "rising";
     NEW "new" Learned(BlendPart::New), "new";
     EDITORIAL "editorial" Editors, "editors";

@@ -3,6 +3,7 @@
 
 mod again;
 mod boosts;
+mod caller_order;
 mod complements;
 mod following;
 mod kinship;
@@ -14,6 +15,7 @@ mod trending;
 
 pub(super) use again::AgainSource;
 pub(super) use boosts::BoostSource;
+pub(super) use caller_order::CallerOrderSource;
 pub(super) use complements::share_with_itself;
 pub(super) use following::FollowedSource;
 pub(super) use kinship::{KindSource, RowKinship};
@@ -96,7 +98,7 @@ fn rows_in_category<'a>(
 }
 
 fn is_in_category(catalog: &CatalogView<'_>, row: RowId, category: &str) -> bool {
-    catalog.metadata(row).is_some_and(|item| item.category.iter().any(|c| c == category))
+    catalog.metadata(row).is_some_and(|item| item.list_categories().iter().any(|c| c == category))
 }
 
 /// The released popularity of the domain. A count of fewer than `k_min` users is rounded.
@@ -198,7 +200,7 @@ impl InterestSource<'_> {
         let one = |list: &[String], value: &Option<String>| {
             value.as_ref().is_some_and(|value| list.contains(value))
         };
-        item.category.iter().any(|c| self.interests.categories.contains(c))
+        item.list_categories().iter().any(|c| self.interests.categories.contains(c))
             || one(&self.interests.creators, &item.creator)
             || one(&self.interests.languages, &item.language)
     }
@@ -241,6 +243,8 @@ impl CandidateSource for InterestSource<'_> {
 
 /// The editors' choice, then the newest items. This source needs no user data.
 pub(super) struct EditorialSource<'a> {
+    /// Whether the newest items follow. Otherwise the caller's order fills the slate.
+    pub(super) fills: bool,
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) passing: Option<&'a PassingRows>,
 }
@@ -312,12 +316,13 @@ impl CandidateSource for EditorialSource<'_> {
     }
 
     fn searches_all_rows(&self) -> bool {
-        true
+        self.fills
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         let mut rows: Vec<_> = filter.select(self.catalog.editorial_rows()).take(wanted).collect();
         let chosen_count = rows.len();
+        let wanted = if self.fills { wanted } else { chosen_count };
         let chosen = RowSet::from_iter(rows.iter().copied());
         let newest =
             newest_passing(self.catalog, self.passing).filter(|row| !chosen.contains(*row));

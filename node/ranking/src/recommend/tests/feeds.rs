@@ -147,6 +147,15 @@ fn an_ignored_list_gives_way_and_comes_back_after_weeks() {
 }
 
 #[test]
+fn a_weekly_mail_does_not_repeat_what_was_ignored() {
+    let mut viewer = film_viewer();
+    viewer.history.showings = vec![("f0".parse().unwrap(), vec![NOW.plus_ms(-21 * DAY_MS)])];
+    viewer.history.showings.push(("f1".parse().unwrap(), vec![NOW.plus_ms(-7 * DAY_MS)]));
+    assert_eq!(viewer.ask(json!({"limit": 1})), ["f0"]);
+    assert_eq!(viewer.ask(json!({"limit": 1, "purpose": "notification"})), ["f2"]);
+}
+
+#[test]
 fn the_service_decides_about_fatigue_unless_the_row_does() {
     let mut viewer = film_viewer();
     viewer.history.showings = vec![("f0".parse().unwrap(), vec![NOW])];

@@ -38,7 +38,7 @@ fn the_items_of_a_rare_category_are_found_without_the_others() {
             looked_at.set(looked_at.get() + 1);
             rows.contains(row)
         };
-        let source = EditorialSource { catalog: &catalog, passing };
+        let source = EditorialSource { catalog: &catalog, passing, fills: true };
         let found = source.find_candidates(100, &RowFilter::new(&keep)).unwrap();
         (names(&catalog, &found), looked_at.get())
     };

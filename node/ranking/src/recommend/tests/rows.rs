@@ -87,6 +87,54 @@ fn busy_history() -> UserHistory {
 }
 
 #[test]
+fn candidates_keep_their_order_unless_something_outweighs_it() {
+    let boost = json!({"item": "soup"});
+    let cafe = cafe(json!({"kind": "for_you", "boosts": [boost]}));
+    let list_ids = |asked: Value| {
+        let items = ask(&cafe, &liked(&[]), asked);
+        items.iter().map(|it| it.split(':').next().unwrap()).collect::<Vec<_>>().join(" ")
+    };
+    for order in ["0007 eggs soup 0003", "0003 soup 0007 eggs"] {
+        let candidates: Vec<_> = order.split(' ').collect();
+        assert_eq!(list_ids(json!({"candidates": candidates})), order);
+    }
+    let asked = json!({"row": "menu", "candidates": ["eggs", "soup", "soup-large"]});
+    assert_eq!(list_ids(asked), "soup eggs");
+    let asked = json!({"row": "menu", "candidates": ["eggs", "soup"], "candidates_weight": 10});
+    assert_eq!(list_ids(asked), "eggs soup");
+}
+
+#[test]
+fn a_category_path_finds_its_items_however_they_came() {
+    let mut shop = plain_cafe();
+    let imported = |item, category, paths| json!({"item": item, "category": category, "attributes": {"category_paths": paths}});
+    let items = [
+        json!({"item": "a", "category": ["Men > Shoes"]}),
+        imported("b", json!(["Men", "Shoes"]), json!(["Men > Shoes"])),
+        imported(
+            "c",
+            json!(["Women", "Shoes", "Men", "Gifts"]),
+            json!(["Women > Shoes", "Men > Gifts"]),
+        ),
+    ];
+    shop.put_items(items.map(from_json));
+    for (name, expected) in [
+        ("Men > Shoes", "ab"),
+        ("Men>Shoes", "ab"),
+        ("Men", "abc"),
+        ("Shoes", "abc"),
+        ("Men > Gifts", "c"),
+    ] {
+        let filtered = json!({"filter": {"category": [name]}});
+        for asked in [filtered, json!({"context": {"category": name}, "fill": false})] {
+            let mut found = ask(&shop, &liked(&[]), asked);
+            found.sort();
+            assert_eq!(found.iter().map(|it| &it[..1]).collect::<String>(), expected, "{name}");
+        }
+    }
+}
+
+#[test]
 fn a_pin_has_its_place_unless_a_block_or_an_age_limit_forbids_it() {
     let pins = json!([{"item": "cake", "position": 2}, {"item": "wine", "position": 1}, {"item": "gone"}, {"item": "soup"}]);
     let cafe = cafe(json!({"kind": "popular", "pins": pins}));
