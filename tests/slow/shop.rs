@@ -144,6 +144,19 @@ async fn nightly_exports_change_only_what_they_name(cluster: &Cluster) {
         assert_eq!(read("tee-S").await["item"], handle);
     }
     assert_eq!(read("tee").await["available"], false);
+
+    let import_feed =
+        |source, file| import(cluster, file, &["items", "--hide-missing", "--source", source]);
+    import_feed("north", "id,title,category\nboot,Boot,Men > Shoes\ncap,Cap,Men > Hats\n").unwrap();
+    assert_eq!(import_feed("south", "id,title\nfan,Fan\n").unwrap()["hidden"], 0);
+    assert_eq!(import_feed("north", "id,title\nboot,Boot\n").unwrap()["hidden"], 1);
+    assert_eq!(read("boot").await["attributes"]["category_paths"], json!(["Men > Shoes"]));
+
+    let doubtful = "id,title,audience\nboot,Boot,private\nfan,Quiet fan,public\n";
+    let question = import(cluster, doubtful, &["items"]).unwrap_err();
+    assert!(question.contains("--column 'available=audience'"), "{question}");
+    assert_eq!(read("boot").await["available"], false);
+    assert_eq!(read("fan").await["title"], "Quiet fan");
 }
 
 async fn a_refund_undoes_what_is_linked(cluster: &Cluster) {

@@ -8,6 +8,7 @@ use bailiwick_import::{
     AttributeChoice, ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress,
     parse_age_band, parse_currency,
 };
+use bailiwick_proto::validate::normalize_text;
 use clap::{Args, Subcommand};
 use encoding_rs::Encoding;
 use jiff::tz::TimeZone;
@@ -37,6 +38,9 @@ pub(crate) struct ItemArgs {
     /// Hide the catalog's items that the file lacks. Give it only a full export.
     #[arg(long)]
     pub(super) hide_missing: bool,
+    /// Name of the feed or supplier that the items come from. --hide-missing then hides only items of this source.
+    #[arg(long, value_name = "NAME", value_parser = parse_source)]
+    pub(super) source: Option<String>,
     /// Most items that --hide-missing may hide. The default is a fifth of the available items, and at least 3.
     #[arg(long, value_name = "ITEMS", requires = "hide_missing")]
     pub(super) hide_at_most: Option<u64>,
@@ -169,6 +173,14 @@ fn parse_shop(text: &str) -> Result<String, &'static str> {
         return Err("write a name of 1 to 64 bytes without a colon, such as outlet");
     }
     Ok(name.to_owned())
+}
+
+fn parse_source(text: &str) -> Result<String, &'static str> {
+    let name = text.trim();
+    if !(1..=64).contains(&name.len()) || name.contains(char::is_control) {
+        return Err("write a name of 1 to 64 bytes, such as partner");
+    }
+    Ok(normalize_text(name.to_owned()))
 }
 
 fn parse_currency_code(text: &str) -> Result<&'static str, &'static str> {

@@ -49,6 +49,8 @@ pub(crate) enum ImportError {
     Stopped { resume_at: ResumePoint, source: Box<Self> },
     #[error("no row can be imported: {0}")]
     NothingImported(String),
+    #[error("some rows are left out until you decide, because {0}")]
+    OpenDoubt(String),
 }
 
 /// The place at which a stopped import goes on.

@@ -55,6 +55,8 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
         kinds: args.kinds.clone(),
         scale: args.scale,
         person: args.person.clone(),
+        home: args.home.clone(),
+        leaves_doubtful_out: true,
         currency: args.currency,
         shop: args.shop.clone(),
         lowers_addresses: args.lowercase_emails,

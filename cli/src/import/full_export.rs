@@ -5,14 +5,22 @@ use bailiwick_proto::v1;
 use bailiwick_proto::validate::mark_present;
 use http::Method;
 
+use super::args::ItemArgs;
 use super::error::ImportError;
 use super::items::ITEMS_PATH;
 use super::retrying_client::RetryingClient;
 
+/// The attribute that keeps the name from `--source`.
+pub(super) const SOURCE_ATTRIBUTE: &str = "import_source";
 /// The share of the available items that a file may hide by default.
 const HIDDEN_PERCENT_MAX: u64 = 20;
 /// The number of items that it may hide in a catalog of any size.
 const HIDDEN_ITEMS_FREE: u64 = 3;
+
+/// Returns whether a full export covers an item. Without `--source`, it covers those that have none.
+fn is_covered(item: &v1::Item, flags: &ItemArgs) -> bool {
+    item.attributes.get(SOURCE_ATTRIBUTE) == flags.source.as_ref()
+}
 
 fn is_missing(item: &v1::Item, file: &ItemFile) -> bool {
     !item.skus.iter().chain([&item.item]).any(|id| file.has_id(id))
@@ -22,14 +30,18 @@ fn is_missing(item: &v1::Item, file: &ItemFile) -> bool {
 pub(super) async fn check_missing_share(
     router: &RetryingClient,
     file: &ItemFile,
-    hidden_max: Option<u64>,
+    flags: &ItemArgs,
 ) -> Result<(), ImportError> {
     let mut available = 0;
     let mut missing = 0;
     let mut after = Some(String::new());
     while let Some(last) = after {
         let page = router.list_items(&last).await?;
-        for item in page.items.iter().filter(|item| item.available != Some(false)) {
+        for item in page
+            .items
+            .iter()
+            .filter(|item| item.available != Some(false) && is_covered(item, flags))
+        {
             available += 1;
             missing += u64::from(is_missing(item, file));
         }
@@ -40,7 +52,7 @@ pub(super) async fn check_missing_share(
     } else {
         HIDDEN_ITEMS_FREE.max(available * HIDDEN_PERCENT_MAX / 100)
     };
-    if missing > hidden_max.unwrap_or(default_max) {
+    if missing > flags.hide_at_most.unwrap_or(default_max) {
         return Err(ImportError::TooManyMissing { missing, available });
     }
     Ok(())
@@ -50,6 +62,7 @@ pub(super) async fn check_missing_share(
 pub(super) async fn release_moved_skus(
     router: &RetryingClient,
     file: &ItemFile,
+    flags: &ItemArgs,
 ) -> Result<u64, ImportError> {
     let mut owners = VariantIndex::default();
     file.update_variants(&mut owners);
@@ -57,7 +70,7 @@ pub(super) async fn release_moved_skus(
         let stays =
             |sku: &&String| owners.find_item(sku, false).is_none_or(|owner| owner == item.item);
         let skus: Vec<_> = item.skus.iter().filter(stays).cloned().collect();
-        (skus.len() < item.skus.len())
+        (skus.len() < item.skus.len() && is_covered(item, flags))
             .then(|| v1::PatchItemRequest { skus: mark_present(skus), ..Default::default() })
     };
     patch_catalog(router, release).await
@@ -68,11 +81,12 @@ pub(super) async fn release_moved_skus(
 pub(super) async fn hide_items(
     router: &RetryingClient,
     file: &ItemFile,
+    flags: &ItemArgs,
     is_full_export: bool,
 ) -> Result<u64, ImportError> {
     let hide = |item: &v1::Item| {
         let is_gone = file.restricted_ids().contains(&item.item)
-            || (is_full_export && is_missing(item, file));
+            || (is_full_export && is_covered(item, flags) && is_missing(item, file));
         (is_gone && item.available != Some(false))
             .then(|| v1::PatchItemRequest { available: Some(false), ..Default::default() })
     };

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_core::ranking::CATEGORY_PATHS;
 use bailiwick_import::ColumnRole::{self, *};
 use bailiwick_import::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::mark_present;
+
+use super::args::ItemArgs;
+use super::full_export::SOURCE_ATTRIBUTE;
 
 /// Turns the cells of one file into the fields of a change. A blank cell of a table clears its field.
 struct PatchFields<'a>(&'a ItemFile);
@@ -42,13 +46,20 @@ impl PatchFields<'_> {
     }
 }
 
-/// `is_full_export` says that each item of the file is on offer, unless a column says otherwise.
+/// With `--hide-missing`, each item of the file is on offer, unless a column says otherwise.
 pub(super) fn row_to_patch(
     row: ItemRow,
     file: &ItemFile,
-    is_full_export: bool,
+    flags: &ItemArgs,
 ) -> v1::PatchItemRequest {
     let fields = PatchFields(file);
+    let mut attributes = fields.convert_attributes(row.attributes);
+    if !row.category_paths.is_empty() {
+        attributes.insert(CATEGORY_PATHS.to_owned(), row.category_paths.into());
+    } else if !row.category.is_empty() {
+        attributes.entry(CATEGORY_PATHS.to_owned()).or_default();
+    }
+    attributes.extend(flags.source.clone().map(|name| (SOURCE_ATTRIBUTE.to_owned(), name.into())));
     let skus = if file.is_partial() {
         Vec::new()
     } else {
@@ -62,7 +73,7 @@ pub(super) fn row_to_patch(
     v1::PatchItemRequest {
         item: row.item,
         create: !file.is_partial(),
-        available: row.is_listed.or(is_full_export.then_some(true)),
+        available: row.is_listed.or(flags.hide_missing.then_some(true)),
         title: Some(row.title).filter(|title| !title.is_empty()),
         description: fields.convert_text(Description, row.description),
         category: fields.convert_list(Category, row.category),
@@ -79,7 +90,7 @@ pub(super) fn row_to_patch(
         vector: row.vector,
         editorial_rank: fields
             .convert_number(&[EditorialRank], row.editorial_rank.unwrap_or_default()),
-        attributes: fields.convert_attributes(row.attributes),
+        attributes,
         skus,
         sku_details,
     }

@@ -7,7 +7,7 @@ use bailiwick_proto::validate::validate_item;
 use http::Method;
 use indicatif::ProgressBar;
 
-use super::args::{FileArgs, ItemArgs};
+use super::args::ItemArgs;
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::call_size::CallSize;
 use super::dev_variants;
@@ -94,28 +94,27 @@ pub(super) fn import_items(
     }
     output.show_interpretation(&args.file, &file.interpretation())?;
     let Some(clients) = clients else {
-        let summary = visit_items(&file, args, |row| Ok(output.show_row(FileRow::Item(&row))?))?;
+        let summary = visit_items(&file, flags, |row| Ok(output.show_row(FileRow::Item(&row))?))?;
         return output.show_summary(&summary, ImportOutcome::DryRun { linked_ids: None });
     };
     let mut variants = dev_variants::load_variants(args)?;
     let bar = create_bar(file.row_count(), args);
     let prepare = async {
         if flags.hide_missing {
-            check_missing_share(&clients.first, &file, flags.hide_at_most).await?;
-            release_moved_skus(&clients.first, &file).await?;
+            check_missing_share(&clients.first, &file, flags).await?;
+            release_moved_skus(&clients.first, &file, flags).await?;
         }
         Ok(ItemSink::new(clients.first, bar.clone(), flags.replace))
     };
     let mut sender = BatchSender::start(prepare, args)?;
-    let mut summary = visit_items(&file, args, |row| {
-        sender.add_row(row.line, row_to_patch(row, &file, flags.hide_missing))
-    })?;
+    let mut summary =
+        visit_items(&file, flags, |row| sender.add_row(row.line, row_to_patch(row, &file, flags)))?;
     let mut hidden = None;
     // A file of which the catalog took nothing is the wrong file.
     let sink = sender.finish_with(async |sink| {
         let is_full_export = flags.hide_missing && sink.upserted > 0;
         if is_full_export || !file.restricted_ids().is_empty() {
-            hidden = Some(hide_items(&sink.router, &file, is_full_export).await?);
+            hidden = Some(hide_items(&sink.router, &file, flags, is_full_export).await?);
         }
         Ok(())
     })?;
@@ -132,7 +131,7 @@ pub(super) fn import_items(
 /// Visits the items that pass the catalog's own checks, with their places as codes.
 fn visit_items(
     file: &ItemFile,
-    args: &FileArgs,
+    flags: &ItemArgs,
     mut visit: impl FnMut(ItemRow) -> Result<(), ImportError>,
 ) -> Result<ReadSummary, ImportError> {
     let mut outcome = Ok(());
@@ -150,11 +149,11 @@ fn visit_items(
             .into_iter()
             .map(|place| place_to_code(&place, None).unwrap_or(place))
             .collect();
-        let checked = validate_item(row_to_patch(row.clone(), file, false).into())
+        let checked = validate_item(row_to_patch(row.clone(), file, flags).into())
             .inspect_err(|failure| invalid.add_row(row.line, &failure.message));
         break_on_error(checked.map_or(Ok(()), |_| visit(row)), &mut outcome)
     });
-    let mut summary = summary.map_err(ImportError::read_error(&args.file))?;
+    let mut summary = summary.map_err(ImportError::read_error(&flags.common.file))?;
     summary.items -= invalid.row_count();
     summary.reported.add_report(invalid);
     summary.notes.extend(remarks.to_sentences());

@@ -78,7 +78,7 @@ pub(super) trait ImportOutput {
     fn show_row(&mut self, row: FileRow<'_>) -> io::Result<()>;
     /// Takes each event that is read, also outside a dry run.
     fn count_home(&mut self, _event: &EventRow) {}
-    /// Shows the summary. An import in which no row was taken is an error.
+    /// Shows the summary. An import that took no row, or left doubtful ones out, is an error.
     fn show_summary(
         &mut self,
         summary: &ReadSummary,
@@ -181,12 +181,15 @@ impl ImportOutput for TerminalOutput<'_> {
     }
 }
 
-/// Fails if no row was taken. `shown_rows` are those of a dry run.
+/// Fails if no row was taken, or if some are in doubt. `shown_rows` are those of a dry run.
 pub(super) fn require_rows(
     summary: &ReadSummary,
     outcome: ImportOutcome,
     shown_rows: u64,
 ) -> Result<(), ImportError> {
+    if let Some(doubt) = &summary.doubt {
+        return Err(ImportError::OpenDoubt(doubt.clone()));
+    }
     let taken = match outcome {
         ImportOutcome::DryRun { .. } => shown_rows,
         ImportOutcome::Events(stored) => {

@@ -81,6 +81,18 @@ pub enum ReadError {
         /// Its rival.
         other: String,
     },
+    /// The hints for the kind of the events disagree.
+    #[error(
+        "may hold events of the kind `{kind}`, because {cause}, but its name suggests `{rival}`: add --kind {kind} or --kind {rival}"
+    )]
+    AmbiguousKind {
+        /// The kind of the first hint.
+        kind: &'static str,
+        /// That hint.
+        cause: String,
+        /// The kind that the file's name suggests.
+        rival: &'static str,
+    },
     /// A column seems to limit who is shown an item, and has no role.
     #[error("has a column that looks like {meaning}, and is not understood ({columns}): {advice}")]
     UnreadLimit {
@@ -134,6 +146,7 @@ impl ReadError {
             | Self::TooManyAttributes { .. }
             | Self::RepeatedAttribute(_)
             | Self::AmbiguousPerson { .. }
+            | Self::AmbiguousKind { .. }
             | Self::UnreadLimit { .. }
             | Self::OtherEncoding(_)
             | Self::EventsAsItems { .. }

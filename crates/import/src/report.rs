@@ -26,6 +26,17 @@ pub struct ReadSummary {
     pub reported: RowReport,
     /// Sentences about rows that were read in a special way.
     pub notes: Vec<String>,
+    /// A reason for which rows were left out because their age, visibility or jurisdiction is in doubt.
+    pub doubt: Option<String>,
+}
+
+/// Returns a warning if most prices are 0, as when a column of discounts was taken for them.
+pub(crate) fn warn_of_zero_prices(zero_count: u64, price_count: u64) -> Option<String> {
+    (2 * zero_count > price_count).then(|| {
+        format!(
+            "{zero_count} of {price_count} prices are 0; if another column has them, name it with --column price=NAME"
+        )
+    })
 }
 
 /// Rows, counted by reason. Its size is bounded.

@@ -1,13 +1,17 @@
-//! Finds unread columns that look like an age limit, a status or a stock. Losing one shows an item to the wrong people.
+//! Finds unread columns that look like an age limit, a status, a limit on countries or a stock. Losing one shows an item
+//! to the wrong people.
 
-use std::ops::ControlFlow;
+use bailiwick_core::places::place_to_code;
+use csv::StringRecord;
 
 use super::ColumnRole::{self, *};
+use super::unread::{UnreadColumn, has_name_word, split_words};
 use super::{ColumnMap, translate_availability, translate_item_name, translate_leaf};
-use crate::formats::{Table, list_names};
+use crate::formats::{LIST_SEPARATOR, Table, UNREAD_RESTRICTION, list_names};
 use crate::values::age_limit::{USUAL_YEARS_MAX, is_age_label, parse_age_limit};
+use crate::values::number::parse_number;
 use crate::values::text::{fold_text, has_word, present_value};
-use crate::values::words::{parse_availability, parse_flag};
+use crate::values::words::{RESTRICTED_STATES, parse_availability, parse_flag};
 use crate::{ReadError, ReadOptions};
 
 /// A kind of column that limits who is shown an item.
@@ -24,7 +28,7 @@ struct LimitKind {
     stems: &'static str,
 }
 
-const LIMIT_KINDS: [LimitKind; 3] = [
+const LIMIT_KINDS: [LimitKind; 4] = [
     LimitKind {
         meaning: "an age limit",
         role: MinAge,
@@ -49,28 +53,37 @@ const LIMIT_KINDS: [LimitKind; 3] = [
         role: Available,
         declining_role: Hidden,
         words: "statut estado stato stav durum durumu visible visibility hidden published unpublished active inactive \
-            draft discontinued online offline",
+            draft discontinued online offline privacy",
         phrases: "",
         stems: "status sichtbar gesperrt freigegeben статус ステータス 公開 掲載 状态 狀態 상태",
+    },
+    // Its names count only above countries.
+    LimitKind {
+        meaning: "a limit on countries",
+        role: BarredIn,
+        declining_role: BarredIn,
+        words: "",
+        phrases: "",
+        stems: "",
     },
 ];
 /// Words that make a name about something else, as in `Tax status`, `Low stock amount` or Google's `age_group`.
 const OTHER_SUBJECTS: &str = "tax low max maximum group gruppe unit date at time year by scope code location policy \
     threshold config attribute image images media comment comments ping review reviews author seller shipping \
     order pack package per step increments photo picture size bestandteile altersgruppe";
+const PLACE_LIMIT_WORDS: &str = "restriction restrictions restricted blocked barred banned denied allowed licensed geoblock \
+    geoblocking";
+/// The states of which one is enough to make a column doubtful.
+const HIDING_STATES: &str = "draft private archived unpublished hidden unlisted passwordprotected confidential membersonly \
+    staffonly";
+const SOLD_OUT_STATES: &str = "outofstock soldout";
+/// Words in the name of a flag whose yes limits an item.
+const CLOSING_WORDS: &str = "adult adults mature nsfw restricted restriction hidden unpublished inactive draft discontinued \
+    offline gesperrt";
+/// Words in the name of a flag whose yes shows an item.
+const OPENING_WORDS: &str = "visible published active online sichtbar freigegeben";
+const NEGATIONS: &str = "no non not never without free safe nicht";
 const CODE_CHARS_MAX: usize = 2;
-
-/// Splits `minAge_18` into `min` and `age`.
-fn split_words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for letter in name.chars() {
-        if letter.is_uppercase() && spaced.ends_with(char::is_lowercase) {
-            spaced.push(' ');
-        }
-        spaced.push(if letter.is_alphabetic() { letter } else { ' ' });
-    }
-    spaced.split_whitespace().map(fold_text).collect()
-}
 
 fn find_limit_kind(name: &str) -> Option<&'static LimitKind> {
     let english = translate_item_name(name);
@@ -84,12 +97,12 @@ fn find_limit_kind(name: &str) -> Option<&'static LimitKind> {
     tails.push(english.clone());
     words.push(translate_leaf(name));
     let kind = LIMIT_KINDS.iter().find(|kind| {
-        words.iter().any(|word| has_word(kind.words, word))
+        words.iter().any(|word| !word.is_empty() && has_word(kind.words, word))
             || kind
                 .phrases
                 .split_whitespace()
                 .any(|phrase| tails.iter().any(|it| it.starts_with(phrase)))
-            || kind.stems.split(' ').any(|stem| english.contains(stem))
+            || kind.stems.split_whitespace().any(|stem| english.contains(stem))
     })?;
     let has_any = |known| words.iter().any(|word| has_word(known, word));
     let is_other = match kind.role {
@@ -103,44 +116,6 @@ pub(crate) fn is_like_limit(name: &str) -> bool {
     find_limit_kind(name).is_some()
 }
 
-/// Returns the role that a column's name suggests, or else its values, such as `ab 18` or `draft`.
-fn guess_limit_role(table: &Table, column: usize) -> Option<ColumnRole> {
-    let name = table.column_name(column);
-    if let Some(kind) = find_limit_kind(name) {
-        return Some(kind.role);
-    }
-    let values = || table.sample_values(column);
-    if translate_item_name(name).ends_with("value") {
-        None
-    } else if is_clear_age_label(name)
-        || (values().all(|text| parse_age_limit(text).is_some())
-            && values().any(is_clear_age_label))
-    {
-        Some(MinAge)
-    } else {
-        (values().all(|text| parse_availability(text).is_some()) && values().any(is_off_offer))
-            .then_some(Available)
-    }
-}
-
-/// Returns whether a column's first values could be those of a limit. `Active ingredient` has none that could.
-fn has_limit_values(table: &Table, column: usize, role: ColumnRole) -> bool {
-    let is_fit = |text: &str| match role {
-        MinAge => {
-            parse_flag(text).is_some()
-                || parse_age_limit(text).is_some_and(|years| years <= USUAL_YEARS_MAX)
-        }
-        Stock => {
-            parse_availability(text).is_some()
-                || text.starts_with(|c: char| c.is_ascii_digit() || "<>".contains(c))
-        }
-        // A status can be a code of the shop's own.
-        _ => parse_availability(text).is_some() || text.chars().count() <= CODE_CHARS_MAX,
-    };
-    let mut values = table.sample_values(column).peekable();
-    values.peek().is_none() || values.any(is_fit)
-}
-
 /// Options such as `M` or the tire size `R16` look like labels, and don't count.
 fn is_clear_age_label(text: &str) -> bool {
     is_age_label(text)
@@ -148,86 +123,230 @@ fn is_clear_age_label(text: &str) -> bool {
         && matches!(parse_age_limit(text), Some(12..=18))
 }
 
-fn is_off_offer(text: &str) -> bool {
-    has_word(
-        "draft private archived unpublished hidden outofstock soldout",
-        &fold_text(translate_availability(text)),
-    )
+fn is_word_of(words: &str, text: &str) -> bool {
+    has_word(words, &fold_text(translate_availability(text)))
 }
 
-/// Returns those of `columns` that have a value in any row. An age limit of 0 is none.
-fn select_filled(
-    table: &Table,
-    mut columns: Vec<usize>,
-    role: ColumnRole,
-) -> Result<Vec<usize>, ReadError> {
-    let is_blank = |text: &str| role == MinAge && parse_flag(text) == Some(false);
-    let mut blank = columns.clone();
-    blank.retain(|column| table.sample_values(*column).all(is_blank));
-    if !blank.is_empty() {
-        table.scan_rows(&mut |_, cells| {
-            blank.retain(|column| {
-                let value = cells.ok().and_then(|cells| present_value(cells.get(*column)?));
-                value.is_none_or(is_blank)
-            });
-            if blank.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
+/// Returns whether a status is a flag, a number or a code of the shop's own.
+fn is_code(text: &str) -> bool {
+    parse_flag(text).is_some()
+        || parse_number(text).is_some()
+        || text.chars().count() <= CODE_CHARS_MAX
+}
+
+fn is_open_word(text: &str) -> bool {
+    !is_code(text) && parse_availability(text) == Some(true)
+}
+
+fn is_list_of_countries(text: &str) -> bool {
+    let mut parts = text.split([LIST_SEPARATOR, ',', ';', '|', ' ']).filter(|it| !it.is_empty());
+    parts.all(|part| place_to_code(part, None).is_some())
+}
+
+impl UnreadColumn<'_> {
+    /// Returns the role that the values suggest, such as `ab 18` or `draft`. Among few values, one is enough.
+    fn guess_role_by_values(&self) -> Option<ColumnRole> {
+        if translate_item_name(self.name).ends_with("value") {
+            return None;
+        }
+        let are_ages = self.values().all(|text| parse_age_limit(text).is_some());
+        if is_clear_age_label(self.name)
+            || ((are_ages || self.has_few_values()) && self.values().any(is_clear_age_label))
+        {
+            return Some(MinAge);
+        }
+
+        let has_any = |words| self.values().any(|text| is_word_of(words, text));
+        let are_states = self.values().all(|text| parse_availability(text).is_some());
+        let is_own_class = self.has_few_values() && !has_name_word(self.name, OTHER_SUBJECTS);
+        let is_status = ((are_states || is_own_class) && has_any(HIDING_STATES))
+            || (are_states && has_any(SOLD_OUT_STATES))
+            || (is_own_class && has_any("public") && has_any(RESTRICTED_STATES));
+        is_status.then_some(Available)
     }
-    columns.retain(|column| !blank.contains(column));
-    Ok(columns)
+
+    fn guess_role(&self) -> Option<ColumnRole> {
+        let is_of_places = self.name.ends_with(UNREAD_RESTRICTION)
+            || (has_name_word(self.name, PLACE_LIMIT_WORDS)
+                && self.values().any(is_list_of_countries));
+        if is_of_places {
+            return Some(BarredIn);
+        }
+        find_limit_kind(self.name).map(|kind| kind.role).or_else(|| self.guess_role_by_values())
+    }
+
+    /// Returns whether the values could be those of a limit. `Active ingredient` has none that could.
+    fn has_limit_values(&self, role: ColumnRole) -> bool {
+        self.values().any(|text| match role {
+            MinAge => {
+                parse_flag(text).is_some()
+                    || parse_age_limit(text).is_some_and(|years| years <= USUAL_YEARS_MAX)
+            }
+            Stock => {
+                parse_availability(text).is_some()
+                    || text.starts_with(|c: char| c.is_ascii_digit() || "<>".contains(c))
+            }
+            Available => parse_availability(text).is_some() || is_code(text),
+            _ => true,
+        })
+    }
+
+    /// Returns whether the values themselves say that they limit an item, beyond its stock.
+    fn has_telling_values(&self, role: ColumnRole) -> bool {
+        match role {
+            Available => {
+                self.guess_role_by_values() == Some(role)
+                    && !self.values().any(|text| is_word_of(SOLD_OUT_STATES, text))
+            }
+            MinAge => self.values().any(is_clear_age_label),
+            _ => role == BarredIn,
+        }
+    }
+
+    fn has_only_flags(&self) -> bool {
+        self.values().all(|text| parse_flag(text).is_some())
+    }
+
+    /// Returns the rule that tells the harmless rows from the others. `None` if flags or codes leave that open.
+    fn choose_rule(&self, role: ColumnRole) -> Option<DoubtRule> {
+        match role {
+            Stock => None,
+            BarredIn => Some(DoubtRule::AnyValue),
+            _ if self.has_only_flags() => {
+                let is_closing =
+                    has_name_word(self.name, CLOSING_WORDS) || is_clear_age_label(self.name);
+                let is_opening = role == Available && has_name_word(self.name, OPENING_WORDS);
+                let is_plain = is_closing != is_opening && !has_name_word(self.name, NEGATIONS);
+                is_plain.then_some(DoubtRule::FlagOtherThan(is_opening))
+            }
+            MinAge => Some(DoubtRule::HigherAge),
+            _ if self.values().any(is_code) && !self.has_telling_values(role) => None,
+            _ if is_like_limit(self.name) || self.values().any(is_open_word) => {
+                Some(DoubtRule::NoOpenWord)
+            }
+            _ => Some(DoubtRule::HidingWord),
+        }
+    }
+}
+
+/// The values of an unread column that make a row doubtful.
+#[derive(Clone, Copy)]
+enum DoubtRule {
+    AnyValue,
+    FlagOtherThan(bool),
+    HigherAge,
+    NoOpenWord,
+    /// For a column that is about something else, apart from a value such as `private`.
+    HidingWord,
+}
+
+/// An unread column that may limit who is shown an item.
+pub(crate) struct DoubtfulColumn {
+    column: usize,
+    rule: DoubtRule,
+    /// The doubt as a sentence, with the flags that decide it.
+    pub(crate) question: String,
+}
+
+impl DoubtfulColumn {
+    /// Returns whether a row may be more limited than its other columns say.
+    pub(crate) fn is_doubtful(&self, cells: &StringRecord, min_age: u32, is_hidden: bool) -> bool {
+        let Some(text) = cells.get(self.column).and_then(present_value) else {
+            return matches!(self.rule, DoubtRule::FlagOtherThan(true)) && !is_hidden;
+        };
+        if is_hidden && !is_word_of(RESTRICTED_STATES, text) {
+            return false;
+        }
+        match self.rule {
+            DoubtRule::AnyValue => !is_word_of("no none false 0", text),
+            DoubtRule::FlagOtherThan(harmless) => parse_flag(text) != Some(harmless),
+            DoubtRule::HigherAge => parse_age_limit(text).is_none_or(|years| years > min_age),
+            DoubtRule::NoOpenWord => !is_open_word(text),
+            DoubtRule::HidingWord => parse_availability(text) == Some(false),
+        }
+    }
 }
 
 impl ColumnMap {
-    /// Asks about an unread limit. A note names it instead if its kind is settled, or if its values fit no limit.
+    /// Returns the unread columns that make some rows doubtful. A note names the other columns that look like a limit.
     ///
     /// `is_read` says whether a column gives the age limit, the stock or the status.
-    pub(crate) fn check_unread_limits(
+    ///
+    /// # Errors
+    /// [`ReadError::UnreadLimit`] if a column would make every row doubtful, whatever its value.
+    pub(crate) fn find_doubtful_columns(
         &self,
         table: &Table,
         options: &ReadOptions,
         is_read: &dyn Fn(ColumnRole) -> bool,
         notes: &mut Vec<String>,
-    ) -> Result<(), ReadError> {
+    ) -> Result<Vec<DoubtfulColumn>, ReadError> {
+        let unread = self.survey_unread(table)?;
+        let mut doubtful = Vec::new();
         for kind in &LIMIT_KINDS {
             let LimitKind { meaning, role, declining_role, .. } = *kind;
-            let unread = (0..table.names.len()).filter(|column| {
-                !self.is_used(*column) && guess_limit_role(table, *column) == Some(role)
+            let mut alike: Vec<_> =
+                unread.iter().filter(|own| own.guess_role() == Some(role)).collect();
+            // An age limit of 0 is none.
+            alike.retain(|own| {
+                role != MinAge || own.values().any(|text| parse_flag(text) != Some(false))
             });
-            let unread = select_filled(table, unread.collect(), role)?;
-            if unread.is_empty() {
+            if alike.is_empty() {
                 continue;
             }
-            let names =
-                list_names(unread.iter().map(|column| table.column_name(*column)), usize::MAX);
-            let fitting = unread.iter().copied().find(|it| has_limit_values(table, *it, role));
-            let is_settled =
-                is_read(role) || options.is_chosen(role) || options.is_chosen(declining_role);
-            if let Some(first) = fitting.filter(|_| !is_settled) {
-                let advice = self.advise_on_limit(table, first, kind);
-                return Err(ReadError::UnreadLimit { meaning, columns: names, advice });
-            }
+            let names = list_names(alike.iter().map(|own| own.name), usize::MAX);
             notes.push(format!(
                 "These columns look like {meaning}, and are not read as one: {names}"
             ));
+            if options.is_chosen(role) || options.is_chosen(declining_role) {
+                continue;
+            }
+
+            // Beside a column that is read, or one with words such as `private`, a mere name is no cause for doubt.
+            let is_explained = is_read(role) || alike.iter().any(|it| it.has_telling_values(role));
+            alike.retain(|own| {
+                own.has_telling_values(role) || (!is_explained && own.has_limit_values(role))
+            });
+            for own in alike {
+                let advice = self.advise_on_limit(table, own, kind);
+                let Some(rule) = own.choose_rule(role) else {
+                    return Err(ReadError::UnreadLimit { meaning, columns: names, advice });
+                };
+                let name = list_names([own.name].into_iter(), 1);
+                let question = format!("`{name}` looks like {meaning}: {advice}");
+                doubtful.push(DoubtfulColumn { column: own.column, rule, question });
+            }
         }
-        Ok(())
+        Ok(doubtful)
     }
 
-    fn advise_on_limit(&self, table: &Table, column: usize, kind: &LimitKind) -> String {
-        let has_flags = super::has_fitting_values(table, column, Clicked)
-            && table.sample_values(column).all(|text| parse_flag(text).is_some());
-        let role = if kind.role == MinAge && has_flags { Adult } else { kind.role };
-        let mut advice = "read it with".to_owned();
-        // A choice replaces the columns that the role has by their names.
-        for own in self.columns_of(role).iter().chain([&column]) {
-            advice += &format!(" --column '{}={}'", role.as_str(), table.column_name(*own));
+    fn advise_on_limit(&self, table: &Table, own: &UnreadColumn<'_>, kind: &LimitKind) -> String {
+        // A choice replaces the columns that a role has by their names, so the flags repeat those.
+        let list_flags = |role: ColumnRole, added: Option<usize>| -> String {
+            let columns = self.columns_of(role).iter().copied().chain(added);
+            columns
+                .map(|column| {
+                    format!(" --column '{}={}'", role.as_str(), table.column_name(column))
+                })
+                .collect()
+        };
+        let mut declining = list_flags(kind.declining_role, None);
+        if declining.is_empty() {
+            declining = format!(" --column {}=", kind.declining_role.as_str());
         }
-        if role == Available && has_flags {
-            advice += &format!(
-                " (or --column 'hidden={}' if yes hides the item)",
-                table.column_name(column)
+        // Reading a list of allowed countries as `barred_in` would turn it upside down.
+        if kind.role == BarredIn {
+            return format!(
+                "list the barred countries in a column `barred_in`, or ignore the limit with{declining}"
             );
         }
-        format!("{advice}, or leave it out with --column {}=", kind.declining_role.as_str())
+
+        let has_flags = own.has_only_flags();
+        let role = if kind.role == MinAge && has_flags { Adult } else { kind.role };
+        let mut advice = format!("read it with{}", list_flags(role, Some(own.column)));
+        if role == Available && has_flags {
+            advice += &format!(" (or --column 'hidden={}' if yes hides the item)", own.name);
+        }
+        format!("{advice}, or leave it out with{declining}")
     }
 }

@@ -8,9 +8,10 @@ mod rivals;
 mod role;
 mod translated_roles;
 mod translation;
+mod unread;
 mod vocabulary;
 
-pub(crate) use lookalikes::is_like_limit;
+pub(crate) use lookalikes::{DoubtfulColumn, is_like_limit};
 pub(crate) use names::{
     count_known_names, fold_name, is_list_of_events, is_other_sort, translate_leaf,
 };
@@ -18,8 +19,10 @@ pub use role::{ColumnChoice, ColumnRole, FileContent};
 pub(crate) use translation::{
     name_to_english, translate_availability, translate_item_name, translate_name,
 };
+pub(crate) use unread::{UnreadColumn, has_name_word, split_words};
 pub(crate) use vocabulary::{
-    AGE_LIMITS, COLORS, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES, VAGUE_TOTALS,
+    ADDRESSES, AGE_LIMITS, COLORS, COUNTRIES, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES,
+    VAGUE_TOTALS,
 };
 
 use std::collections::BTreeMap;
@@ -34,6 +37,24 @@ use crate::values::text::{fold_text, present_value};
 use crate::values::{age_limit, kind, number, time, words};
 
 pub(crate) const UNREAD_NOTE: &str = "These columns are not read";
+
+/// The roles whose absence makes recommendations or their cards worse.
+const PROPOSED_ROLES: &[ColumnRole] = {
+    use ColumnRole::*;
+    &[
+        Title,
+        Category,
+        Creator,
+        Language,
+        Description,
+        Price,
+        Image,
+        Link,
+        PublishedAt,
+        Time,
+        Rating,
+    ]
+};
 
 /// The way in which a file is read, for the user to check.
 #[derive(Debug, Clone)]
@@ -103,7 +124,8 @@ impl ColumnMap {
             // A sparse column of ratings can start far below the sample.
             let is_vague =
                 name.is_one_of(VAGUE_NAMES) && !(is_empty && name.is_one_of("value score status"));
-            let needs_fit = is_vague || matches!(role, Clock | Clicked | Progress | Episode);
+            let needs_fit =
+                is_vague || matches!(role, Clock | Clicked | Progress | Episode | TestOrder);
             let text = table.column_name(column);
             // The `id` of an order's line is not that of its product.
             let is_line_id = role == Item && text.ends_with("items.id");
@@ -137,6 +159,7 @@ impl ColumnMap {
                 | Sku
                 | Status
                 | Cancelled
+                | Returned
                 | Home
                 | Region
                 | Category
@@ -240,6 +263,41 @@ impl ColumnMap {
         }
     }
 
+    /// Proposes nested columns for the roles that have none, such as `category.label` or `media.cover.image`.
+    pub(crate) fn propose_columns(
+        &self,
+        table: &Table,
+        content: FileContent,
+        notes: &mut Vec<String>,
+    ) {
+        let nested = table.names.iter().enumerate().filter(|(column, name)| {
+            table.naming == ColumnNaming::Paths && name.contains('.') && !self.is_used(*column)
+        });
+        let nested: Vec<_> =
+            nested.map(|(column, name)| (column, ColumnName::from_leaf(name, content))).collect();
+        for (role, patterns) in select_vocabulary(content) {
+            // An empty choice is in the map too.
+            if self.0.contains_key(role) || !PROPOSED_ROLES.contains(role) {
+                continue;
+            }
+            let fitting =
+                nested.iter().filter(|(column, _)| has_fitting_values(table, *column, *role));
+            let ranked = fitting.filter_map(|(column, name)| {
+                let is_id = table.column_name(*column).ends_with(".id");
+                let has_numbers =
+                    table.sample_values(*column).all(|it| number::parse_number(it).is_some());
+                Some((is_id && has_numbers, name.find_english_rank(patterns)?, *column))
+            });
+            if let Some((.., column)) = ranked.min() {
+                let role = role.as_str();
+                let name = list_names([table.column_name(column)].into_iter(), 1);
+                notes.push(format!(
+                    "No column has the role `{role}`. If `{name}` has it, add --column '{role}={name}'."
+                ));
+            }
+        }
+    }
+
     /// Describes the map. `is_read_too` accepts the names of columns that are read without a role.
     pub(crate) fn to_interpretation(
         &self,
@@ -291,7 +349,9 @@ fn has_unclear_limits(table: &Table, column: usize, name: &ColumnName, role: Col
             name.is_one_of("status productstatus itemstatus publicationstatus")
                 && values().filter_map(number::parse_number).any(|code| code > 2.0)
                 || name.is_one_of("privacy access")
-                    && values().all(|text| words::parse_flag(text).is_some())
+                    && values().any(|text| {
+                        words::parse_flag(text).is_some() || number::parse_number(text).is_some()
+                    })
         }
         ColumnRole::MinAge if name.is_one_of(AGE_LABELS) => {
             values().filter(|text| age_limit::is_age_label(text)).count() * 2 <= values().count()
@@ -336,7 +396,7 @@ pub(crate) fn has_fitting_values(table: &Table, column: usize, role: ColumnRole)
             number::parse_number(value.trim_start_matches(char::is_alphabetic)).is_some()
         }
         ColumnRole::Clock => time::is_clock(value),
-        ColumnRole::Clicked => words::parse_flag(value).is_some(),
+        ColumnRole::Clicked | ColumnRole::TestOrder => words::parse_flag(value).is_some(),
         ColumnRole::Available => words::parse_availability(value).is_some(),
         _ => true,
     };

@@ -13,6 +13,8 @@ use crate::values::text::{fold_text, has_word};
 /// The types that RecBole writes after a colon.
 const TYPE_SUFFIXES: &str = "token float token_seq float_seq";
 const OTHER_SORTS: &str = "user customer member subscriber kunde kunden benutzer order interaction ranking feedback comment";
+/// The fields by which an object is named or found.
+const NAMING_FIELDS: &str = "label name title id code url src href path";
 /// The longest name that is looked up.
 const NAME_BYTES_MAX: usize = 200;
 
@@ -65,6 +67,14 @@ impl ColumnName {
             None
         };
         Self { forms, english }
+    }
+
+    /// Reads only the last name of a path. Before a field such as `label`, `id` or `url`, that is the name of its parent.
+    pub(super) fn from_leaf(path: &str, content: FileContent) -> Self {
+        let mut parts = strip_value_field(path).rsplit('.');
+        let leaf = parts.next().unwrap_or_default();
+        let parent = parts.next().filter(|_| has_word(NAMING_FIELDS, &fold_text(leaf)));
+        Self::new(parent.unwrap_or(leaf), content)
     }
 
     /// Ranks a translation below all patterns. So a new language takes no ids from another column than before.

@@ -41,8 +41,9 @@ const SHOPS: &str = "store shop subshop storeview storefront website site salesc
     purchasepoint filiale mandant verkaufskanal boutique magasin tienda negozio loja winkel sklep магазин 店铺 店舗";
 const TIMES: &str =
     "timestamp datetime date datum fecha data дата time zeit ts at on am 时间 日期 日時 日";
-const COUNTRIES: &str = "countrycode country land pays pais paese kraj ulke страна 国家 国";
-const ADDRESSES: &str =
+pub(crate) const COUNTRIES: &str =
+    "countrycode country land pays pais paese kraj ulke страна 国家 国";
+pub(crate) const ADDRESSES: &str =
     "home user customer billing billingaddress rechnungs shipping shippingaddress ship liefer";
 const RATINGS: &str = "rating ratings stars overall bewertung sterne valoracion calificacion puntuacion \
     valutazione avaliacao beoordeling waardering betyg ocena hodnoceni puan оценка рейтинг 评分 評価 평점";
@@ -183,6 +184,10 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
             Pair("lineitem item product order ordered purchased", "quantity qty"),
         ],
     ),
+    (Returned, &[Pair("refunded refund returned return canceled cancelled", "quantity qty menge")]),
+    (Remaining, &[Pair("current remaining net", "quantity qty")]),
+    (TestOrder, &[Exact("test istest testorder istestorder testmode sandbox issandbox")]),
+    (Parent, &[Pair("parent", "lineid lineitemid itemid orderitemid id")]),
     (
         Status,
         &[
@@ -227,7 +232,7 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
     (
         Progress,
         &[
-            Exact("progress completion completionrate watchratio playratio"),
+            Exact("progress completion completionrate watchratio playratio portion"),
             Pair(
                 "played listened watched viewed complete completed progress",
                 "percent percentage pct share",
@@ -463,7 +468,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         Adult,
         &[Exact(
             "adult isadult adultonly adultsonly isadultproduct agerestricted isagerestricted nsfw explicit \
-        isexplicit itunesexplicit",
+        isexplicit itunesexplicit googleplayexplicit mediaadult",
         )],
     ),
     (

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use csv::StringRecord;
 
+use super::doubts::PersonDoubt;
 use super::identity::{EventSource, read_order_number};
 use super::money::LineAmount;
+use super::returns::{OrderLine, count_kept_pieces, is_test_order, read_parent_line};
 use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
@@ -27,22 +29,64 @@ const ORDER_ROLES: [ColumnRole; 8] = [Shop, Person, Time, Home, Region, Age, Con
 
 pub(super) struct EventConverter<'a> {
     file: &'a EventFile,
-    order: OrderHead,
+    order: OrderHead<'a>,
+    /// The number of the current row among the readable ones. Lines don't tell rows apart, since JSON can have all in one.
+    row_number: u64,
+    /// The first question for which a row was left out.
+    pub(super) first_doubt: Option<&'a str>,
     /// The rows that were read in a special way.
     pub(super) remarks: RowReport,
 }
 
 /// The first row of the current order.
 #[derive(Default)]
-struct OrderHead {
+struct OrderHead<'a> {
     id: String,
     values: BTreeMap<ColumnRole, String>,
     undone_state: Option<&'static str>,
+    is_test: bool,
+    doubt: Option<&'a PersonDoubt>,
 }
 
 impl<'a> EventConverter<'a> {
     pub(super) fn new(file: &'a EventFile) -> Self {
-        Self { file, order: OrderHead::default(), remarks: RowReport::default() }
+        Self {
+            file,
+            order: OrderHead::default(),
+            row_number: 0,
+            first_doubt: None,
+            remarks: RowReport::default(),
+        }
+    }
+
+    /// Takes the place of `convert_row` in a pass that only counts pieces. Returns the row's number with its line.
+    pub(super) fn read_order_line(&mut self, cells: &StringRecord) -> Option<(u64, OrderLine)> {
+        let layout = &self.file.layout;
+        self.follow_order(cells);
+        if layout.read_action(cells) != Some(RowAction::Event("purchase"))
+            || read_parent_line(&layout.columns, cells).is_some()
+        {
+            return None;
+        }
+        let buyer = match self.read_person(cells) {
+            Ok(person) => layout.options.spell_person(person),
+            Err(_) if self.order.id.is_empty() => return None,
+            // No id of a person has a control character.
+            Err(_) => format!("\0{}", self.order.id),
+        };
+        let line = OrderLine {
+            key: [buyer, layout.columns.read_value(cells, Item)?.to_owned()],
+            order: self.order.id.clone(),
+            at: self.read_time(cells).ok()?,
+            pieces: count_kept_pieces(&layout.columns, cells),
+        };
+        Some((self.row_number, line))
+    }
+
+    fn find_doubt(&self, cells: &StringRecord) -> Option<&'a PersonDoubt> {
+        let layout = &self.file.layout;
+        let is_open = |own: &&PersonDoubt| layout.columns.read_value(cells, own.role).is_none();
+        layout.doubts.iter().filter(is_open).find(|own| own.is_doubtful(cells))
     }
 
     pub(super) fn convert_row(
@@ -80,7 +124,11 @@ impl<'a> EventConverter<'a> {
         let kind = self.check_action(action, cells)?;
         let progress = layout.plays.read_progress(&layout.columns, kind, cells)?;
         let undone_state = self.check_order(kind, cells)?;
-        let at = self.read_time(cells)?;
+        if let Some(doubt) = self.find_doubt(cells).or(self.order.doubt) {
+            self.first_doubt.get_or_insert(&doubt.question);
+            return Err(format!("left out, because {}", doubt.question));
+        }
+        let at = self.read_time(cells)?.map(|time| time.to_string());
         let age = self.read_value(cells, Age);
         let age_band = age.map(|text| parse_age_band(text).ok_or(UNKNOWN_AGE)).transpose()?;
         let consent = self.read_value(cells, Consent);
@@ -147,16 +195,29 @@ impl<'a> EventConverter<'a> {
         kind: &str,
         cells: &StringRecord,
     ) -> Result<Option<&'static str>, String> {
-        let is_return =
-            || self.read_value(cells, Quantity).and_then(is_positive_count) == Some(false);
-        match self.find_undone_state(cells) {
-            _ if kind == "rate" => Ok(None),
-            Some(state) if kind != "purchase" => Err(format!("the order was {state}")),
-            None if kind == "purchase" && is_return() => {
-                Err("a return: the quantity is not above 0".to_owned())
-            }
-            state => Ok(state),
+        let state = self.find_undone_state(cells);
+        match (kind, state) {
+            ("purchase", _) => {}
+            ("rate", _) | (_, None) => return Ok(None),
+            (_, Some(state)) => return Err(format!("the order was {state}")),
         }
+
+        let columns = &self.file.layout.columns;
+        if read_parent_line(columns, cells).is_some() {
+            return Err("a part of another line, which stands for it".to_owned());
+        }
+        if state.is_some() {
+            return Ok(state);
+        }
+        if self.read_value(cells, Quantity).and_then(is_positive_count) == Some(false) {
+            return Err("a return: the quantity is not above 0".to_owned());
+        }
+        if self.order.is_test || is_test_order(columns, cells) {
+            return Ok(Some("a test"));
+        }
+        let is_returned = count_kept_pieces(columns, cells) == 0.0
+            || self.file.returned_rows.contains(&self.row_number);
+        Ok(is_returned.then_some("returned, as far as this line goes"))
     }
 
     fn read_amount(&mut self, line: u64, cells: &RowCells<'_>) -> LineAmount {
@@ -203,6 +264,7 @@ impl<'a> EventConverter<'a> {
     }
 
     fn follow_order(&mut self, cells: &StringRecord) {
+        self.row_number += 1;
         let layout = &self.file.layout;
         let value = |role| layout.columns.read_value(cells, role);
         // One person's consent must never pass to another, even if their orders have the same number.
@@ -225,6 +287,8 @@ impl<'a> EventConverter<'a> {
                     id: id.to_owned(),
                     values: values.collect(),
                     undone_state: self.find_own_undone_state(cells),
+                    is_test: is_test_order(&layout.columns, cells),
+                    doubt: self.find_doubt(cells),
                 };
             }
         }
@@ -327,7 +391,7 @@ impl<'a> EventConverter<'a> {
         Ok((if stars.is_some() { "rate" } else { "view" }, stars))
     }
 
-    fn read_time(&self, cells: &StringRecord) -> Result<Option<String>, &'static str> {
+    fn read_time(&self, cells: &StringRecord) -> Result<Option<jiff::Timestamp>, &'static str> {
         // Go and .NET write the first day of the year 1 for "no time".
         let text = self.read_value(cells, Time).filter(|text| !text.starts_with("0001-01-01"));
         let Some(text) = text else { return Ok(None) };
@@ -338,7 +402,7 @@ impl<'a> EventConverter<'a> {
             .and_then(|time| self.file.times.resolve_time(time));
         match time.ok_or("the time is not understood; write it like 2026-11-22T10:00:00Z, or drop all times with --column time=")? {
             time if time.as_second() < 86_400 && !self.file.layout.options.is_literal => Err("the time is a placeholder from 1970 or before; correct it, or leave it empty"),
-            time => Ok(Some(time.to_string())),
+            time => Ok(Some(time)),
         }
     }
 }

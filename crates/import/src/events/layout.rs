@@ -7,12 +7,12 @@ use bailiwick_core::ids::Subject;
 use csv::StringRecord;
 
 use super::EventOptions;
+use super::doubts::{PersonDoubt, add_home_columns, is_located};
+use super::implied_kind::{ImpliedKind, imply_kind};
 use super::plays::{PlayUnits, settle_plays};
+use super::returns::settle_order_lines;
 use crate::ColumnRole::{self, *};
-use crate::columns::{
-    ColumnMap, FileContent, PLAY_HINTS, PURCHASE_HINTS, fold_name, has_fitting_values,
-    name_to_english,
-};
+use crate::columns::{ColumnMap, FileContent, fold_name, has_fitting_values, name_to_english};
 use crate::formats::{ColumnNaming, Table};
 use crate::values::id::{IdParser, strip_zero_fraction, unwrap_id};
 use crate::values::kind::{RowAction, parse_action};
@@ -25,8 +25,6 @@ const ITEM_ADVICE: &str = "name it with --column item=NAME, or take an export wi
 const PERSON_ADVICE: &str = "name it with --column person=NAME, give --person if all rows are of one person, or use `import items` for a catalog";
 /// Parts of names that mark the time of something else than the event.
 const OTHER_TIMES: &str = "birth geb dob naiss naci ship deliver liefer cancel regist signup join releas publi expir first since due";
-/// Names of columns that only analytics tools write.
-const LOCATING_NAMES: &str = "amplitudeid insertid ipaddress ip visitip useripaddress userpseudoid";
 
 /// The columns of a file of events, and the way to read them.
 pub(super) struct EventLayout {
@@ -39,6 +37,7 @@ pub(super) struct EventLayout {
     identified_column: Option<usize>,
     /// The column with an analytics tool's own ids of people, which release 0.4 read.
     tool_id_column: Option<usize>,
+    pub(super) doubts: Vec<PersonDoubt>,
     pub(super) options: EventOptions,
     pub(super) person_ids: IdParser,
     pub(super) item_ids: IdParser,
@@ -90,7 +89,9 @@ impl EventLayout {
         let is_changed = |role| former.columns_of(role) != columns.columns_of(role);
         let has_former = former.has_role(Item) && (is_changed(Order) || is_changed(Time));
         settle_shop(table, read, &options, &mut columns, notes);
-        let (implied_kind, cause) = imply_kind(path, table, &columns);
+        settle_order_lines(table, read, &mut columns);
+        add_home_columns(table, read, &mut columns);
+        let ImpliedKind { kind: implied_kind, cause, rival } = imply_kind(path, table, &columns);
         remove_false_roles(table, read, &options, implied_kind, &mut columns);
         remove_located_home(table, read, &mut columns, notes);
         settle_plays(table, read, implied_kind, &mut columns);
@@ -112,12 +113,21 @@ impl EventLayout {
             )?;
         }
         if !has_kinds {
+            if let Some(rival) = rival.filter(|_| !options.is_literal) {
+                return Err(ReadError::AmbiguousKind { kind: implied_kind, cause, rival });
+            }
             let rows =
                 if columns.has_role(Rating) { "A row without a rating" } else { "Every row" };
             notes.push(format!(
                 "{rows} is a `{implied_kind}`, because {cause}. --kind names another kind."
             ));
         }
+        columns.propose_columns(table, FileContent::Events, notes);
+        let doubts = if options.leaves_doubtful_out {
+            PersonDoubt::find_all(table, read, &columns, options.home.as_deref())?
+        } else {
+            Vec::new()
+        };
         let parser = |role: ColumnRole| IdParser::new(table, &columns, role, options.is_literal);
         let person_ids = parser(Person);
         let item_ids = parser(Item);
@@ -137,6 +147,7 @@ impl EventLayout {
                 .position(|name| name.ends_with("$is_identified"))
                 .filter(|_| !read.is_chosen(Person)),
             tool_id_column,
+            doubts,
             columns,
             options,
             person_ids,
@@ -292,9 +303,8 @@ fn remove_located_home(
     columns: &mut ColumnMap,
     notes: &mut Vec<String>,
 ) {
-    let is_located = table.names.iter().any(|name| has_word(LOCATING_NAMES, &fold_text(name)));
     let name = columns.name_of(table, Home);
-    if is_located
+    if is_located(table)
         && has_word("country countrycode", &fold_text(name))
         && read.columns.iter().all(|choice| choice.role != Home)
     {
@@ -303,37 +313,5 @@ fn remove_located_home(
         ));
         columns.remove_role(Home);
         columns.remove_role(Region);
-    }
-}
-
-/// Returns the kind that the columns or the file's name suggest, and the cause.
-fn imply_kind(path: &Path, table: &Table, columns: &ColumnMap) -> (&'static str, String) {
-    let has_hint = |hints: &str, name: &str| {
-        let name = fold_text(name);
-        hints.split(' ').any(|hint| name.starts_with(hint) || name.ends_with(hint))
-    };
-    let file = path.file_stem().unwrap_or_default().to_string_lossy();
-    let by_role = [Quantity, Order]
-        .into_iter()
-        .find(|role| columns.has_role(*role))
-        .map(|role| ("purchase", columns.name_of(table, role)));
-    if by_role.is_none() && columns.has_role(Progress) {
-        return ("play", format!("of the column `{}`", columns.name_of(table, Progress)));
-    }
-    if by_role.is_none() && has_hint("views clicks pageview", &file) && !file.contains("review") {
-        return ("view", "of the file's name".to_owned());
-    }
-    let hints = [("play", PLAY_HINTS), ("purchase", PURCHASE_HINTS)];
-    let by_name = || {
-        hints.iter().find_map(|(kind, hints)| {
-            Some((*kind, table.names.iter().find(|name| has_hint(hints, name))?))
-        })
-    };
-    if let Some((kind, column)) = by_role.or_else(by_name) {
-        return (kind, format!("of the column `{column}`"));
-    }
-    match hints.iter().find(|(_, hints)| has_hint(hints, &file)) {
-        Some((kind, _)) => (kind, "of the file's name".to_owned()),
-        None => ("view", "no column names a kind".to_owned()),
     }
 }

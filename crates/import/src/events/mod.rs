@@ -3,16 +3,20 @@
 mod addresses;
 mod convert;
 mod distinct;
+mod doubts;
 mod identity;
+mod implied_kind;
 mod layout;
 mod money;
 mod plays;
+mod returns;
 mod scale;
 mod survey;
 
 pub use identity::FormerIdentity;
 pub use scale::RatingScale;
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -25,6 +29,7 @@ use self::layout::EventLayout;
 use self::survey::EventSurvey;
 use crate::columns::{FileContent, fold_name};
 use crate::formats::Table;
+use crate::report::warn_of_zero_prices;
 use crate::values::date_survey::TimeRules;
 use crate::{
     ColumnRole, Interpretation, KindChoice, ReadError, ReadOptions, ReadSummary, VariantIndex,
@@ -39,6 +44,10 @@ pub struct EventOptions {
     pub scale: Option<RatingScale>,
     /// The person of rows that name none.
     pub person: Option<String>,
+    /// The home of rows that name none, as a code. It is not written into them.
+    pub home: Option<String>,
+    /// Whether rows are left out if an unread column contradicts that home, or suggests a minor.
+    pub leaves_doubtful_out: bool,
     /// The currency of prices that name none, as a code of ISO 4217.
     pub currency: Option<&'static str>,
     /// The name that becomes part of each order's number.
@@ -125,6 +134,8 @@ pub struct EventFile {
     scale: RatingScale,
     times: TimeRules,
     survey: EventSurvey,
+    /// The numbers of the rows that a later one takes back.
+    returned_rows: BTreeSet<u64>,
     notes: Vec<String>,
 }
 
@@ -162,7 +173,12 @@ impl EventFile {
         if !layout.columns.has_role(ColumnRole::Time) {
             notes.push("No column has a time, so the time of the import counts.".to_owned());
         }
-        Ok(Self { table, layout, scale, times, survey, notes })
+        let mut file =
+            Self { table, layout, scale, times, survey, returned_rows: BTreeSet::new(), notes };
+        if file.survey.has_returns {
+            file.returned_rows = file.find_returned_rows()?;
+        }
+        Ok(file)
     }
 
     /// Returns the way in which the file is read.
@@ -195,6 +211,8 @@ impl EventFile {
     ) -> Result<ReadSummary, ReadError> {
         let mut converter = EventConverter::new(self);
         let mut summary = ReadSummary::default();
+        let mut price_count = 0_u64;
+        let mut zero_count = 0;
         let [mut people, mut respelled, mut items]: [DistinctCounter; 3] = Default::default();
         self.table.scan_rows(&mut |line, cells| {
             let events =
@@ -212,6 +230,8 @@ impl EventFile {
             }
             events.into_iter().try_for_each(|event| {
                 summary.events += 1;
+                price_count += u64::from(event.price.is_some());
+                zero_count += u64::from(event.price == Some(0.0));
                 if !event.person.is_empty() {
                     people.add_text(&event.person);
                 }
@@ -225,11 +245,14 @@ impl EventFile {
                 visit(event)
             })
         })?;
+        let mut notes = converter.remarks.to_sentences();
+        notes.extend(warn_of_zero_prices(zero_count, price_count));
         Ok(ReadSummary {
             people: people.estimate_count(),
             respelled_ids: respelled.estimate_count(),
             items: items.estimate_count(),
-            notes: converter.remarks.to_sentences(),
+            notes,
+            doubt: converter.first_doubt.map(str::to_owned),
             ..summary
         })
     }

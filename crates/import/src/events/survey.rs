@@ -12,7 +12,7 @@ use crate::ColumnRole::*;
 use crate::values::date_survey::DateSurvey;
 use crate::values::id::unwrap_id;
 use crate::values::kind::RowAction;
-use crate::values::number::parse_rating;
+use crate::values::number::{parse_number, parse_rating};
 
 /// The most names of actions that are listed.
 const ACTIONS_MAX: usize = 20;
@@ -25,6 +25,8 @@ pub(super) struct EventSurvey {
     pub(super) currencies: OrderCurrencies,
     pub(super) has_homes: bool,
     pub(super) has_ratings: bool,
+    /// Whether any row has a negative quantity.
+    pub(super) has_returns: bool,
     addresses: AddressSurvey,
     /// The names in the file for each kind.
     actions: BTreeMap<&'static str, BTreeSet<String>>,
@@ -37,6 +39,7 @@ impl EventSurvey {
             self.addresses.add_address(line, &layout.options.spell_person(address));
         }
         self.has_homes |= value(Home).is_some();
+        self.has_returns |= value(Quantity).and_then(parse_number).is_some_and(|it| it < 0.0);
         self.currencies.add_row(&layout.columns, cells);
         if value(Item).is_none() {
             return;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::UNREAD_RESTRICTION;
 use super::nested::{DEPTH_MAX, NestedValue};
 use crate::columns::fold_name;
 use crate::values::text::has_word;
@@ -70,19 +71,9 @@ pub(super) fn name_element(name: String, element: NestedValue) -> (String, Neste
             return ("taxonomy".to_owned(), element);
         }
     }
-    if name == "media:restriction"
-        && read_field(&element, "relationship") == Some("deny")
-        && let Some(places) = read_text(&element)
-    {
-        if places == "all" {
-            return ("hidden".to_owned(), NestedValue::Text("yes".to_owned()));
-        }
-        if read_field(&element, "type") == Some("country") && places != "none" {
-            return (
-                "barred_in".to_owned(),
-                NestedValue::Text(places.to_uppercase().replace(' ', ",")),
-            );
-        }
+    if name == UNREAD_RESTRICTION {
+        let (name, text) = read_restriction(&element);
+        return (name.to_owned(), NestedValue::Text(text));
     }
     // In Atom, only the link without a relation or with `alternate` leads to the page.
     if folded == "link"
@@ -91,6 +82,23 @@ pub(super) fn name_element(name: String, element: NestedValue) -> (String, Neste
         return (format!("{name}.{relation}"), element);
     }
     (name, element)
+}
+
+/// Returns the column and the value of a restriction of Media RSS. The catalog has no list of allowed countries.
+fn read_restriction(element: &NestedValue) -> (&'static str, String) {
+    let read_attribute = |name| read_field(element, name).unwrap_or_default().trim().to_lowercase();
+    let places = read_text(element).unwrap_or_default().to_uppercase();
+    match (&*read_attribute("relationship"), &*read_attribute("type"), &*places) {
+        // `sharing` is about embedding, and limits no viewer.
+        (_, "sharing", _) | ("allow", _, "ALL") | ("deny", _, "NONE") => {
+            (UNREAD_RESTRICTION, String::new())
+        }
+        ("allow", _, "NONE") | ("deny", _, "ALL") => ("hidden", "yes".to_owned()),
+        ("deny", "country", _) => {
+            ("barred_in", places.split_whitespace().collect::<Vec<_>>().join(","))
+        }
+        (relationship, sort, _) => (UNREAD_RESTRICTION, format!("{relationship} {sort}: {places}")),
+    }
 }
 
 /// Turns a JSON list such as `"meta_data": [{"id": 3, "key": "min_age", "value": "18"}]` into fields.

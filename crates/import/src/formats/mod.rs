@@ -8,6 +8,7 @@ mod header;
 mod input;
 mod json;
 mod json_splitter;
+mod namespaces;
 mod nested;
 #[cfg(feature = "parquet")]
 mod parquet;
@@ -36,6 +37,8 @@ use crate::{ReadError, ReadOptions, ReadProgress};
 pub(crate) const LIST_SEPARATOR: char = '\u{1f}';
 /// The column with the whole JSON of an item as `GET /v1/items` writes it.
 pub(crate) const LISTING_COLUMN: &str = "$json";
+/// The column of the restrictions of Media RSS that are not understood.
+pub(crate) const UNREAD_RESTRICTION: &str = "media:restriction";
 const NO_ITEMS: &str = "a list of users or orders, and not of items: export the items";
 /// The number of rows whose values help to recognise the columns.
 const SAMPLE_ROWS: usize = 1000;

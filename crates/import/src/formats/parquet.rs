@@ -1,8 +1,10 @@
 //! Parquet. The number of a row, from 1, stands for its line.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use jiff::tz::Offset;
-use parquet::basic::LogicalType;
+use parquet::basic::{ConvertedType, LogicalType};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::reader::RowIter;
 use parquet::record::{Field, Row};
@@ -23,8 +25,11 @@ impl RecordSource for ParquetRecords {
     fn scan_records(&self, visit: RecordVisitor<'_>) -> Result<Option<u64>, ReadError> {
         let reader = SerializedFileReader::new(self.0.rewind_file()?)
             .map_err(|error| ReadError::damaged(1, error))?;
-        let schema = reader.metadata().file_metadata().schema_descr().root_schema_ptr();
-        for (line, row) in (1..).zip(RowIter::from_file_into(Box::new(reader))) {
+        let schema =
+            select_readable(reader.metadata().file_metadata().schema()).ok_or(ReadError::NoRows)?;
+        let rows = RowIter::from_file(Some(schema.clone()), &reader)
+            .map_err(|error| ReadError::damaged(1, error))?;
+        for (line, row) in (1..).zip(rows) {
             let row = row.map_err(|error| ReadError::damaged(line, error))?;
             if visit(line, Ok(row_to_value(&row, &schema))).is_break() {
                 break;
@@ -32,6 +37,16 @@ impl RecordSource for ParquetRecords {
         }
         Ok(None)
     }
+}
+
+/// Returns a type without its intervals, on which the crate's reader of rows panics. No role could use one.
+fn select_readable(schema: &Type) -> Option<Type> {
+    let Type::GroupType { basic_info, fields } = schema else {
+        let is_interval = schema.get_basic_info().converted_type() == ConvertedType::INTERVAL;
+        return (!is_interval).then(|| schema.clone());
+    };
+    let fields: Vec<_> = fields.iter().filter_map(|it| select_readable(it)).map(Arc::new).collect();
+    (!fields.is_empty()).then(|| Type::GroupType { basic_info: basic_info.clone(), fields })
 }
 
 /// Lists a type, its last field, the last field of that, and so on. Lists and maps wrap their values in such groups.

@@ -6,12 +6,13 @@ use std::io::{Read as _, Take};
 use std::ops::ControlFlow;
 
 use html_escape::decode_html_entities;
-use quick_xml::Reader;
+use quick_xml::NsReader;
 use quick_xml::events::{BytesStart, Event};
 
 use super::NO_ITEMS;
 use super::feed_fields::{FeedCategories, name_element};
 use super::input::InputFile;
+use super::namespaces::ElementNames;
 use super::nested::{DEPTH_MAX, NestedValue, RecordSource, RecordVisitor};
 use crate::ReadError;
 use crate::columns::{FileContent, fold_name, is_other_sort};
@@ -24,10 +25,11 @@ const RECORD_NAMES: [&str; 13] = [
     "event", "row", "record", "job",
 ];
 /// The age limits of a channel. They hold for each record that lacks its own.
-const CHANNEL_LIMITS: &str = "itunes:explicit media:rating";
+const CHANNEL_LIMITS: &str = "itunes:explicit googleplay:explicit media:rating media:adult";
 /// The other fields of a channel that do so.
 const CHANNEL_FIELDS: &str = "language dc:language author dc:creator itunes:author category itunes:category itunes:image \
     itunes:block googleplay:block podcast:block media:restriction";
+const MEDIA_LIMITS: &str = "media:restriction media:rating media:adult";
 /// The number of tokens that are searched for that element.
 const HEAD_TOKENS: usize = 200_000;
 /// The most bytes of one record. The limit keeps a tag that is never closed from filling the memory.
@@ -36,6 +38,8 @@ const RECORD_BYTES_MAX: u64 = 16 << 20;
 const RECORD_NODES_MAX: usize = 50_000;
 /// Each entry repeats the fields of its channel, so longer ones are not read.
 const CHANNEL_FIELD_BYTES_MAX: u64 = 4096;
+/// The most restrictions of one sort that a channel passes on.
+const CHANNEL_LIMITS_MAX: usize = 16;
 /// Further channels of one file share their fields.
 const CHANNELS_MAX: usize = 1000;
 /// The most elements that are open at once, as in libxml2.
@@ -67,7 +71,8 @@ struct OpenElement {
 }
 
 struct XmlTokenizer {
-    reader: Reader<Take<TextReader>>,
+    reader: NsReader<Take<TextReader>>,
+    names: ElementNames,
     buffer: Vec<u8>,
     depth: usize,
     /// The elements and attributes since the limit was renewed.
@@ -223,8 +228,7 @@ impl XmlRecords {
                         let is_field = field_depth == Some(tokens.depth + 1)
                             || has_word(CHANNEL_LIMITS, &name);
                         if is_field && is_short {
-                            let (name, value) = name_element(name, record);
-                            channel.entry(name).or_insert(value);
+                            add_channel_field(&mut channel, name, record);
                         }
                         continue;
                     }
@@ -241,6 +245,22 @@ impl XmlRecords {
         channels.push(channel);
         Ok(tokens.reader.get_ref().get_ref().first_legacy_line())
     }
+}
+
+/// Of several fields with one name the first counts, but all restrictions do.
+fn add_channel_field(channel: &mut ChannelFields, name: String, element: NestedValue) {
+    let is_limit = has_word(MEDIA_LIMITS, &name);
+    let (name, value) = name_element(name, element);
+    let value = match channel.remove(&name) {
+        Some(NestedValue::List(mut limits)) if is_limit => {
+            limits.extend((limits.len() < CHANNEL_LIMITS_MAX).then_some(value));
+            NestedValue::List(limits)
+        }
+        Some(first) => first,
+        None if is_limit => NestedValue::List(vec![value]),
+        None => value,
+    };
+    channel.insert(name, value);
 }
 
 /// Returns whether an element only continues the text of its parent. It borrows that text, so that no level copies it.
@@ -269,7 +289,10 @@ fn close_element(open: &mut Vec<OpenElement>, content: FileContent) -> Option<(u
         fields.push((String::new(), NestedValue::Text(text.trim().to_owned())));
     }
     let element = NestedValue::Object(fields);
-    let Some(parent) = open.last_mut() else { return Some((line, element)) };
+    // A limit on one file of a video, as in `media:content`, limits the whole record.
+    let is_limit = content == FileContent::Items && has_word(MEDIA_LIMITS, &name);
+    let parent = if is_limit { open.first_mut() } else { open.last_mut() };
+    let Some(parent) = parent else { return Some((line, element)) };
     let (name, value) = match content {
         FileContent::Items => name_element(name, element),
         FileContent::Events => (name, element),
@@ -280,10 +303,16 @@ fn close_element(open: &mut Vec<OpenElement>, content: FileContent) -> Option<(u
 
 impl XmlTokenizer {
     fn new(input: &InputFile) -> Result<Self, ReadError> {
-        let mut reader = Reader::from_reader(input.read_text(1)?.take(RECORD_BYTES_MAX));
+        let mut reader = NsReader::from_reader(input.read_text(1)?.take(RECORD_BYTES_MAX));
         reader.config_mut().expand_empty_elements = true;
         reader.config_mut().allow_dangling_amp = true;
-        Ok(Self { reader, buffer: Vec::new(), depth: 0, node_count: 0 })
+        Ok(Self {
+            reader,
+            names: ElementNames::default(),
+            buffer: Vec::new(),
+            depth: 0,
+            node_count: 0,
+        })
     }
 
     fn renew_limit(&mut self) {
@@ -307,7 +336,8 @@ impl XmlTokenizer {
                 return Err(too_large("is more than 256 levels deep: close its tags"));
             }
             Event::Start(start) => {
-                let element = open_element(line, &start);
+                let name = self.names.name_element(self.reader.resolver(), start.name());
+                let element = open_element(line, name, &start);
                 self.depth += 1;
                 self.node_count += 1 + element.children.len();
                 XmlToken::Start(element)
@@ -330,7 +360,7 @@ impl XmlTokenizer {
     }
 }
 
-fn open_element(line: u64, start: &BytesStart<'_>) -> OpenElement {
+fn open_element(line: u64, name: String, start: &BytesStart<'_>) -> OpenElement {
     // The search for repeated names is quadratic if there are many.
     let mut attributes = start.attributes();
     let children =
@@ -338,11 +368,5 @@ fn open_element(line: u64, start: &BytesStart<'_>) -> OpenElement {
             let text = decode_html_entities(&attribute.value).into_owned();
             (attribute.key.0.to_owned(), vec![NestedValue::Text(text)])
         });
-    OpenElement {
-        line,
-        name: start.name().0.to_owned(),
-        text: String::new(),
-        is_inline: false,
-        children: children.collect(),
-    }
+    OpenElement { line, name, text: String::new(), is_inline: false, children: children.collect() }
 }

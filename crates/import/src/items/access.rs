@@ -1,4 +1,4 @@
-//! Finds the records that the public may not see. Any visitor can read the catalog, so they are no items.
+//! Finds the records that the public may not see, or perhaps may not. Any visitor can read the catalog, so they are no items.
 
 use csv::StringRecord;
 
@@ -6,10 +6,7 @@ use super::ItemLayout;
 use crate::ColumnRole::*;
 use crate::columns::translate_leaf;
 use crate::values::text::{fold_text, has_word};
-use crate::values::words::parse_flag;
-
-const RESTRICTED_STATES: &str =
-    "private protected restricted internal confidential members membersonly staffonly";
+use crate::values::words::{RESTRICTED_STATES, parse_flag};
 
 impl ItemLayout {
     pub(super) fn is_restricted(&self, cells: &StringRecord) -> bool {
@@ -20,5 +17,18 @@ impl ItemLayout {
                     || (parse_flag(text) == Some(false)
                         && has_word("public ispublic", &translate_leaf(name)))
             })
+    }
+
+    /// Returns the question that a row's status or its unread columns raise.
+    pub(super) fn find_doubt(&self, cells: &StringRecord, min_age: u32) -> Option<String> {
+        if self.is_restricted(cells) {
+            return None;
+        }
+        let is_hidden = match self.read_publication(cells, true) {
+            Ok(is_published) => is_published == Some(false),
+            Err(problem) => return Some(problem),
+        };
+        let mut columns = self.doubtful_columns.iter();
+        columns.find(|own| own.is_doubtful(cells, min_age, is_hidden)).map(|it| it.question.clone())
     }
 }

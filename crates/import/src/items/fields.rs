@@ -1,7 +1,7 @@
 //! Reads the fields of an item from its row.
 //!
-//! A field that limits who sees the item must be understood, or the row is reported. Other fields are left out with a
-//! remark.
+//! A field that limits who sees the item must be understood, or the item is left out and hidden. Other fields are left
+//! out with a remark.
 
 use std::collections::BTreeMap;
 
@@ -108,8 +108,9 @@ impl ItemLayout {
         }
         let mut offer = self.read_offer(cells, skus.first())?;
         if group.is_some() || parent.is_some() {
-            offer.is_in_stock =
-                offer.is_in_stock.into_iter().chain(self.read_publication(cells, true)?).min();
+            // A status that is not understood becomes a doubt among the limits.
+            let is_published = self.read_publication(cells, true).unwrap_or(Some(false));
+            offer.is_in_stock = offer.is_in_stock.into_iter().chain(is_published).min();
             // A private variant gives its product no price, option or stock.
             if self.is_restricted(cells) && offer.is_in_stock != Some(false) {
                 offer = Offer::default();
@@ -125,7 +126,7 @@ impl ItemLayout {
             is_grouped: group.is_some(),
             tracking: self.read_product_tracking(cells),
             image,
-            limits: self.read_limits(cells)?,
+            limits: self.read_limits(cells),
             offer,
         })
     }
@@ -166,13 +167,18 @@ impl ItemLayout {
         Ok(min_age)
     }
 
-    fn read_limits(&self, cells: &StringRecord) -> Result<ItemLimits, String> {
+    fn read_limits(&self, cells: &StringRecord) -> ItemLimits {
         let list = |role| self.read_values(cells, role).flat_map(split_list).map(str::to_owned);
-        Ok(ItemLimits {
-            min_age: self.read_min_age(cells)?,
+        let (min_age, doubt) = match self.read_min_age(cells) {
+            Ok(min_age) => (min_age, self.find_doubt(cells, min_age)),
+            Err(problem) => (0, Some(problem)),
+        };
+        ItemLimits {
+            min_age,
+            doubt,
             barred_in: list(BarredIn).collect(),
             sensitive: list(Sensitive).filter(|text| !is_denial(text)).collect(),
-        })
+        }
     }
 
     /// Returns the first address of a role. One with another scheme than HTTP could run a script in a page.
@@ -299,6 +305,7 @@ impl ItemLayout {
         let mut categories = self.read_named_values(cells, Category).map(|(text, name)| {
             split_categories(text, if self.has_category_lists { "categories" } else { name })
         });
+        let categories = categories.find(|own| !own.levels.is_empty()).unwrap_or_default();
         let title = self
             .columns
             .read_cells(cells, Title)
@@ -308,7 +315,8 @@ impl ItemLayout {
             line,
             item: facts.id,
             title: title.map(to_plain_text).unwrap_or_default(),
-            category: categories.find(|list| !list.is_empty()).unwrap_or_default(),
+            category: categories.levels,
+            category_paths: categories.paths,
             description: description.map(|text| to_plain_line(&text, DESCRIPTION_BYTES_MAX)),
             available: is_listed != Some(false),
             is_listed,

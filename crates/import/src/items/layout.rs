@@ -12,7 +12,7 @@ use super::prices::{DecimalSigns, list_sale_times};
 use super::sorts::RecordSorts;
 use super::stock::StockLayout;
 use crate::ColumnRole::{self, *};
-use crate::columns::{ColumnMap, FileContent, translate_item_name};
+use crate::columns::{ColumnMap, DoubtfulColumn, FileContent, translate_item_name};
 use crate::formats::{ColumnNaming, LISTING_COLUMN, Table};
 use crate::values::date_survey::{DateSurvey, TimeRules};
 use crate::values::id::IdParser;
@@ -31,6 +31,9 @@ const PROGRAM_TYPES: &str = "simple variable variation grouped external configur
 pub(super) struct ItemLayout {
     pub(super) table: Table,
     pub(super) columns: ColumnMap,
+    pub(super) doubtful_columns: Vec<DoubtfulColumn>,
+    /// The columns that name a series. Its limits apply also where the file has no numbers of episodes.
+    pub(super) series_columns: Vec<usize>,
     pub(super) ids: IdParser,
     pub(super) parent_ids: IdParser,
     pub(super) group_ids: IdParser,
@@ -88,14 +91,16 @@ impl ItemLayout {
         {
             columns.require_role(&table, Title, "name it with --column title=NAME, or store items without titles with --column title=")?;
         }
+        let series_columns = columns.columns_of(Series).to_vec();
         settle_structure(&table, options, &mut columns);
         let stock = StockLayout::new(&table, options, &mut columns);
-        columns.check_unread_limits(
+        let doubtful_columns = columns.find_doubtful_columns(
             &table,
             options,
             &|role| stock.is_role_read(&table, &columns, role),
             notes,
         )?;
+        columns.propose_columns(&table, FileContent::Items, notes);
         let ids = IdParser::new(&table, &columns, Item, false);
         notes.extend(ids.to_note());
         let now = options.now.unwrap_or_else(Timestamp::now);
@@ -123,6 +128,8 @@ impl ItemLayout {
             decimal_signs: DecimalSigns::new(&table, &columns),
             table,
             columns,
+            doubtful_columns,
+            series_columns,
             ids,
             options,
             stock,

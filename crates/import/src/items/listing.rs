@@ -53,6 +53,7 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         language,
         series,
         category,
+        category_paths: Vec::new(),
         attributes,
         skus: skus.collect(),
         ..item

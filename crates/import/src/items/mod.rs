@@ -9,7 +9,9 @@ mod layout;
 mod listing;
 mod offers;
 mod options;
+mod plausibility;
 mod prices;
+mod series;
 mod sorts;
 mod stock;
 mod variants;
@@ -26,6 +28,8 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use self::layout::ItemLayout;
 use self::options::OptionColumns;
+use self::plausibility::CatalogSurvey;
+use self::series::SeriesIndex;
 use self::variants::{ProductGroups, RowFacts};
 use crate::ColumnRole::{self, *};
 use crate::columns::UNREAD_NOTE;
@@ -45,6 +49,9 @@ pub struct ItemRow {
     pub description: Option<String>,
     /// The categories.
     pub category: Vec<String>,
+    /// The paths that these are the levels of, such as `Men > Shoes`.
+    #[serde(skip)]
+    pub category_paths: Vec<String>,
     /// False for a draft, and for an item that is hidden or sold out.
     pub available: bool,
     /// The same, but true for an item whose SKUs say that it is sold out. It returns with any of them. `None` if the file
@@ -123,7 +130,7 @@ pub struct ItemFile {
     groups: ProductGroups,
     /// The ids of the rows that could not be read.
     unread_ids: BTreeSet<String>,
-    /// The ids of the products of which the public may see no row.
+    /// The ids of the products of which the public may see no row, or whose limits are in doubt.
     restricted_ids: BTreeSet<String>,
     has_broken_end: bool,
     row_count: u64,
@@ -144,6 +151,7 @@ impl ItemFile {
         let mut ids = BTreeSet::new();
         let mut restricted_ids = BTreeSet::new();
         let mut public_groups = BTreeSet::new();
+        let mut series = SeriesIndex::default();
         let mut has_broken_end = false;
         notes.extend(layout.table.scan_rows(&mut |_, cells| {
             row_count += 1;
@@ -165,12 +173,18 @@ impl ItemFile {
                 } else if facts.is_grouped {
                     public_groups.insert(facts.id.clone());
                 }
+                series.add_row(&layout, &facts.id, cells);
                 groups.add_row(facts);
             }
             ControlFlow::Continue(())
         })?);
         groups.join_variants(layout.children.list_offers());
         restricted_ids.retain(|id| !public_groups.contains(id));
+        let episodes = series.pass_limits(&mut groups, &mut restricted_ids);
+        if episodes > 0 {
+            notes.push(format!("{episodes} of the items take further limits from their series."));
+        }
+        restricted_ids.extend(groups.list_doubtful().cloned());
         ids.retain(|id| !groups.has_id(id));
         if !layout.columns.has_role(Title) {
             let effect = if layout.is_partial {
@@ -231,7 +245,8 @@ impl ItemFile {
         self.groups.has_id(id) || self.unread_ids.contains(id)
     }
 
-    /// Returns the ids of the records that the public may not see. They give no items, but may have been public before.
+    /// Returns the ids of the records that the public may not see, or perhaps may not. They give no items, but may have been
+    /// public before.
     pub fn restricted_ids(&self) -> &BTreeSet<String> {
         &self.restricted_ids
     }
@@ -261,6 +276,7 @@ impl ItemFile {
     ) -> Result<ReadSummary, ReadError> {
         let mut summary = ReadSummary::default();
         let mut remarks = RowReport::default();
+        let mut survey = CatalogSurvey::default();
         let mut number = 0;
         let mut product = None;
         self.layout.table.scan_rows(&mut |line, cells| {
@@ -275,6 +291,7 @@ impl ItemFile {
             }) {
                 Ok(Some(item)) => {
                     summary.items += 1;
+                    survey.add_item(&item);
                     return visit(item);
                 }
                 Ok(None) => {
@@ -284,7 +301,14 @@ impl ItemFile {
             }
             ControlFlow::Continue(())
         })?;
-        Ok(ReadSummary { notes: remarks.to_sentences(), ..summary })
+        let mut notes = survey.list_warnings();
+        notes.extend(remarks.to_sentences());
+        let doubt = self.groups.list_doubtful().find_map(|id| self.find_doubt(id)).cloned();
+        Ok(ReadSummary { notes, doubt, ..summary })
+    }
+
+    fn find_doubt(&self, id: &str) -> Option<&String> {
+        self.groups.find_group(id)?.limits.doubt.as_ref()
     }
 
     /// Returns `None` for a variant.
@@ -296,6 +320,9 @@ impl ItemFile {
         remarks: &mut RowReport,
     ) -> Result<Option<ItemRow>, String> {
         if facts.parent.is_none() && self.restricted_ids.contains(&facts.id) {
+            if let Some(doubt) = self.find_doubt(&facts.id) {
+                return Err(format!("left out, and hidden if the catalog has it, because {doubt}"));
+            }
             return Err(
                 "not public, so it is no item; if the catalog has it, it is hidden".to_owned()
             );

@@ -7,7 +7,7 @@ use super::{ItemLayout, ItemRow};
 
 use crate::ColumnRole::{self, *};
 use crate::columns::{ColumnMap, translate_item_name, translate_leaf};
-use crate::formats::Table;
+use crate::formats::{LIST_SEPARATOR, Table};
 use crate::values::number::{is_positive_count, parse_number};
 use crate::values::text::{fold_text, has_word, present_value};
 use crate::values::words::{parse_availability, parse_flag};
@@ -208,8 +208,10 @@ impl ItemLayout {
         if let Some(column) = self.stock.publication_time {
             verdicts.push(cells.get(column).and_then(present_value).is_some());
         }
-        for (text, name) in self.read_named_values(cells, Hidden) {
-            verdicts.push(!parse_flag(text).ok_or_else(|| describe_problem(name))?);
+        for (cell, name) in self.read_named_values(cells, Hidden) {
+            for text in cell.split(LIST_SEPARATOR) {
+                verdicts.push(!parse_flag(text).ok_or_else(|| describe_problem(name))?);
+            }
         }
         Ok(verdicts.into_iter().min())
     }

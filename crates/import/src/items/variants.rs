@@ -56,11 +56,26 @@ pub(super) enum StockTracking {
 }
 
 /// The limits on who sees an item. A product has those of all its rows.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct ItemLimits {
     pub(super) min_age: u32,
     pub(super) barred_in: Vec<String>,
     pub(super) sensitive: Vec<String>,
+    /// The reason to think that there is a further limit.
+    pub(super) doubt: Option<String>,
+}
+
+impl ItemLimits {
+    fn add_limits(&mut self, other: Self) {
+        self.min_age = self.min_age.max(other.min_age);
+        self.doubt = self.doubt.take().or(other.doubt);
+        for (all, own) in
+            [(&mut self.barred_in, other.barred_in), (&mut self.sensitive, other.sensitive)]
+        {
+            let new: Vec<_> = own.into_iter().filter(|text| !all.contains(text)).collect();
+            all.extend(new);
+        }
+    }
 }
 
 /// One thing that can be bought: a variant, or a product without any.
@@ -185,14 +200,7 @@ impl ProductGroups {
         }
         group.tracking = group.tracking.or(row.tracking);
         group.image = group.image.take().or(row.image);
-        group.limits.min_age = group.limits.min_age.max(row.limits.min_age);
-        for (all, own) in [
-            (&mut group.limits.barred_in, row.limits.barred_in),
-            (&mut group.limits.sensitive, row.limits.sensitive),
-        ] {
-            let new: Vec<_> = own.into_iter().filter(|text| !all.contains(text)).collect();
-            all.extend(new);
-        }
+        group.limits.add_limits(row.limits);
         if row.offer != Offer::default() && !is_repeated {
             if row.is_grouped { &mut group.variant_offers } else { &mut group.own_offers }
                 .push(row.offer);
@@ -233,6 +241,22 @@ impl ProductGroups {
                 });
             }
         }
+    }
+
+    /// Gives a product the limits of another too. Returns whether that changed them.
+    pub(super) fn inherit_limits(&mut self, id: &str, from: &str) -> bool {
+        let inherited = self.products.get(from).map(|group| group.limits.clone());
+        let Some((group, inherited)) = self.products.get_mut(id).zip(inherited) else {
+            return false;
+        };
+        let before = group.limits.clone();
+        group.limits.add_limits(inherited);
+        group.limits != before
+    }
+
+    /// Returns the ids of the products that may have a limit which is not understood.
+    pub(super) fn list_doubtful(&self) -> impl Iterator<Item = &String> {
+        self.products.iter().filter(|(_, group)| group.limits.doubt.is_some()).map(|(id, _)| id)
     }
 
     /// Returns whether a SKU stands for this item, and for no other.

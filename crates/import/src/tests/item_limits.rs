@@ -10,6 +10,11 @@ fn list_notes(file: &str, choice: &str) -> String {
     with_file(file, |path| ItemFile::open(path, &options)).unwrap().interpretation().notes.concat()
 }
 
+/// Returns the question about a file, whether it refuses the file or only some rows.
+fn find_question(file: &str) -> String {
+    with_file(file, read_items).map_or_else(|it| it.to_string(), |(_, it)| it.doubt.unwrap())
+}
+
 #[test]
 fn an_age_limit_is_read_as_it_is_written() {
     for (names, cells, expected) in [
@@ -41,7 +46,7 @@ fn the_import_asks_about_a_limit_that_it_does_not_understand() {
         ("Freigabestatus", "B", "available", "hidden="),
     ] {
         let file = format!("id,title,{name}\na,Film,{cell}");
-        let question = show_items(&file);
+        let question = find_question(&file);
         assert!(question.contains(&format!("--column '{reading}={name}'")), "{question}");
         assert!(question.ends_with(declining), "{question}");
         assert!(!list_notes(&file, &format!("{reading}={name}")).contains("look like"));
@@ -58,5 +63,5 @@ fn a_limit_hides_neither_behind_many_columns_nor_below_many_rows() {
     let wide = format!("id,title,stock,{names}outlet_stock\na,Mug,1,{}0", ",".repeat(40));
     assert!(list_notes(&wide, "").contains("not read as one: outlet_stock"));
     let long = format!("id,title,legal_age\n{}b,Gin,18", "a,Mug,\n".repeat(1001));
-    assert!(show_items(long).contains("looks like an age limit"));
+    assert!(find_question(&long).contains("looks like an age limit"));
 }

@@ -1,6 +1,7 @@
 //! Tests of whole files.
 
 mod catalogs;
+mod doubts;
 mod feeds;
 mod formats;
 mod identities;
@@ -13,6 +14,7 @@ mod nested_items;
 mod parquet_times;
 mod platforms;
 mod purchases;
+mod returns;
 mod samples;
 mod workbook_files;
 mod workbooks;
@@ -49,6 +51,10 @@ fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary),
             "kind" => options.kinds.push(value.parse().unwrap()),
             "scale" => options.scale = value.parse().ok(),
             "person" => options.person = Some(value.to_owned()),
+            "home" => {
+                options.home = Some(value.to_owned());
+                options.leaves_doubtful_out = true;
+            }
             "shop" => options.shop = Some(value.to_owned()),
             "lowercase" => options.lowers_addresses = true,
             "undone" => options.gives_undone = true,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use parquet::data_type::Int64Type;
+use parquet::data_type::{FixedLenByteArrayType, Int64Type};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
@@ -38,4 +38,23 @@ fn local_times_take_the_given_zone() {
             }
         }
     }
+}
+
+#[test]
+fn a_column_of_intervals_is_left_out() {
+    let field = "required fixed_len_byte_array(12) pause (INTERVAL);";
+    let schema = format!("message m {{ required int64 user; required int64 item; {field} }}");
+    let schema = Arc::new(parse_message_type(&schema).unwrap());
+    let mut file = SerializedFileWriter::new(Vec::new(), schema, Arc::default()).unwrap();
+    let mut group = file.next_row_group().unwrap();
+    for value in [1, 2] {
+        let mut column = group.next_column().unwrap().unwrap();
+        column.typed::<Int64Type>().write_batch(&[value], None, None).unwrap();
+        column.close().unwrap();
+    }
+    let mut column = group.next_column().unwrap().unwrap();
+    column.typed::<FixedLenByteArrayType>().write_batch(&[vec![0; 12].into()], None, None).unwrap();
+    column.close().unwrap();
+    group.close().unwrap();
+    assert_eq!(show_events(file.into_inner().unwrap(), ""), "1 2 view");
 }

@@ -14,8 +14,11 @@ const ON_OFFER: &str = "instock available availablefororder limitedavailability 
 const OFF_OFFER: &str = "outofstock soldout unavailable notavailable discontinued draft archived unlisted inactive \
     disabled unpublished private pending trash deleted offline hidden none notvisibleindividually inaktiv entwurf \
     ausverkauft vergriffen nichtauflager nichtlieferbar nichtverfugbar nichtvorratig versteckt epuise rupturedestock \
-    protected restricted internal confidential members membersonly staffonly \
+    protected passwordprotected restricted internal confidential members membersonly staffonly \
     invisible autodraft expired blocked notstocked future scheduled indisponible inactif agotado nodisponible inactivo esaurito uitverkocht";
+/// The states of a record that the public may not see.
+pub(crate) const RESTRICTED_STATES: &str = "private protected passwordprotected restricted internal confidential members \
+    membersonly staffonly";
 /// The stems of states in which an order is no purchase, each with the word for the report.
 const UNDONE_ORDERS: [(&str, &str); 3] = [
     (
