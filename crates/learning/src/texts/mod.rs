@@ -13,6 +13,7 @@ mod query;
 mod scores;
 #[cfg(test)]
 mod script_tests;
+mod spelling;
 mod titles;
 mod words;
 

@@ -3,23 +3,21 @@
 //! A search walks the items of the rarest word, and looks the other words up. It goes on to a more common word only
 //! while that can still fill the list. So its cost follows the rare words, and not the size of the catalog.
 
-use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use super::TextIndex;
 use super::features::{FeatureKind, TextFeature};
-use super::words::{ScriptKind, fold_text, is_long, list_terms};
+use super::spelling::{NearWord, list_near_words};
+use super::words::{ScriptKind, fold_text, has_own_meaning, list_terms};
 use crate::math::select::select_best;
 
 const QUERY_TERMS_MAX: usize = 16;
-/// The weight of a term inside a longer word of the title.
-const INSIDE_WORD_WEIGHT: f32 = 0.6;
-/// The most titles that are read for a term that items also have as a whole word.
-const READ_TITLES_MAX: usize = 2000;
+/// The most spellings of one term that count.
+const NEAR_WORDS_MAX: usize = 8;
+/// The weight of a single character beside the pairs of characters.
+const SYLLABLE_WEIGHT: f32 = 0.5;
 /// The items that a search scores in any case. Among equal matches, it then finds those with short texts.
 const SCORED_ITEMS_MIN: usize = 1000;
-/// A word that no item has may lose an ending of two letters, if five remain.
-const ENDING_LETTERS_MAX: usize = 2;
-const STEM_LETTERS_MIN: usize = 5;
 /// The places of a word, the heaviest first.
 const PLACE_WEIGHTS: [(FeatureKind, f32); 5] = [
     (FeatureKind::TitleWord, 1.0),
@@ -36,7 +34,7 @@ struct Postings<'a> {
     rarity: f32,
     place_weight: f32,
     /// The items, ascending.
-    items: Cow<'a, [u32]>,
+    items: &'a [u32],
 }
 
 /// The terms that one item has.
@@ -109,7 +107,7 @@ impl QueryScores<'_> {
         let mut found = QueryMatch::default();
         let mut counted_term = None;
         for (position, postings) in self.postings.iter().enumerate() {
-            if counted_term != Some(postings.term) && has_item(position, &postings.items) {
+            if counted_term != Some(postings.term) && has_item(position, postings.items) {
                 counted_term = Some(postings.term);
                 found.first_postings.get_or_insert(position);
                 found.coverage += postings.rarity;
@@ -142,8 +140,9 @@ impl TextIndex {
     /// Looks up the words of a query.
     pub fn score_query(&self, query: &str) -> QueryScores<'_> {
         let folded = fold_text(query);
-        let mut terms: Vec<_> =
-            list_terms(&folded).take(QUERY_TERMS_MAX).map(|word| self.find_term(word)).collect();
+        let words: Vec<_> = list_terms(&folded).take(QUERY_TERMS_MAX).collect();
+        let mut terms: Vec<_> = words.iter().map(|word| self.find_term(word)).collect();
+        terms.extend(list_syllables(&words).into_iter().map(|own| self.find_syllable(own)));
         terms.retain(|places| !places.is_empty());
         terms.sort_by(|a, b| find_rarity(b).total_cmp(&find_rarity(a)));
         let mut postings = Vec::new();
@@ -153,55 +152,48 @@ impl TextIndex {
         QueryScores { index: self, postings, unit: 1.0 }
     }
 
-    /// Returns the postings of a word, the heaviest place first.
-    fn find_term(&self, word: &str) -> Vec<Postings<'_>> {
+    /// Returns the postings of a word and of its near spellings, the heaviest first.
+    fn find_term(&self, term: &str) -> Vec<Postings<'_>> {
+        let near = match ScriptKind::from_word(term) {
+            ScriptKind::Spaced => list_near_words(&self.titles, term),
+            _ => vec![NearWord { word: term.to_owned(), weight: 1.0 }],
+        };
         let mut places = Vec::new();
-        for (kind, weight) in PLACE_WEIGHTS {
-            for form in list_forms(word) {
-                places.push((weight, Cow::Borrowed(self.items_of(TextFeature::new(kind, &form)))));
+        let mut found_weights = Vec::new();
+        let mut count = 0.0;
+        for NearWord { word, weight } in near {
+            let feature = TextFeature::new(FeatureKind::TitleWord, &word);
+            let before = places.len();
+            for (kind, place_weight) in PLACE_WEIGHTS {
+                let items = self.items_of(feature.with_kind(kind));
+                places.extend((!items.is_empty()).then_some((weight * place_weight, items)));
+                count += weight * items.len() as f32;
+            }
+            found_weights.extend((places.len() > before).then_some(weight));
+            if found_weights.len() == NEAR_WORDS_MAX {
+                break;
             }
         }
-        let count: usize = places.iter().map(|(_, items)| items.len()).sum();
-        let inside = if count == 0 {
-            self.find_by_stem(word)
-        } else {
-            self.find_inside_words(word, READ_TITLES_MAX)
-        };
-        let rarity = (1.0 + self.items.len() as f32 / count.max(inside.len()) as f32).ln();
-        places.push((INSIDE_WORD_WEIGHT, inside.into()));
-        let places = places.into_iter().filter(|(_, items)| !items.is_empty());
-        places
-            .map(|(place_weight, items)| Postings { term: 0, rarity, place_weight, items })
-            .collect()
+        let Some(best_weight) = found_weights.first() else { return Vec::new() };
+
+        let rarity = self.rate_count(count / best_weight);
+        places.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let to_postings = |(place_weight, items)| Postings { term: 0, rarity, place_weight, items };
+        places.into_iter().map(to_postings).collect()
     }
 
-    /// Returns the items whose titles contain a term, ascending. It finds none if it would read more than `titles_max`.
-    fn find_inside_words(&self, term: &str, titles_max: usize) -> Vec<u32> {
-        let has_meaning = is_long(term) || ScriptKind::from_word(term) == ScriptKind::Syllabic;
-        let candidates = self.titles.find_candidates(term);
-        if !has_meaning || candidates.len() > titles_max {
+    fn find_syllable(&self, syllable: char) -> Vec<Postings<'_>> {
+        let items = self.titles.items_of_syllable(syllable);
+        if items.is_empty() {
             return Vec::new();
         }
-        candidates
-            .iter()
-            .copied()
-            .filter(|item| self.titles.title_of(*item).contains(term))
-            .collect()
+        let rarity = SYLLABLE_WEIGHT * self.rate_count(items.len() as f32);
+        vec![Postings { term: 0, rarity, place_weight: 1.0, items }]
     }
 
-    /// Returns the items whose titles contain a term, or else the term without its ending.
-    fn find_by_stem(&self, term: &str) -> Vec<u32> {
-        let ending = term
-            .char_indices()
-            .rev()
-            .take(ENDING_LETTERS_MAX)
-            .take_while(|(_, letter)| !letter.is_numeric());
-        let stems = ending
-            .filter_map(|(end, _)| term.get(..end))
-            .filter(|stem| stem.chars().count() >= STEM_LETTERS_MIN);
-        let mut found =
-            [term].into_iter().chain(stems).map(|stem| self.find_inside_words(stem, usize::MAX));
-        found.find(|items| !items.is_empty()).unwrap_or_default()
+    /// Returns the rarity of a term that so many items have.
+    fn rate_count(&self, item_count: f32) -> f32 {
+        (1.0 + self.items.len() as f32 / item_count).ln()
     }
 }
 
@@ -209,11 +201,14 @@ fn find_rarity(term: &[Postings<'_>]) -> f32 {
     term.first().map_or(0.0, |postings| postings.rarity)
 }
 
-/// Returns a word with its English singular or plural.
-fn list_forms(word: &str) -> impl Iterator<Item = String> {
-    let stems = ["s", "es"].into_iter().filter_map(|ending| word.strip_suffix(ending));
-    let stems = stems.filter(|stem| stem.len() > 2).map(str::to_owned);
-    ["", "s", "es"].into_iter().map(move |ending| format!("{word}{ending}")).chain(stems)
+/// Returns the characters of Chinese, Japanese and Korean terms that count alone too, so that `白糖` finds `白砂糖`.
+fn list_syllables(terms: &[&str]) -> BTreeSet<char> {
+    let mut syllables = BTreeSet::new();
+    for term in terms.iter().filter(|term| ScriptKind::from_word(term) == ScriptKind::Syllabic) {
+        let is_single = term.chars().count() == 1;
+        syllables.extend(term.chars().filter(|own| is_single || has_own_meaning(*own)));
+    }
+    syllables
 }
 
 #[cfg(test)]

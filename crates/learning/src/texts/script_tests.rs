@@ -74,6 +74,18 @@ fn a_query_finds_a_whole_word_before_a_part_of_one() {
 }
 
 #[test]
+fn a_query_forgives_a_typing_error_and_random_letters_find_nothing() {
+    let titles =
+        ["Ceiling Medallion", "Dark chocolate", "白砂糖", "Massivholztisch", "Liberty nut 1000"];
+    for (item, query) in (0..).zip(["medalion", "choclate", "白糖", "holz", "nuts"]) {
+        assert_eq!(search(&titles, query), [item], "{query}");
+    }
+    for query in ["xqzvw", "qwerty", "10000"] {
+        assert!(search(&titles, query).is_empty(), "{query}");
+    }
+}
+
+#[test]
 fn a_crowd_of_like_titles_does_not_displace_a_twin() {
     let mut titles = vec!["Copper kettle small", "Copper kettle large"];
     titles.extend(["Small copper garden lantern", "Oak chair", "Wool rug"].repeat(20));

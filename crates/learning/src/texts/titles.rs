@@ -18,6 +18,14 @@ impl WordPart {
         Self(letters.iter().fold(0, |bits, letter| bits << LETTER_BITS | u64::from(*letter)))
     }
 
+    /// Returns the letters, without the blank at the start or the end of a word.
+    pub(super) fn to_text(self) -> String {
+        let codes =
+            [2, 1, 0].map(|place| (self.0 >> (place * LETTER_BITS)) & ((1 << LETTER_BITS) - 1));
+        let letters = codes.into_iter().filter_map(|code| char::from_u32(code as u32));
+        letters.filter(|letter| !matches!(letter, '\0' | ' ')).collect()
+    }
+
     /// Returns a hash of one byte.
     #[inline]
     pub(super) fn to_bucket(self) -> u8 {
@@ -107,6 +115,11 @@ impl TitleIndex {
         self.scales.get(item as usize).copied().unwrap_or_default()
     }
 
+    /// Returns the items whose titles have a syllable.
+    pub(super) fn items_of_syllable(&self, syllable: char) -> &[u32] {
+        self.items_of(WordPart::new(['\0', '\0', syllable]))
+    }
+
     /// Returns the items with a part. The rarer syllable stands in for a pair.
     pub(super) fn items_of(&self, part: WordPart) -> &[u32] {
         if let Some([first, second]) = part.split_pair() {
@@ -120,14 +133,5 @@ impl TitleIndex {
     /// Returns the inverse document frequency of a part that `item_count` titles have.
     pub(super) fn rarity(&self, item_count: usize) -> f32 {
         ((self.title_count + 1) as f32 / item_count as f32).ln().max(f32::EPSILON)
-    }
-
-    /// Returns the items whose titles may contain a term: those with its rarest part.
-    pub(super) fn find_candidates(&self, term: &str) -> &[u32] {
-        let mut lists = Vec::new();
-        visit_parts(term, |part| lists.push(self.items_of(part)));
-        // The first part of letters has the blank before the word.
-        let skipped = usize::from(ScriptKind::from_word(term) != ScriptKind::Syllabic);
-        lists.into_iter().skip(skipped).min_by_key(|items| items.len()).unwrap_or_default()
     }
 }

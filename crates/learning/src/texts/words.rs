@@ -168,7 +168,7 @@ fn can_be_name(word: &str) -> bool {
 }
 
 /// Returns whether a character is a syllable with a meaning. Two kana are only the ending of a word.
-fn has_own_meaning(letter: char) -> bool {
+pub(super) fn has_own_meaning(letter: char) -> bool {
     let is_kana = ('\u{3040}'..='\u{30ff}').contains(&letter);
     ScriptKind::from_letter(letter) == ScriptKind::Syllabic && !is_kana
 }
