@@ -632,3 +632,42 @@ test("a drawn result asks whether it was useful, in the page's language, and tak
   await question.getByText("Vielen Dank.").waitFor();
   assert.deepEqual([await question.getByRole("button").count(), await readFocus(page)], [0, "feedback-outcome"]);
 });
+
+test("a crawler sends no event, and a prerendered page only once it is opened", async (t) => {
+  const trackView = async (page) => {
+    const sent = [];
+    await page.route("**/v1/events", (route) => {
+      sent.push(...(route.request().postDataJSON()?.events ?? []).filter(({ kind }) => kind === "view"));
+      return route.continue();
+    });
+    await page.locator("bailiwick-row").evaluate(({ client, list }) => {
+      client.track({ item: list.items[0].item, kind: "view", log_id: list.decision.log_id });
+    });
+    await flush(page);
+    return sent;
+  };
+  const userAgent = "Mozilla/5.0 (compatible; Googlebot/2.1; +http://www.google.com/bot.html)";
+  assert.deepEqual(await trackView(await visit(t, "/", {}, { userAgent })), []);
+
+  const page = await visit(t, "/");
+  await page.evaluate(() => Object.defineProperty(document, "prerendering", { value: true, writable: true }));
+  const sent = await trackView(page);
+  assert.deepEqual(sent, []);
+  await page.evaluate(() => {
+    document.prerendering = false;
+    document.dispatchEvent(new Event("prerenderingchange"));
+  });
+  await flush(page);
+  assert.equal(sent.length, 1);
+});
+
+test("a price keeps its own currency", async (t) => {
+  const prices = { yen: { price: 3200, currency: "JPY" }, euro: { price: 5 }, crown: { price: 7, currency: "kr" } };
+  let revision;
+  for (const [item, attributes] of Object.entries(prices)) {
+    ({ revision } = await call("PUT", "/v1/items", { item, title: item, attributes }));
+  }
+  const request = JSON.stringify({ candidates: Object.keys(prices), candidates_weight: 100, revision });
+  const page = await visit(t, "/", { currency: "EUR", lang: "en", request });
+  assert.deepEqual(await page.locator("[part=price]").allTextContents(), ["¥3,200", "€5.00", "7.00 kr"]);
+});

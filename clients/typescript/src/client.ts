@@ -1,3 +1,4 @@
+import { deferWhilePrerendering, isCrawler } from "./audience.js";
 import createClient, { type Client } from "openapi-fetch";
 
 import { DeviceStore } from "./device.js";
@@ -96,8 +97,12 @@ export class Bailiwick extends EventTarget {
     });
   }
 
-  /** Reports events. They go out in a batch after a second, or when the page is hidden. */
+  /**
+   * Reports events. They go out in a batch after a second, or when the page is hidden.
+   * Those of a prerendered page wait until somebody opens it, and those of a declared crawler are dropped.
+   */
   track(...events: NewEvent[]): void {
+    if (isCrawler() || deferWhilePrerendering(() => this.track(...events))) return;
     // Only the last word about an item goes out. If the device's clock is ahead, a batch loses its order.
     for (const { item } of events.filter(changesBlock)) {
       this.#outbox.discard((waiting) => waiting.item === item && changesBlock(waiting));

@@ -45,6 +45,7 @@ export function readRequest(row: Element): Schemas["RecommendRequest"] {
   const request: Schemas["RecommendRequest"] = readJson(row, "request");
   const [item, limit] = [row.getAttribute("item"), row.getAttribute("limit")];
   const include = [...(request.include ?? INCLUDE_DEFAULT), ...(CardTemplate.fromRow(row)?.listAttributes() ?? [])];
+  if (include.some((name) => name.includes("price"))) include.push("currency");
   return {
     ...request,
     ...(row.hasAttribute("fill") && { fill: readFlag(row, "fill") }),
@@ -82,15 +83,20 @@ export function readAddresses(
   };
 }
 
-export function readPriceFormat(row: Element): Intl.NumberFormat {
-  const currency = row.getAttribute("currency");
-  const options = currency ? ({ style: "currency", currency } as const) : { minimumFractionDigits: 2 };
-  try {
-    return new Intl.NumberFormat(findLanguage(row), options);
-  } catch {
-    // Many pages have a `lang` such as `en_US`, which is no language tag.
-    return new Intl.NumberFormat(undefined, options);
-  }
+/** Returns the format of an item's prices. Its own currency comes before the row's. */
+export function readPriceFormat(row: Element, { attributes }: Schemas["RankedItem"]): (price: number) => string {
+  const currency = String(attributes.currency ?? row.getAttribute("currency") ?? "");
+  const isCode = /^[a-z]{3}$/i.test(currency);
+  const options = isCode ? ({ style: "currency", currency } as const) : { minimumFractionDigits: 2 };
+  return (price) => {
+    const suffix = currency && !isCode ? ` ${currency}` : "";
+    try {
+      return price.toLocaleString(findLanguage(row), options) + suffix;
+    } catch {
+      // Many pages have a `lang` such as `en_US`, which is no language tag.
+      return price.toLocaleString(undefined, options) + suffix;
+    }
+  };
 }
 
 /** `closest` stops at a shadow root, so the search goes on at its host. */

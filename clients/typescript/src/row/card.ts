@@ -6,7 +6,7 @@ export interface CardOptions {
   texts: RowTexts;
   href?: string;
   src?: string;
-  prices: Intl.NumberFormat;
+  formatPrice: (price: number) => string;
   /** True if any card of the row has a picture. The others then get an empty frame. */
   hasPictures: boolean;
   /** True if the row shows the reason once, since all its cards have the same. */
@@ -23,7 +23,7 @@ export function itemToSlot(item: string): string {
 
 /** Creates the card of an item. "Less of this" leaves an undo in its place, so nothing moves under the pointer. */
 export function createCard(ranked: Schemas["RankedItem"], options: CardOptions): HTMLElement {
-  const { texts, prices, onBlock } = options;
+  const { texts, formatPrice, onBlock } = options;
   const title = ranked.title || ranked.item;
   const { price } = ranked.attributes;
   const createButton = (name: "less" | "undo") => {
@@ -35,7 +35,7 @@ export function createCard(ranked: Schemas["RankedItem"], options: CardOptions):
   const slot = createSlot(ranked.item, options);
   slot.append(
     createLink(title, options),
-    createPart("span", "price", {}, typeof price === "number" ? prices.format(price) : price?.toString()),
+    createPart("span", "price", {}, typeof price === "number" ? formatPrice(price) : price?.toString()),
   );
   const reason = createPart("span", "reason", { hidden: options.isReasonShared }, texts.explain(ranked.why));
   const front = [slot, reason, less];

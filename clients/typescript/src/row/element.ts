@@ -297,12 +297,13 @@ export class BailiwickRow extends BaseElement {
     const [reason, ...others] = items.map(({ why }) => this.#texts.explain(why));
     const isReasonShared = others.length > 0 && others.every((other) => other === reason);
     this.#reason.textContent = isReasonShared ? (reason ?? "") : "";
-    const shared = { texts: this.#texts, prices: readPriceFormat(this), hasPictures, isReasonShared };
+    const shared = { texts: this.#texts, hasPictures, isReasonShared };
     return items.map((ranked, at) => {
       const place: RowClick = { item: ranked.item, log_id, position: at + 1 };
       const card = createCard(ranked, {
         ...shared,
         ...readAddresses(this, ranked),
+        formatPrice: readPriceFormat(this, ranked),
         onClick: () => {
           this.#impressions.report(card);
           client.track({ ...place, kind: "view" });
@@ -331,14 +332,14 @@ export class BailiwickRow extends BaseElement {
 
   /** The shop's cards are children of the row, so that the page's styles and scripts reach them. */
   #renderTemplate({ items }: List): void {
-    const [template, prices] = [CardTemplate.fromRow(this), readPriceFormat(this)];
+    const template = CardTemplate.fromRow(this);
     if (!template) return;
     this.#templateCards = items.map((ranked) => {
       const { href: link, src: image } = readAddresses(this, ranked);
       const own = { item: ranked.item, title: ranked.title || ranked.item, link, image };
       const values: CardValues = new Map(Object.entries({ ...ranked.attributes, ...own }));
       const card = Object.assign(document.createElement("div"), { slot: itemToSlot(ranked.item) });
-      card.append(template.render(values, prices));
+      card.append(template.render(values, readPriceFormat(this, ranked)));
       return card;
     });
     this.append(...this.#templateCards);

@@ -29,17 +29,17 @@ export class CardTemplate {
     const { content } = this.#template;
     const names = [...content.querySelectorAll<HTMLElement>("[data-if]")].map(({ dataset }) => dataset.if ?? "");
     for (const { nodeValue } of listFillableNodes(content)) {
-      for (const [, name = ""] of nodeValue?.matchAll(GAP) ?? []) names.push(name);
+      for (const [, name = "", money] of nodeValue?.matchAll(GAP) ?? []) names.push(name, money ? "currency" : "");
     }
     return names.filter((name) => name && !OWN_VALUES.includes(name));
   }
 
-  render(values: CardValues, prices: Intl.NumberFormat): DocumentFragment {
+  render(values: CardValues, formatPrice: (price: number) => string): DocumentFragment {
     // The copy belongs to the template's document, which loads no picture.
     const card = this.#template.content.cloneNode(true) as DocumentFragment;
     const read = (name: string, money?: string) => {
       const value = values.get(name) ?? "";
-      if (typeof value === "number" && (money || name === "price")) return prices.format(value);
+      if (typeof value === "number" && (money || name === "price")) return formatPrice(value);
       return [value].flat().join(", ");
     };
     for (const element of card.querySelectorAll<HTMLElement>("[data-if]")) {
