@@ -208,7 +208,7 @@ test("an edit and an experiment keep the fields that the page does not show", as
 
 test("a test with a goal moves its traffic, shows that in the report, and restarts", async (t) => {
   const page = await visitRow(t, "bandit", { kind: "for_you", ask: 0.5 });
-  await page.getByLabel("Move users to the better row").selectOption("Clicks");
+  await page.getByLabel("Move users to the winner").selectOption("Clicks");
   await press(page, "Start the experiment");
   await see(page, "#arms", "They move to the row with more clicks.");
   await callApi("POST", "recommendations", { row: "bandit", revision: (await callApi("GET", "rows/bandit")).revision });
@@ -221,7 +221,7 @@ test("a test with a goal moves its traffic, shows that in the report, and restar
     if (arm === "main" || visitor % 3 === 0) events.push({ id: `${visitor}`, item: items[0].item, kind: "view", log_id });
     if (ask && visitor < 200) await post("feedback", { log_id, useful: visitor % 4 > 0 });
   }
-  const report = await page.context().newPage();
+  const report = await visit(t, "");
   const waitForReport = async (text) => {
     for (const end = Date.now() + 30_000; Date.now() < end; await report.waitForTimeout(500)) {
       await report.goto(new URL("/console/report?row=bandit", page.url()).href);

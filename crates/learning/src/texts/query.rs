@@ -118,7 +118,7 @@ impl QueryScores<'_> {
     }
 
     fn weigh_match(&self, item: u32, found: &QueryMatch) -> f32 {
-        found.sum * (1.0 + 1e-3 * self.index.scale_of(item))
+        found.sum * (1.0 + 1e-3 * self.index.titles.scale_of(item))
     }
 }
 

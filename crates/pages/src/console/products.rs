@@ -143,7 +143,7 @@ fn render_experiment(is_feed: bool) -> Markup {
             p.muted { "A share of the users gets a plain row instead, without your filter and pins. The report compares both." }
             label { "Compare with" select name="kind" { (render_kinds("popular", is_feed)) } }
             label { "Share of users, in %" input name="share" type="number" min="1" max="99" value="50" required; }
-            label { "Move users to the better row, by" select name="goal" {
+            label { "Move users to the winner, by" select name="goal" {
                 option value="" { "Nothing, keep the share" }
                 @for goal in TestGoal::ALL { option value=(goal) { (label_goal(*goal)) } }
             } }
