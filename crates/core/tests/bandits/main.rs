@@ -2,7 +2,7 @@
 //!
 //! The click rates are made up, unless `BAILIWICK_CLICK_RATES` names a folder with real ones: `pairs.txt` has the two rates
 //! of a test on each line, and `items.txt` the rate of a new item. Add `--nocapture` to see the figures.
-#![expect(clippy::indexing_slicing, clippy::unwrap_used, clippy::print_stdout, reason = "a test")]
+#![expect(clippy::indexing_slicing, clippy::unwrap_used, reason = "a test")]
 
 mod arms;
 mod items;
