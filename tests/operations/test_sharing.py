@@ -1,4 +1,4 @@
-"""A domain joins a cluster whose first domain has users, and recommends from its counts until that one closes."""
+"""A new domain recommends from the counts of its neighbor, until that one closes."""
 
 import json
 import time
