@@ -7,7 +7,9 @@ use csv::StringRecord;
 use super::doubts::PersonDoubt;
 use super::identity::{EventSource, read_order_number};
 use super::money::LineAmount;
-use super::returns::{OrderLine, count_kept_pieces, is_test_order, read_parent_line};
+use super::returns::{
+    OrderLine, RETURNED_LINE, count_kept_pieces, is_test_order, read_parent_line,
+};
 use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
@@ -217,7 +219,7 @@ impl<'a> EventConverter<'a> {
         }
         let is_returned = count_kept_pieces(columns, cells) == 0.0
             || self.file.returned_rows.contains(&self.row_number);
-        Ok(is_returned.then_some("returned, as far as this line goes"))
+        Ok(is_returned.then_some(RETURNED_LINE))
     }
 
     fn read_amount(&mut self, line: u64, cells: &RowCells<'_>) -> LineAmount {

@@ -220,7 +220,8 @@ impl EventFile {
             let events = events.inspect_err(|reason| summary.reported.add_row(line, reason));
             let events = events.unwrap_or_default();
             if let Some(state) = events.first().and_then(|event| event.undone_state) {
-                summary.reported.add_row(line, &format!("the order was {state}"));
+                let subject = if state == returns::RETURNED_LINE { "line" } else { "order" };
+                summary.reported.add_row(line, &format!("the {subject} was {state}"));
                 if !self.layout.options.gives_undone
                     || events.iter().any(|event| event.person.is_empty())
                 {

@@ -16,6 +16,9 @@ use crate::values::text::{fold_text, present_value};
 use crate::values::words::parse_flag;
 use crate::{ReadError, ReadOptions};
 
+/// The state of a line of which no piece is left, while its order may stand.
+pub(super) const RETURNED_LINE: &str = "returned";
+
 /// Removes the roles of orders from the columns that only have such a name.
 pub(super) fn settle_order_lines(table: &Table, read: &ReadOptions, columns: &mut ColumnMap) {
     let has_orders = columns.has_role(Order);
