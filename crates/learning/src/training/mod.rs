@@ -35,8 +35,10 @@ pub struct TrainingRun {
     pub(crate) quantization_steps: [QuantizationStep; 2],
 }
 
-/// A round of a run that stops early has a twelfth of all examples, unless that is fewer than those of a small round.
-const ROUNDS_PER_PASS: u64 = 12;
+/// A run that stops early has small rounds for this many examples. Of any further ones, each round takes a quarter, since a
+/// larger set would otherwise reach the last round before it has learned enough.
+const SMALL_SET_EXAMPLES: u64 = 65_536;
+const ROUNDS_PER_PASS: u64 = 4;
 const SMALL_ROUND_EXAMPLES: usize = 8192;
 
 /// Standard deviations by which an item's gradient sum must exceed noise, for the item to count as learned.
@@ -120,7 +122,8 @@ impl TrainingRun {
             Some(_) => usize::try_from(self.population.people).unwrap_or(usize::MAX),
             // Smaller rounds learn more from each example.
             None if self.options.stops_early => {
-                let share = usize::try_from(self.population.pairs / ROUNDS_PER_PASS);
+                let further = self.population.pairs.saturating_sub(SMALL_SET_EXAMPLES);
+                let share = usize::try_from(further / ROUNDS_PER_PASS);
                 self.options
                     .round_examples
                     .min(share.unwrap_or(usize::MAX).max(SMALL_ROUND_EXAMPLES))
