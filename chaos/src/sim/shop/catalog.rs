@@ -55,7 +55,8 @@ impl<H: ShopHost> Shop<H> {
 
     /// Writes an item and a row that no later round touches. It also deletes a SKU and a row of its own.
     async fn stock_lasting_item(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
-        let staff = self.staff(pick_home(dice));
+        let home = pick_home(dice);
+        let staff = self.staff(home);
         let item = format!("{}-{round}", pick_name(dice));
         let [sku, spare] = ["sku", "spare"].map(|word| format!("{item}-{word}"));
         self.demand(
@@ -78,6 +79,10 @@ impl<H: ShopHost> Shop<H> {
             .await?;
         }
         self.note_write(&item, AcknowledgedWrite::NamedRow);
+        let visitor = self.user("visitor", home);
+        if let Some(list) = self.offer(&visitor, Route::Recommend, "", json!({"row": item})).await {
+            self.answer_question(&visitor, &list, dice).await;
+        }
         // A repeated deletion finds nothing.
         self.offer(&staff, Route::DeleteItem, &spare, Value::Null).await;
         self.offer(&staff, Route::DeleteRow, &spare, Value::Null).await;

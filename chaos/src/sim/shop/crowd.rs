@@ -127,11 +127,22 @@ impl<H: ShopHost> Shop<H> {
         let events = ["impression", "view", "purchase"]
             .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id,
                 "reason": reason, "reason_item": reason_item, "price": 9.5, "currency": "EUR"}));
+        self.answer_question(user, &list, dice).await;
+        self.offer(user, Route::RecordEvents, "", json!({"events": events})).await
+    }
+
+    /// Says whether a result was useful, if it asks.
+    pub(super) async fn answer_question(
+        &self,
+        user: &ShopCaller,
+        list: &Value,
+        dice: &mut ChaCha8Rng,
+    ) {
         if list.get("ask") == Some(&Value::Bool(true)) {
+            let log_id = text_at(list, "/decision/log_id");
             let answer = json!({"log_id": log_id, "useful": dice.random::<bool>()});
             self.offer(user, Route::RecordFeedback, "", answer).await;
         }
-        self.offer(user, Route::RecordEvents, "", json!({"events": events})).await
     }
 
     async fn settle_complaint(&self, user: &ShopCaller, home: UserHome) -> Option<Value> {

@@ -188,6 +188,9 @@ impl ObserverTeam {
                 &answer,
             ));
         }
+        if world.step == 0 {
+            self.observations.push(world.answer_question(home).await?);
+        }
         let guest = world.guest(&format!("visitor-guest-{}", world.step), home).await?;
         let guess = || ObserverClues {
             takes_secret_items: true,

@@ -10,10 +10,11 @@ use super::comparison::ObservedAnswer;
 use super::observers::Observer;
 use super::world::TwinWorld;
 use crate::sim::SimError;
-use crate::sim::shop::GERMANY;
 use crate::sim::shop::calls::{ShopCaller, list_at, text_at};
+use crate::sim::shop::{GERMANY, UserHome};
 
 const TESTED_ROW: &str = "tested";
+const ASKING_ROW: &str = "asking";
 const FAIR_ROW: &str = "fair";
 const EXPLORING_ROW: &str = "exploring";
 /// Enough anonymous results for `k_min` people in each arm.
@@ -54,6 +55,19 @@ impl TwinWorld {
             self.call(&staff, Route::DeleteRow, name, &Value::Null).await;
         }
         Ok(observations)
+    }
+
+    /// Lets a visitor answer "Were these useful?", and returns the reply.
+    pub(super) async fn answer_question(&self, home: UserHome) -> Result<ObservedAnswer, SimError> {
+        let staff = self.staff(home)?;
+        self.call(&staff, Route::PutRow, ASKING_ROW, &json!({"kind": "for_you", "ask": 1})).await;
+        self.wait_for_lists().await;
+        let visitor = token_to_caller("", home);
+        let result = self.demand(&visitor, Route::Recommend, json!({"row": ASKING_ROW})).await?;
+        let answer = json!({"log_id": text_at(&result, "/decision/log_id"), "useful": true});
+        let reply = self.call(&visitor, Route::RecordFeedback, "", &answer).await;
+        self.call(&staff, Route::DeleteRow, ASKING_ROW, &Value::Null).await;
+        Ok(ObservedAnswer::from_answer(self.step, Observer::Visitor, Route::RecordFeedback, &reply))
     }
 
     async fn request_results(
