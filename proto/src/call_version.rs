@@ -26,7 +26,8 @@ impl CallVersion {
     pub const SEVENTH: Self = Self(7);
     /// A change of consent switches a purpose, a row has goals, a list has distinct values, and an item has a series.
     pub const EIGHTH: Self = Self(8);
-    /// The release for a move names another id, events come in a batch, and a row has `infer_language`, a goal or `ask`.
+    /// The release for a move names another id, events come in a batch, a row has `infer_language`, a goal or `ask`,
+    /// and an item has former ids.
     pub const NINTH: Self = Self(9);
     /// The newest version that this release knows.
     pub const NEWEST: Self = Self::NINTH;

@@ -174,6 +174,7 @@ impl CheckedRequest for v1::PatchItemRequest {
     fn version_needed(&self) -> CallVersion {
         match validate::validate_patch(self.clone()) {
             Ok(patch) if patch.is_availability_only() => CallVersion::FIRST,
+            _ if !self.former_ids.is_empty() => CallVersion::NINTH,
             _ if self.series.is_some() || self.episode.is_some() => CallVersion::EIGHTH,
             _ => CallVersion::FIFTH,
         }

@@ -18,7 +18,7 @@ const HIDDEN_PERCENT_MAX: u64 = 20;
 const HIDDEN_ITEMS_FREE: u64 = 3;
 
 /// Returns whether a full export covers an item. Without `--source`, it covers those that have none.
-fn is_covered(item: &v1::Item, flags: &ItemArgs) -> bool {
+pub(super) fn is_covered(item: &v1::Item, flags: &ItemArgs) -> bool {
     item.attributes.get(SOURCE_ATTRIBUTE) == flags.source.as_ref()
 }
 

@@ -16,6 +16,7 @@ use super::full_export::{check_missing_share, hide_items, release_moved_skus};
 use super::item_patch::row_to_patch;
 use super::output::{FileRow, ImportOutcome, ImportOutput};
 use super::progress::{create_bar, with_spinner};
+use super::renames::Renames;
 use super::retrying_client::{ClusterClients, RetryingClient};
 
 pub(super) const ITEMS_PATH: &str = "/v1/items";
@@ -25,6 +26,8 @@ pub(super) struct ItemSink {
     router: RetryingClient,
     progress: ProgressBar,
     replaces: bool,
+    /// No file has the former ids, so a replaced item keeps them.
+    renames: Renames,
     call_size: CallSize,
     pub(super) upserted: u64,
     pub(super) refused: RowReport,
@@ -35,7 +38,8 @@ impl ItemSink {
     pub(super) fn new(router: RetryingClient, progress: ProgressBar, replaces: bool) -> Self {
         let (refused, warnings) = Default::default();
         let call_size = CallSize::new(CALL_ROWS_MIN..=Self::BATCH_ROWS);
-        Self { router, progress, replaces, call_size, upserted: 0, refused, warnings }
+        let renames = Renames::default();
+        Self { router, progress, replaces, renames, call_size, upserted: 0, refused, warnings }
     }
 
     /// Returns `None` if the call has timed out, and smaller ones should follow.
@@ -45,7 +49,10 @@ impl ItemSink {
     ) -> Result<Option<v1::PutItemsResponse>, ImportError> {
         let patches = rows.iter().map(|(_, patch)| patch);
         if self.replaces {
-            let items = patches.cloned().map(v1::Item::from);
+            let items = patches.map(|patch| v1::Item {
+                former_ids: self.renames.former_ids.get(&patch.item).cloned().unwrap_or_default(),
+                ..patch.clone().into()
+            });
             self.router.offer_lines(Method::PUT, ITEMS_PATH, items, &self.call_size).await
         } else {
             self.router.offer_lines(Method::PATCH, ITEMS_PATH, patches, &self.call_size).await
@@ -102,9 +109,15 @@ pub(super) fn import_items(
     let prepare = async {
         if flags.hide_missing {
             check_missing_share(&clients.first, &file, flags).await?;
-            release_moved_skus(&clients.first, &file, flags).await?;
         }
-        Ok(ItemSink::new(clients.first, bar.clone(), flags.replace))
+        let mut sink = ItemSink::new(clients.first, bar.clone(), flags.replace);
+        if flags.hide_missing || flags.replace {
+            sink.renames = Renames::update(&sink.router, &file, flags).await?;
+        }
+        if flags.hide_missing {
+            release_moved_skus(&sink.router, &file, flags).await?;
+        }
+        Ok(sink)
     };
     let mut sender = BatchSender::start(prepare, args)?;
     let mut summary =
@@ -120,6 +133,7 @@ pub(super) fn import_items(
     })?;
     bar.finish_and_clear();
     summary.reported.add_report(sink.refused);
+    summary.notes.extend(sink.renames.notes);
     summary.notes.extend(sink.warnings.to_sentences());
     if !file.is_partial() {
         file.update_variants(&mut variants);

@@ -19,6 +19,7 @@ mod item_patch;
 mod items;
 mod output;
 mod progress;
+mod renames;
 mod retrying_client;
 mod upload;
 

@@ -80,6 +80,8 @@ pub const ATTRIBUTE_TEXTS_MAX: usize = 256;
 pub const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
 /// SKUs of one item.
 pub const SKUS_MAX: usize = 2048;
+/// Former ids that one item names, and items in a chain of former ids.
+pub const FORMER_IDS_MAX: usize = 64;
 /// Dimensions of an item vector.
 pub const VECTOR_DIMENSIONS_MAX: usize = 4096;
 /// Popular items that follow the counters within seconds. The others follow the domain's lists.

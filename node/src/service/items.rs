@@ -33,6 +33,8 @@ use crate::service::latest_read::LatestRead;
 const LOST_LIMIT: &str =
     "the item lost an age limit, a bar, an end or a sensitive mark that it had";
 const LOST_VECTOR: &str = "the item lost its vector; list items with `include=vector` to put them back whole, or use PATCH";
+const LOST_FORMER_IDS: &str =
+    "the item lost former ids, and with them their history; send them again, or use PATCH";
 /// The longest vector that a replica applies before log version 15.
 const FORMER_VECTOR_VALUES_MAX: usize = 2048;
 
@@ -187,6 +189,9 @@ impl CatalogService {
         {
             group.require_log_version(LogVersion::SERIES)?;
         }
+        if list_changed_rows(&change).iter().any(|row| !row.former_ids.is_empty()) {
+            group.require_log_version(LogVersion::FORMER_IDS)?;
+        }
         let has_shared_keys = group.reader().log_version() < LogVersion::DOMAIN_KEY_ROWS;
         if has_shared_keys {
             self.check_sku_names(&change)?;
@@ -304,12 +309,13 @@ impl CatalogService {
         answer
             .errors
             .extend(outcome.refusals.into_iter().map(|own| at_line(own.position, own.error)));
-        answer
-            .warnings
-            .extend(outcome.lost_limits.into_iter().map(|at| at_line(at, LOST_LIMIT.into())));
-        answer
-            .warnings
-            .extend(outcome.lost_vectors.into_iter().map(|at| at_line(at, LOST_VECTOR.into())));
+        for (positions, warning) in [
+            (outcome.lost_limits, LOST_LIMIT),
+            (outcome.lost_vectors, LOST_VECTOR),
+            (outcome.lost_former_ids, LOST_FORMER_IDS),
+        ] {
+            answer.warnings.extend(positions.into_iter().map(|at| at_line(at, warning.into())));
+        }
         answer.revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
         Ok(answer)
     }

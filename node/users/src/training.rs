@@ -445,11 +445,13 @@ fn list_skipped(
     let touches = profile.entries();
     let skips =
         touches.clone().filter(|it| it.weight <= 0.0 && it.kind == EventKind::Play.as_str());
-    let mut skipped: BTreeSet<_> = skips.map(|it| &it.item).collect();
-    for taken in touches.filter(|it| it.weight > 0.0) {
-        skipped.remove(&taken.item);
+    let mut skipped: BTreeSet<_> = skips.filter_map(|it| find_number(&it.item)).collect();
+    if !skipped.is_empty() {
+        for taken in touches.filter(|it| it.weight > 0.0).filter_map(|it| find_number(&it.item)) {
+            skipped.remove(&taken);
+        }
     }
-    skipped.into_iter().filter_map(find_number).collect()
+    skipped
 }
 
 /// The items that a user liked or used, oldest first, without those that the user dislikes. The user's `tag`
@@ -459,14 +461,14 @@ fn liked_items(
     tag: u64,
     find_number: impl Fn(&ItemId) -> Option<u32>,
 ) -> Vec<(UnixMillis, u32)> {
-    let disliked: BTreeSet<&ItemId> =
-        profile.explicit.iter().filter(|touch| touch.weight < 0.0).map(|t| &t.item).collect();
+    let dislikes = profile.explicit.iter().filter(|touch| touch.weight < 0.0);
+    let disliked: BTreeSet<_> = dislikes.filter_map(|touch| find_number(&touch.item)).collect();
     let mut newest = BTreeMap::new();
     for touch in profile.entries() {
         // Users who start the same items have a like taste, also if they skip some.
         if (touch.weight > 0.0 || touch.kind == EventKind::Play.as_str())
-            && !disliked.contains(&touch.item)
             && let Some(number) = find_number(&touch.item)
+            && !disliked.contains(&number)
         {
             let (at, _) = newest.entry(number).or_insert((touch.at, &touch.item));
             *at = touch.at.max(*at);

@@ -53,6 +53,8 @@ const LATER_REQUEST_FIELDS: &[&str] = &[
     "Shop.is_feed",
     "CreateServerKeyRequest.service",
 ];
+/// The same for lists, which are left out if they are empty.
+const LATER_REQUEST_LISTS: &[&str] = &["Item.former_ids", "PatchItemRequest.former_ids"];
 const WITH_SERVICES: [&str; 2] = ["bailiwick.v1.rs", "bailiwick.edge.v1.rs"];
 const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";
 
@@ -105,9 +107,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             builder = builder.field_attribute(format!("{path}.{}", field.name()), attribute);
         }
     }
-    for field in LATER_REQUEST_FIELDS {
-        let attribute = r#"#[serde(skip_serializing_if = "Option::is_none")]"#;
-        builder = builder.field_attribute(format!(".bailiwick.v1.{field}"), attribute);
+    for (fields, is_absent) in
+        [(LATER_REQUEST_FIELDS, "Option::is_none"), (LATER_REQUEST_LISTS, "Vec::is_empty")]
+    {
+        for field in fields {
+            let attribute = format!(r#"#[serde(skip_serializing_if = "{is_absent}")]"#);
+            builder = builder.field_attribute(format!(".bailiwick.v1.{field}"), attribute);
+        }
     }
     builder.compile_fds(public)?;
     for file in WITH_SERVICES {
@@ -153,7 +159,7 @@ fn choose_serde_attribute(message: &str, field: &str, reader: &str) -> String {
         ("Filter", "attributes") | (_, "sku_details") => ("read_message_map", ""),
         ("AttributeCondition", "any" | "all" | "not") => ("read_texts_or_numbers", ""),
         (_, "hide" | "candidates" | "private_attributes")
-        | ("PatchItemRequest", "category" | "barred_in" | "sensitive" | "skus") => {
+        | ("PatchItemRequest", "category" | "barred_in" | "sensitive" | "skus" | "former_ids") => {
             ("read_present_list", r#", serialize_with = "crate::json_field::write_present_list""#)
         }
         _ => (reader, ""),

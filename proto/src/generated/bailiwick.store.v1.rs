@@ -966,7 +966,7 @@ pub struct NamedRowRow {
     #[prost(uint64, optional, tag = "3")]
     pub changed_index: ::core::option::Option<u64>,
 }
-/// The item that a SKU belongs to.
+/// The item that a SKU or a former id belongs to.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SkuOwnerRow {
     #[prost(uint32, tag = "1")]
@@ -1101,6 +1101,9 @@ pub struct ItemRow {
     pub series: ::prost::alloc::string::String,
     #[prost(double, optional, tag = "22")]
     pub episode: ::core::option::Option<f64>,
+    /// From log version 16 on.
+    #[prost(string, repeated, tag = "23")]
+    pub former_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsersCommand {
@@ -2959,6 +2962,9 @@ pub struct CatalogOutcome {
     /// The positions of the items without a vector that replaced one with a vector.
     #[prost(uint32, repeated, tag = "6")]
     pub lost_vectors: ::prost::alloc::vec::Vec<u32>,
+    /// The positions of the items that replaced one with further former ids.
+    #[prost(uint32, repeated, tag = "7")]
+    pub lost_former_ids: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemRefusal {

@@ -2353,6 +2353,12 @@ pub struct Item {
     #[prost(double, optional, tag = "22")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub episode: ::core::option::Option<f64>,
+    /// The ids that the item had before. Their history counts for it, and it inherits their limits. Each must be hidden or
+    /// deleted.
+    #[prost(string, repeated, tag = "23")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The state of one SKU.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2521,6 +2527,14 @@ pub struct PatchItemRequest {
     #[prost(double, optional, tag = "21")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub episode: ::core::option::Option<f64>,
+    /// The new list.
+    #[prost(string, repeated, tag = "22")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -56,6 +56,8 @@ pub struct ItemRecord {
     pub description: String,
     /// The SKUs, each once and with its state.
     pub skus: Vec<(ItemId, v1::SkuDetails)>,
+    /// The ids that the item had before, each once.
+    pub former_ids: Vec<ItemId>,
     /// The item's position in the editorial list, from 1.
     pub editorial_rank: Option<u32>,
     /// The sensitive attributes that an interest in the item reveals.
@@ -78,6 +80,7 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
     let texts = typed_attributes.extract_if(.., |_, value| value.text.is_some());
     Ok(ItemRecord {
         skus: validate_skus(&item, &found.skus, found.sku_details)?,
+        former_ids: validate_former_ids(&item, &found.former_ids)?,
         item,
         description: validate_prose(
             "description",
@@ -108,6 +111,17 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
             .into_iter()
             .collect(),
     })
+}
+
+fn validate_former_ids(item: &ItemId, listed: &[String]) -> ValidationResult<Vec<ItemId>> {
+    let mut ids = parse_item_ids("former_ids", listed, limits::FORMER_IDS_MAX)?;
+    if ids.contains(item) {
+        let message = "former_ids has the item's own id; name only the ids that it had before";
+        return Err(Failure::invalid_field("former_ids", message));
+    }
+    ids.sort_unstable();
+    ids.dedup();
+    Ok(ids)
 }
 
 fn validate_min_age(years: u32) -> ValidationResult<u8> {

@@ -52,6 +52,7 @@ pub fn validate_patch(found: v1::PatchItemRequest) -> ValidationResult<PatchReco
         ("series", found.series.is_some()),
         ("episode", found.episode.is_some()),
         ("skus", !found.skus.is_empty()),
+        ("former_ids", !found.former_ids.is_empty()),
     ];
     let fields = fields.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect();
     let create = found.create;
@@ -87,6 +88,7 @@ impl From<v1::PatchItemRequest> for v1::Item {
             editorial_rank: patch.editorial_rank.filter(|rank| *rank > 0),
             skus: list(patch.skus),
             sku_details: patch.sku_details,
+            former_ids: list(patch.former_ids),
             is_unconfirmed: None,
             series: patch.series,
             episode: patch.episode,

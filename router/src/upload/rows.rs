@@ -44,7 +44,9 @@ impl UploadRow for v1::Item {
 
     fn into_encoded(self) -> EncodedRow {
         let has_skus = !self.skus.is_empty() || !self.sku_details.is_empty();
-        let version_needed = if !self.series().is_empty() || self.episode.is_some() {
+        let version_needed = if !self.former_ids.is_empty() {
+            CallVersion::NINTH
+        } else if !self.series().is_empty() || self.episode.is_some() {
             CallVersion::EIGHTH
         } else if has_skus || !self.typed_attributes.is_empty() || !self.description().is_empty() {
             CallVersion::FIFTH
@@ -62,11 +64,14 @@ impl UploadRow for v1::PatchItemRequest {
 
     fn into_encoded(self) -> EncodedRow {
         let has_episode = self.series.is_some() || self.episode.is_some();
-        EncodedRow {
-            message: self.encode_to_vec().into(),
-            version_needed: if has_episode { CallVersion::EIGHTH } else { CallVersion::FIFTH },
-            group: None,
-        }
+        let version_needed = if !self.former_ids.is_empty() {
+            CallVersion::NINTH
+        } else if has_episode {
+            CallVersion::EIGHTH
+        } else {
+            CallVersion::FIFTH
+        };
+        EncodedRow { message: self.encode_to_vec().into(), version_needed, group: None }
     }
 }
 

@@ -179,6 +179,8 @@ impl LogVersion {
     pub const SHARING: Self = Self(16);
     /// Tests have goals, and rows ask for feedback. The report counts dislikes, answers and exposure.
     pub const FEEDBACK: Self = Self(16);
+    /// An item has former ids.
+    pub const FORMER_IDS: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

@@ -1,12 +1,12 @@
 //! The mapping between the catalog's rows, which differ between nodes, and the item numbers of a model or of lists.
 
-use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::ranking::RowId;
 
+use super::inner::CatalogState;
 use crate::models::NumberedItems;
 
 /// A model or lists, with the row of each of their items.
@@ -17,13 +17,25 @@ pub struct RowBinding<T> {
 }
 
 impl<T: NumberedItems> RowBinding<T> {
-    pub(super) fn new(value: Arc<T>, rows: &HashMap<ItemId, RowId>) -> Self {
+    pub(super) fn new(value: Arc<T>, catalog: &CatalogState) -> Self {
+        let rows = &catalog.row_by_item;
         let row_by_number = vec![None; value.numbering().len()];
         let number_by_row = vec![None; rows.len()];
         let mut binding = Self { value: Arc::clone(&value), row_by_number, number_by_row };
         for (number, item) in (0..).zip(value.numbering().item_ids()) {
-            if let Some(row) = rows.get(item) {
+            if let Some(row) = rows.get(item)
+                && catalog.former_ids.find_present_id(item).is_none()
+            {
                 binding.bind(number, *row);
+            }
+        }
+
+        // Until the next build or training run, a renamed item has what was learned under its former id.
+        for (former, present) in catalog.former_ids.iter() {
+            if let Some(&row) = rows.get(present)
+                && binding.row_to_number(row).is_none()
+            {
+                binding.add_row(former, row);
             }
         }
         binding

@@ -22,7 +22,7 @@ use super::recency::UploadTimes;
 use super::rows;
 use super::series::SeriesIndex;
 use super::vector_mean::VectorSum;
-use super::{AttributeMask, RowBinding};
+use super::{AttributeMask, FormerIds, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
 pub(super) const NEVER_OPEN: UnixMillis = UnixMillis(i64::MAX);
@@ -31,6 +31,7 @@ pub(super) const NEVER_OPEN: UnixMillis = UnixMillis(i64::MAX);
 pub(super) struct CatalogState {
     pub(super) row_by_item: HashMap<ItemId, RowId>,
     pub(super) row_by_sku: HashMap<ItemId, RowId>,
+    pub(super) former_ids: FormerIds,
     pub(super) entries: Vec<Option<CatalogEntry>>,
     /// [`ItemMetadata::open_since`] of each row, with [`NEVER_OPEN`] for none.
     pub(super) open_times: Vec<UnixMillis>,
@@ -127,6 +128,14 @@ impl CatalogState {
         }
     }
 
+    /// Ends a series of changes. If former ids were among them, the model and the lists find their rows again.
+    pub(super) fn resolve_former_ids(&mut self) {
+        if self.former_ids.resolve_chains() {
+            self.model = self.model.as_ref().map(|model| RowBinding::new(model.shared(), self));
+            self.lists = self.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), self));
+        }
+    }
+
     fn set_private_attributes(&mut self, names: Vec<String>) {
         let old_names = std::mem::replace(&mut self.private_attributes, names);
         let old_mask = AttributeMask::new(&old_names, AttributeAccess::Public);
@@ -181,6 +190,8 @@ impl CatalogState {
         self.update_lookups(at, old.as_ref().map(|old| &old.metadata), Some(&metadata));
         let skus: Box<[_]> = row.skus.iter().filter_map(|own| own.sku.parse().ok()).collect();
         self.update_skus(at, old.as_ref().map_or(&[], |old| &old.skus), &skus);
+        let former_ids = row.former_ids.iter().filter_map(|id| id.parse().ok()).collect();
+        self.former_ids.set_item(&metadata.id, former_ids);
         let vector_hash = hash_vector(&row.vector);
         let vector = match old {
             Some(old) if old.vector.is_some() && old.vector_hash == vector_hash => old.vector,
@@ -270,6 +281,9 @@ impl CatalogState {
             RowId::try_from(self.entries.len() - 1).unwrap_or(RowId::MAX)
         });
         self.row_by_item.insert(item.clone(), row);
+        if self.former_ids.find_present_id(item).is_some() {
+            return row;
+        }
         if let Some(model) = &mut self.model {
             model.add_row(item, row);
         }
@@ -329,6 +343,7 @@ impl CatalogState {
         self.item_count -= 1;
         self.update_lookups(at, Some(&old.metadata), None);
         self.update_skus(at, &old.skus, &[]);
+        self.former_ids.set_item(item, Vec::new());
         self.forget_vector(at, Some(old));
         if let Some(index) = &self.item_index {
             let _ = index.remove(at);

@@ -11,17 +11,21 @@ use prost::Message as _;
 
 use super::key::CatalogKey;
 use super::machine::{put_space, read_dimensions};
+use super::renames::{
+    check_former_ids, find_successor, inherit_from_former_items, link_former_ids,
+    pass_on_former_ids, put_row,
+};
 use super::rows::{FORMAT, drop_null_attributes, row_to_metadata};
 use super::skus::is_in_stock;
 
 /// The refusal of a change whose item does not exist.
 pub const NO_SUCH_ITEM: &str = "there is no such item";
 
-fn read_item(id: &str, view: &StateView<'_>) -> Option<ItemRow> {
+pub(super) fn read_item(id: &str, view: &StateView<'_>) -> Option<ItemRow> {
     ItemRow::decode(view.get(&CatalogKey::Item(id).to_bytes())?).ok()
 }
 
-fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
+pub(super) fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
     SkuOwnerRow::decode(view.get(&CatalogKey::SkuOwner(sku).to_bytes())?).ok().map(|row| row.item)
 }
 
@@ -63,6 +67,11 @@ fn check_skus(item: &ItemRow, is_new: bool, view: &StateView<'_>) -> Result<(), 
         ));
     }
     for StoredSku { sku, .. } in item.skus.iter().filter(|own| own.sku != item.item) {
+        if let Some(successor) = find_successor(sku, view).filter(|id| *id != item.item) {
+            return Err(format!(
+                "skus has `{sku}`, which is a former id of `{successor}`; remove it there first"
+            ));
+        }
         match find_owner(sku, view) {
             Some(owner) if owner != item.item => {
                 return Err(format!(
@@ -83,11 +92,14 @@ fn check_skus(item: &ItemRow, is_new: bool, view: &StateView<'_>) -> Result<(), 
 /// Stores an item in place of `old`. An unchanged vector may have the length of an earlier vector space. Returns
 /// whether the item lost a limit.
 fn store_item(
-    item: &ItemRow,
+    mut item: ItemRow,
     old: Option<&ItemRow>,
     has_new_vector: bool,
     view: &mut StateView<'_>,
 ) -> Result<bool, String> {
+    check_former_ids(&item, view)?;
+    inherit_from_former_items(&mut item, view);
+    let item = &item;
     let dimensions = has_new_vector.then(|| read_dimensions(view));
     check_item(item, dimensions.flatten())?;
     let old_skus = old.map_or(&[][..], |old| &old.skus);
@@ -99,8 +111,8 @@ fn store_item(
     if dimensions == Some(None) && !item.vector.is_empty() {
         put_space(u32::try_from(item.vector.len()).unwrap_or_default(), view)?;
     }
-    view.put(&CatalogKey::Item(&item.item).to_bytes(), item.encode_to_vec())
-        .map_err(|refusal| refusal.to_string())?;
+    put_row(item, view)?;
+    link_former_ids(item, old.map_or(&[], |old| &old.former_ids), view)?;
     if has_new_skus {
         for own in old_skus {
             view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes());
@@ -146,10 +158,15 @@ pub(super) fn put_items(
         let old = read_item(&item.item, view);
         let added_ms = added_ms.map_or(0, |now| old.as_ref().map_or(now, |old| old.added_ms));
         let item = ItemRow { added_ms, ..item };
-        let result = store_item(&item, old.as_ref(), true, view).map_err(refuse_item);
-        if result.is_ok() && item.vector.is_empty() && old.is_some_and(|old| !old.vector.is_empty())
-        {
-            outcome.lost_vectors.push(position);
+        let loses_vector =
+            item.vector.is_empty() && old.as_ref().is_some_and(|old| !old.vector.is_empty());
+        let loses_former_ids = old
+            .as_ref()
+            .is_some_and(|old| old.former_ids.iter().any(|id| !item.former_ids.contains(id)));
+        let result = store_item(item, old.as_ref(), true, view).map_err(refuse_item);
+        if result.is_ok() {
+            outcome.lost_vectors.extend(loses_vector.then_some(position));
+            outcome.lost_former_ids.extend(loses_former_ids.then_some(position));
         }
         add_result(&mut outcome, position, result);
     }
@@ -226,7 +243,7 @@ fn patch_item(
     if old.as_ref() == Some(&item) {
         Ok(false)
     } else {
-        store_item(&item, old.as_ref(), !is_sku && has_field("vector"), view).map_err(refuse_item)
+        store_item(item, old.as_ref(), !is_sku && has_field("vector"), view).map_err(refuse_item)
     }
 }
 
@@ -253,6 +270,7 @@ fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
                 item.series = take(&mut values.series);
                 item.episode.take_if(|_| item.series.is_empty());
             }
+            "former_ids" => item.former_ids = take(&mut values.former_ids),
             "episode" => item.episode = values.episode,
             "skus" => item.skus.retain(|own| values.skus.iter().any(|kept| kept.sku == own.sku)),
             _ => {}
@@ -296,7 +314,7 @@ fn merge_sku(item: &mut ItemRow, mut change: StoredSku) {
 /// Applies the only change that a log before version 8 has.
 pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOutcome {
     let is_put = read_item(&hide.item, view).is_some_and(|old| {
-        store_item(&ItemRow { hidden: hide.hidden, ..old.clone() }, Some(&old), false, view).is_ok()
+        store_item(ItemRow { hidden: hide.hidden, ..old.clone() }, Some(&old), false, view).is_ok()
     });
     CatalogOutcome { changed: is_put.into(), ..CatalogOutcome::default() }
 }
@@ -304,8 +322,11 @@ pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOut
 /// Deletes an item with its SKUs, or one SKU. An item that loses its last SKU is hidden.
 pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome {
     let is_deleted = if view.get(&CatalogKey::Item(id).to_bytes()).is_some() {
-        let skus = read_item(id, view).unwrap_or_default().skus;
-        for own in &skus {
+        let item = read_item(id, view).unwrap_or_default();
+        if let Err(refused) = pass_on_former_ids(&item, view) {
+            return CatalogOutcome { refused, ..CatalogOutcome::default() };
+        }
+        for own in &item.skus {
             view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes());
         }
         view.delete(&CatalogKey::Item(id).to_bytes());
@@ -315,7 +336,7 @@ pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome 
             let mut item = old.clone();
             item.skus.retain(|own| own.sku != id);
             item.hidden |= item.skus.is_empty();
-            store_item(&item, Some(&old), false, view).is_ok()
+            store_item(item, Some(&old), false, view).is_ok()
         })
     };
     CatalogOutcome { changed: is_deleted.into(), ..CatalogOutcome::default() }

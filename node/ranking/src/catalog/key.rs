@@ -10,6 +10,8 @@ pub(super) enum CatalogKey<'a> {
     Item(&'a str),
     /// `k` + SKU -> `SkuOwnerRow`: the item that the SKU belongs to.
     SkuOwner(&'a str),
+    /// `f` + former id -> `SkuOwnerRow`: the item that names the id in its `former_ids`.
+    Successor(&'a str),
     /// `r` + name -> `NamedRowRow`: a row of recommendations that the operator has defined.
     NamedRow(&'a str),
     /// `d` + domain -> the public key of the domain's proofs. For a log before version 13, see [`super::domain_keys`].
@@ -27,6 +29,7 @@ impl<'a> CatalogKey<'a> {
         let (kind, name) = match self {
             Self::Item(item) => (b"i", item),
             Self::SkuOwner(sku) => (b"k", sku),
+            Self::Successor(former) => (b"f", former),
             Self::NamedRow(name) => (b"r", name),
             Self::DomainKey(domain) if is_planted(Mutant::SharePrefix) => (b"k", domain),
             Self::DomainKey(domain) => (b"d", domain),
@@ -43,6 +46,7 @@ impl<'a> CatalogKey<'a> {
             (b'i', item) => Some(Self::Item(item)),
             (b'k', domain) if is_planted(Mutant::SharePrefix) => Some(Self::DomainKey(domain)),
             (b'k', sku) => Some(Self::SkuOwner(sku)),
+            (b'f', former) => Some(Self::Successor(former)),
             (b'r', name) => Some(Self::NamedRow(name)),
             (b'd', domain) => Some(Self::DomainKey(domain)),
             (b's', "") => Some(Self::Space),
@@ -63,7 +67,8 @@ mod tests {
     fn next_kind<'a>(key: CatalogKey<'a>, name: &'a str) -> Option<CatalogKey<'a>> {
         match key {
             CatalogKey::Item(_) => Some(CatalogKey::SkuOwner(name)),
-            CatalogKey::SkuOwner(_) => Some(CatalogKey::NamedRow(name)),
+            CatalogKey::SkuOwner(_) => Some(CatalogKey::Successor(name)),
+            CatalogKey::Successor(_) => Some(CatalogKey::NamedRow(name)),
             CatalogKey::NamedRow(_) => Some(CatalogKey::DomainKey(name)),
             CatalogKey::DomainKey(_) => Some(CatalogKey::Space),
             CatalogKey::Space => Some(CatalogKey::Generation),

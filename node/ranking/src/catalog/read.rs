@@ -3,7 +3,7 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::BODY_BYTES_MAX;
 use bailiwick_core::ranking::ExpiryFilter;
-use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow, SpaceRow};
+use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow, SkuOwnerRow, SpaceRow};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::StoreError;
@@ -24,7 +24,7 @@ fn read_row<M: Message + Default>(
     Ok(reader.get(key)?.and_then(|value| M::decode(value).ok()))
 }
 
-/// Reads an item by its id, or by one of its SKUs. A visitor finds none that is not published yet.
+/// Reads an item by its id, one of its SKUs, or a former id that was deleted. A visitor finds none that is not published yet.
 ///
 /// # Errors
 /// A [`StoreError`] if the rows can't be read.
@@ -38,7 +38,12 @@ pub fn read_item(
         .get(&CatalogKey::SkuOwner(id.as_str()).to_bytes())?
         .and_then(|row| decode_sku_owner(&row));
     let id = owner.as_deref().unwrap_or(id.as_str());
-    let row = read_row::<ItemRow>(reader, &CatalogKey::Item(id).to_bytes())?;
+    let mut row = read_row::<ItemRow>(reader, &CatalogKey::Item(id).to_bytes())?;
+    if row.is_none()
+        && let Some(next) = read_row::<SkuOwnerRow>(reader, &CatalogKey::Successor(id).to_bytes())?
+    {
+        row = read_row(reader, &CatalogKey::Item(&next.item).to_bytes())?;
+    }
     let published_ms = ExpiryFilter { now }.published_until().0;
     let row = row.filter(|row| access == AttributeAccess::Full || row.published_ms <= published_ms);
     // The list is read second, so it covers a value that was uploaded right after its name became private.

@@ -24,7 +24,7 @@ use super::key::CatalogKey;
 use super::recency::date_for_recency;
 use super::rows;
 use super::series::SeriesIndex;
-use super::{AttributeCounts, AttributeMask, PassingRows, RowBinding};
+use super::{AttributeCounts, AttributeMask, FormerIds, PassingRows, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
 /// The number of rows read at a time when the catalog is loaded.
@@ -87,14 +87,14 @@ impl ItemCatalog {
     pub fn serve_model(&self, model: Option<Arc<ServedModel>>) {
         // Views go on while rows and numbers are matched.
         let state = self.state.upgradable_read();
-        let bound = model.map(|model| RowBinding::new(model, &state.row_by_item));
+        let bound = model.map(|model| RowBinding::new(model, &state));
         let _old = std::mem::replace(&mut begin_change(state).model, bound);
     }
 
     /// Serves the lists of this domain from the next view on.
     pub fn serve_lists(&self, lists: Arc<ServedLists>) {
         let state = self.state.upgradable_read();
-        let bound = RowBinding::new(lists, &state.row_by_item);
+        let bound = RowBinding::new(lists, &state);
         let _old = begin_change(state).lists.replace(bound);
     }
 
@@ -108,6 +108,7 @@ impl ItemCatalog {
         for record in records {
             state.put_item(rows::record_to_row(record));
         }
+        state.resolve_former_ids();
         Self { state: RwLock::new(state) }
     }
 
@@ -121,6 +122,7 @@ impl ItemCatalog {
         for (key, value) in changed.iter().filter(|(key, _)| *key != space_key) {
             state.apply_row(key, value.as_ref());
         }
+        state.resolve_former_ids();
         state.applied_index = applied;
         state.revision += u64::from(!changed.is_empty());
     }
@@ -146,11 +148,11 @@ impl ItemCatalog {
                 }
             }
         }
+        fresh.resolve_former_ids();
         fresh.applied_index = applied;
         let mut state = self.state.write();
-        let rows = &fresh.row_by_item;
-        fresh.model = state.model.as_ref().map(|model| RowBinding::new(model.shared(), rows));
-        fresh.lists = state.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), rows));
+        fresh.model = state.model.as_ref().map(|model| RowBinding::new(model.shared(), &fresh));
+        fresh.lists = state.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), &fresh));
         fresh.revision = state.revision + 1;
         *state = fresh;
         Ok(())
@@ -173,7 +175,7 @@ pub struct CatalogView<'a> {
 }
 
 impl CatalogView<'_> {
-    /// Returns the row of an item or of a SKU, if it exists for the caller.
+    /// Returns the row that an id, a former id or a SKU names, if it exists for the caller.
     pub fn find_row(&self, item: &ItemId) -> Option<RowId> {
         let row = self.find_stored_row(item)?;
         let is_hidden =
@@ -183,7 +185,28 @@ impl CatalogView<'_> {
 
     /// Does the same for results that all callers share.
     pub(crate) fn find_stored_row(&self, item: &ItemId) -> Option<RowId> {
-        self.state.row_by_item.get(item).or_else(|| self.state.row_by_sku.get(item)).copied()
+        let item = self.state.former_ids.find_present_id(item).unwrap_or(item);
+        self.find_own_row(item).or_else(|| self.find_own_row(self.find_present_sku_owner(item)?))
+    }
+
+    /// Returns the row of the item with exactly this id, although that may be another item's former id.
+    pub(super) fn find_own_row(&self, item: &ItemId) -> Option<RowId> {
+        self.state.row_by_item.get(item).copied()
+    }
+
+    fn find_present_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
+        let owner = self.find_sku_owner(sku)?;
+        Some(self.state.former_ids.find_present_id(owner).unwrap_or(owner))
+    }
+
+    /// Returns the ids that items had before.
+    pub fn former_ids(&self) -> &FormerIds {
+        &self.state.former_ids
+    }
+
+    /// Returns whether an item has been replaced by one with another id.
+    pub fn is_replaced(&self, item: &ItemId) -> bool {
+        self.state.former_ids.find_present_id(item).is_some()
     }
 
     /// Returns the time from which items are hidden. Rows that were found under one time hold for no other.
@@ -336,7 +359,7 @@ impl CatalogView<'_> {
 
     /// Maps lists to the current rows without serving them.
     pub fn bind_lists(&self, lists: Arc<ServedLists>) -> RowBinding<ServedLists> {
-        RowBinding::new(lists, &self.state.row_by_item)
+        RowBinding::new(lists, &self.state)
     }
 
     /// Returns the index of the items' texts, by row.

@@ -95,12 +95,22 @@ impl PopularItems {
 
     pub(super) fn find_rows(&self, catalog: &CatalogView<'_>) -> Arc<PopularRows> {
         self.rows.get_or_derive(catalog.revision(), || {
+            // An item may have counters under several ids.
             let mut weights = Vec::with_capacity(self.counted.len());
+            let mut places = HashMap::with_capacity(self.counted.len());
             for (item, weight) in &self.counted {
-                if let Some(row) = catalog.find_stored_row(item) {
+                let Some(row) = catalog.find_stored_row(item) else { continue };
+                let place = *places.entry(row).or_insert_with(|| {
                     let added = self.listed.find_added_weight(catalog, row).unwrap_or_default();
-                    weights.push((row, (weight + added).max(0.0)));
+                    weights.push((row, added));
+                    weights.len() - 1
+                });
+                if let Some((_, sum)) = weights.get_mut(place) {
+                    *sum += weight;
                 }
+            }
+            for (_, sum) in &mut weights {
+                *sum = sum.max(0.0);
             }
             let counted_len = weights.len();
             weights.extend(self.listed.list_weights(catalog).take(LEADING_POPULAR_ITEMS_MAX));

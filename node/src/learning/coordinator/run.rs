@@ -188,7 +188,8 @@ impl RunCoordinator {
         }
         let (ids, revision) = {
             let view = self.learning.catalog.view();
-            let ids: Vec<_> = view.iter_items().map(|(_, facts)| facts.id.clone()).collect();
+            let ids = view.iter_items().map(|(_, facts)| facts.id.clone());
+            let ids: Vec<_> = ids.filter(|id| !view.is_replaced(id)).collect();
             (ids, view.applied_index())
         };
         self.numbering = Arc::new(ItemNumbering::new(ids));

@@ -40,6 +40,8 @@ struct ListSources {
     items: Vec<ListedItem>,
     blends: Blends,
     numbering: Arc<ItemNumbering>,
+    /// The same numbers, also for the items' former ids.
+    all_ids: Arc<ItemNumbering>,
     users: Vec<UserHistory>,
     counts: Vec<GroupCounts>,
 }
@@ -107,11 +109,11 @@ impl FederatedLearning {
     ) -> Result<ServedLists, Failure> {
         let shards = self.confirm_users().await?;
         let stamp = ListsStamp { positions: read_positions(&shards), ..stamp };
-        let ListSources { items, numbering, mut users, counts, .. } =
+        let ListSources { items, numbering, all_ids, mut users, counts, .. } =
             self.read_sources(shards, CountScope::Shareable).await?;
         self.run_in_background(move || {
             let release =
-                CountRelease::for_other_domains(&items, &numbering, &counts, &mut users, floors);
+                CountRelease::for_other_domains(&items, &all_ids, &counts, &mut users, floors);
             let lists = build_from_all_users(&release, &users)?;
             Ok(ServedLists { numbering, lists, stamp, ..ServedLists::default() })
         })
@@ -131,7 +133,8 @@ impl FederatedLearning {
         let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
         let counts = self.collect_counts(&shards, scope).await?;
         let users = self.collect_histories(shards, &numbering, None).await?.users;
-        Ok(ListSources { items, blends, numbering, users, counts })
+        let all_ids = self.add_former_ids(&numbering);
+        Ok(ListSources { items, blends, numbering, all_ids, users, counts })
     }
 
     /// Computes for long.
@@ -141,9 +144,9 @@ impl FederatedLearning {
         floors: CountFloors,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
-        let ListSources { items, blends, numbering, mut users, counts } = sources;
+        let ListSources { items, blends, numbering, all_ids, mut users, counts } = sources;
         let release = self.block_on_background(|| {
-            CountRelease::new(&items, &numbering, &counts, &mut users, floors)
+            CountRelease::new(&items, &all_ids, &counts, &mut users, floors)
         })?;
         let lists = self.block_on_background(|| build_from_all_users(&release, &users))??;
         let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
@@ -168,6 +171,7 @@ impl FederatedLearning {
     fn read_catalog(&self) -> (Vec<ListedItem>, Blends) {
         let catalog = self.catalog.view();
         let items = catalog.newest_rows().filter_map(|row| Some((row, catalog.metadata(row)?)));
+        let items = items.filter(|(_, item)| !catalog.is_replaced(&item.id));
         let filled_at = catalog.filled_at();
         let items = items.map(|(row, item)| ListedItem {
             id: item.id.clone(),

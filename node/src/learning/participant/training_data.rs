@@ -247,6 +247,18 @@ impl FederatedLearning {
         ItemGroups(numbering.item_ids().iter().map(read).collect())
     }
 
+    /// Returns the numbering in which the former ids of an item have its number.
+    pub(crate) fn add_former_ids(&self, numbering: &Arc<ItemNumbering>) -> Arc<ItemNumbering> {
+        if self.catalog.view().former_ids().is_empty() {
+            return Arc::clone(numbering);
+        }
+        let mut all_ids = ItemNumbering::clone(numbering);
+        for (former, present) in self.catalog.view().former_ids().iter() {
+            all_ids.add_former_id(former, present);
+        }
+        Arc::new(all_ids)
+    }
+
     /// Reads the users who may be learned from now: by a run, or else at home without noise. The rows that were fetched
     /// for one part of a group are freed before the next.
     pub(crate) async fn collect_histories(
@@ -257,6 +269,7 @@ impl FederatedLearning {
     ) -> Result<UserSample, Failure> {
         let mut sampler = HistorySampler::new(INTERACTIONS_MAX, (self.clock)());
         let audience = Arc::new(audience);
+        let numbering = &self.add_former_ids(numbering);
         for UserShard { group, cipher, .. } in shards {
             let mut after = None;
             loop {

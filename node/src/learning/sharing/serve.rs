@@ -45,7 +45,10 @@ impl FederatedLearning {
     pub(in crate::learning) fn list_sensitive_items(&self) -> BTreeSet<ItemId> {
         let catalog = self.catalog.view();
         let sensitive = catalog.iter_items().filter(|(_, item)| item.is_sensitive);
-        sensitive.map(|(_, item)| item.id.clone()).collect()
+        let ids = sensitive.map(|(_, item)| &item.id);
+        ids.flat_map(|id| catalog.former_ids().list_for_item(id).iter().chain([id]))
+            .cloned()
+            .collect()
     }
 
     /// Returns the mixer of all that this node has received.

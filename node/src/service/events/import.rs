@@ -90,7 +90,11 @@ grpc_service!(
             self.events.users.shards.list_confirmed(COMMAND_TIMEOUT).await?;
             self.catch_up_with_catalog().await;
             let now = self.events.clock_monitor.now()?;
-            let users = self.group_by_user(token, rows, now, &mut report).await?;
+            let mut users = self.group_by_user(token, rows, now, &mut report).await?;
+            for rows in users.values_mut() {
+                let events = rows.events.iter_mut().map(|(_, event)| event);
+                self.events.follow_renamed_lines(events.collect()).await?;
+            }
             let events =
                 users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
             let orders = self.events.read_orders(&events.into_iter().collect::<Vec<_>>()).await?;
@@ -443,6 +447,7 @@ impl ImportService {
             linked_from: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,
         };
+        self.events.follow_renamed_targets(&mut pending)?;
         let marks =
             self.events.inherit_former_states(&mut pending, &rows.former, &mut orders).await?;
         let mut stored = self.store_rows(&pending, &decision, lines, &orders, &mut report).await?;

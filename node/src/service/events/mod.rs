@@ -14,6 +14,7 @@ mod from_abroad;
 mod import;
 mod late;
 mod orders;
+mod renamed_items;
 mod retractions;
 mod revenue;
 mod sorting;
@@ -299,6 +300,11 @@ impl EventService {
         let is_for_buffer = matches!(way, EventsWay::Buffer | EventsWay::BehindBuffered);
         if (is_for_buffer || user.home_status == HomeStatus::Unreachable) && self.is_home(&law) {
             return self.buffer_events(caller, &law, pending, facts).await;
+        }
+        self.follow_renamed_targets(&mut pending)?;
+        // Only the shop reads marks. While their group is down, the events keep their ids.
+        if pending.sender != EventSender::Browser {
+            let _ = self.follow_renamed_lines(pending.events.iter_mut().collect()).await;
         }
         facts = self.add_stored_facts(&pending, facts)?;
         if user.home_status == HomeStatus::Unreachable && self.could_link(&law, facts, &pending) {

@@ -76,7 +76,9 @@ impl EventService {
             event.undo.is_some() && record.profile.list_items().any(|item| *item == event.item)
                 || record.blocked_items.iter().any(|block| block.item == event.item)
         };
-        let own: Vec<_> = events.iter().filter(is_known).cloned().collect();
+        let mut events = events.to_vec();
+        self.point_at_stored_ids(&mut events, record);
+        let own: Vec<_> = list_retractions(&events).iter().filter(is_known).cloned().collect();
         if own.is_empty() {
             return Ok(CommandOutcome::default());
         }

@@ -21,20 +21,48 @@ pub(super) fn sum_items<'a>(
     numbering: &ItemNumbering,
     today: i64,
 ) -> Vec<ItemSum> {
-    let mut sums = vec![ItemSum::default(); numbering.len()];
+    let mut sums = vec![ItemSum::default(); numbering.count_slots()];
     for (item, count) in counters {
-        if let Some(item) = numbering.number_of(item)
-            && let Some(sum) = sums.get_mut(item as usize)
+        if let Some(slot) = numbering.find_slot(item)
+            && let Some(sum) = sums.get_mut(slot as usize)
         {
+            let item = numbering.slot_to_number(slot);
             let left = fade_count(today - count.day) as f32;
             let weight = count.weight * left;
             sum.add_count(item, &GroupCount { weight, unplayed: count.unplayed * left, ..*count });
+        }
+    }
+
+    let former_sums = sums.split_off(numbering.len());
+    for (slot, former) in (numbering.len() as u32..).zip(&former_sums) {
+        if let Some(sum) = sums.get_mut(numbering.slot_to_number(slot) as usize) {
+            sum.add_former_id(former);
         }
     }
     sums
 }
 
 impl ItemSum {
+    /// Adds the weights of another id of the item. Its people may be the same, so the larger number holds.
+    fn add_former_id(&mut self, former: &Self) {
+        let weight = self.total.weight + former.total.weight;
+        let unplayed = self.total.unplayed + former.total.unplayed;
+        let larger = if former.count_people(0) > self.count_people(0) { former } else { &*self };
+        self.total = GroupCount { weight, unplayed, ..larger.total };
+
+        let Some(other) = former.daily else { return };
+        let none = DailyCount { users: 0, recent: 0.0, total: 0.0, ..other };
+        let daily = self.daily.get_or_insert(none);
+        let count = GroupCount {
+            weight: other.total,
+            recent: other.recent,
+            recent_day: other.day,
+            ..GroupCount::default()
+        };
+        add_daily(daily, &count);
+        daily.users = daily.users.max(other.users);
+    }
+
     fn add_count(&mut self, item: u32, count: &GroupCount) {
         self.total.users += count.users;
         self.total.linked_users += count.linked_users;

@@ -75,13 +75,11 @@ impl CountRelease {
         let mut release = Self { floors, items, ..Self::default() };
         let kinds: BTreeSet<_> = catalog.iter().filter_map(|item| item.kind).collect();
         let kinds: BTreeMap<_, _> = kinds.into_iter().zip(0..).collect();
-        let mut sensitive_ids = BTreeSet::new();
         for item in catalog {
             let Some(number) = numbering.number_of(&item.id) else { continue };
             release.dates.extend(item.date.map(|date| (date, number)));
             if item.is_sensitive {
                 release.sensitive.insert(number);
-                sensitive_ids.insert(item.id.as_str());
             } else if let Some(own) = release.items.get_mut(number as usize) {
                 own.kind = item.kind.and_then(|hash| kinds.get(&hash).copied());
             }
@@ -93,7 +91,11 @@ impl CountRelease {
         drop_unsupported_skips(numbering.len(), users, floors.for_ordinary_items().item_min);
         release.withhold_sensitive_items(users, &histories_by_item);
         release.add_counters(groups, &renamed, numbering, users, &histories_by_item);
-        let is_sensitive = &|item: &str| sensitive_ids.contains(item);
+        let sensitive = release.sensitive.clone();
+        let is_sensitive = &|item: &str| {
+            let find_number = || numbering.number_of(&item.parse().ok()?);
+            !sensitive.is_empty() && find_number().is_some_and(|item| sensitive.contains(&item))
+        };
         release.add_orders(
             WitnessedOrders { groups, is_unconfirmed: false, is_sensitive },
             numbering,

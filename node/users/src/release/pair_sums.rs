@@ -30,9 +30,9 @@ pub(crate) struct WitnessedOrders<'a> {
 impl WitnessedOrders<'_> {
     /// Returns the pairs of items, sorted. The pair `[item, item]` has the item's own orders.
     pub(crate) fn sum_item_pairs(self, numbering: &ItemNumbering) -> Vec<OrderPair> {
-        let mut index = PairIndex::new(numbering.len(), self);
+        let mut index = PairIndex::new(numbering.count_slots(), self);
         let number_of = |item: &ItemId| {
-            if (self.is_sensitive)(item.as_str()) { None } else { numbering.number_of(item) }
+            if (self.is_sensitive)(item.as_str()) { None } else { numbering.find_slot(item) }
         };
         for (group, counts) in (0..).zip(self.groups) {
             for (items, count) in &counts.pairs {
@@ -53,8 +53,7 @@ impl WitnessedOrders<'_> {
             }
         }
         pairs.extend(singles.into_iter().filter(|single| single.weight > 0.0));
-        pairs.sort_unstable_by_key(|pair| pair.items);
-        pairs
+        join_former_ids(pairs, numbering)
     }
 
     /// Returns the orders by kind, sorted. `kinds` has the number of each kind, by its hash. The pair `[kind, kind]` has
@@ -78,6 +77,34 @@ impl WitnessedOrders<'_> {
         let PairSums { pairs, singles } = index.sum_pairs();
         OrderCounts { pairs, item_users: singles.iter().map(|single| single.users).collect() }
     }
+}
+
+/// Turns pairs of slots into sorted pairs of items. The same people may have bought an item under two of its ids, so the
+/// larger number of users holds.
+fn join_former_ids(mut pairs: Vec<OrderPair>, numbering: &ItemNumbering) -> Vec<OrderPair> {
+    let to_numbers = |pair: &OrderPair| pair.items.map(|slot| numbering.slot_to_number(slot));
+    // An order with two ids of one item has no pair of them.
+    pairs.retain(|pair| {
+        let [one, other] = to_numbers(pair);
+        one != other || pair.items == [pair.items[0]; 2]
+    });
+    for pair in &mut pairs {
+        pair.items = to_numbers(pair);
+        pair.items.sort_unstable();
+    }
+
+    pairs.sort_by_key(|pair| pair.items);
+    pairs.dedup_by(|pair, kept| {
+        let is_same = pair.items == kept.items;
+        if is_same {
+            kept.users = kept.users.max(pair.users);
+            kept.joint_users = kept.joint_users.max(pair.joint_users);
+            kept.orders += pair.orders;
+            kept.weight += pair.weight;
+        }
+        is_same
+    });
+    pairs
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ fn item_ids_to_rows(
     ids: &[String],
 ) -> Result<Vec<Option<RowId>>, GenerationError> {
     look_up_in_chunks(catalog, index, ids, |view, id| {
-        view.find_row(&ItemId::new(id.as_str()).ok()?)
+        view.find_own_row(&ItemId::new(id.as_str()).ok()?)
     })
 }
 
