@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand};
 
 use crate::telemetry::{LogFormat, Telemetry};
 use crate::{
-    bench, cluster, console, import, learn, machine, pki, policy, rights, serve, standalone,
+    bench, cluster, console, export, import, learn, machine, pki, policy, rights, serve, standalone,
 };
 
 /// An edge-distributed recommendation cluster with jurisdiction-aware routing.
@@ -37,6 +37,9 @@ enum CliCommand {
     /// Import events or items from the file of another program.
     #[command(subcommand)]
     Import(import::ImportCommand),
+    /// Export the catalog, or users' events and privacy choices, in a form that `import` reads.
+    #[command(subcommand)]
+    Export(export::ExportCommand),
     /// Found a domain, invite machines, and manage its members, certificates and keys.
     Cluster(cluster::ClusterArgs),
     /// Say in words how the cluster is. The same as `cluster status`.
@@ -109,6 +112,7 @@ pub fn main() -> ExitCode {
         CliCommand::Import(command) => {
             result_to_exit_code(command.run(&mut stdout(), &mut stderr()))
         }
+        CliCommand::Export(command) => result_to_exit_code(command.run()),
         CliCommand::Node(args) => block_on(serve::run_node(args)),
         CliCommand::Router(args) => block_on(serve::run_router(args)),
         CliCommand::Bench(args) => block_on(args.run()),

@@ -17,6 +17,7 @@ pub mod bench;
 mod cluster;
 pub mod command;
 mod console;
+mod export;
 mod import;
 mod learn;
 mod machine;

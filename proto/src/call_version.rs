@@ -27,7 +27,7 @@ impl CallVersion {
     /// A change of consent switches a purpose, a row has goals, a list has distinct values, and an item has a series.
     pub const EIGHTH: Self = Self(8);
     /// The release for a move names another id, events come in a batch, a row has `infer_language`, a goal or `ask`,
-    /// and an item has former ids.
+    /// an item has former ids, and an imported line has switches.
     pub const NINTH: Self = Self(9);
     /// The newest version that this release knows.
     pub const NEWEST: Self = Self::NINTH;

@@ -29,6 +29,7 @@ impl ImportEventsResponse {
         self.duplicates += part.duplicates;
         self.undone += part.undone;
         self.not_undone += part.not_undone;
+        self.choices += part.choices;
         self.conflicts += part.conflicts;
         self.linked_ids += part.linked_ids;
         for rows in part.left_out {

@@ -82,6 +82,7 @@ checked_requests! {
         1..=VECTOR_DIMENSIONS_MAX => Ok(()),
         _ => Err(Failure::invalid_field("dimensions", format!("dimensions must be 1 to {VECTOR_DIMENSIONS_MAX}"))),
     };
+    ExportEventsRequest: |r| validate::validate_exported_users(r).map(drop);
     ResolveHomesRequest: validate::validate_homes;
     ClusterStatusRequest: |_| Ok(());
     ListServerKeysRequest: |_| Ok(());
@@ -158,7 +159,7 @@ impl CheckedRequest for v1::Row {
 
     fn version_needed(&self) -> CallVersion {
         match validate::validate_row(self) {
-            Ok(row) if row.has_language_switch() || row.has_feedback_fields() => CallVersion::NINTH,
+            Ok(row) if row.has_source_settings() || row.has_feedback_fields() => CallVersion::NINTH,
             Ok(row) if row.has_feed_fields() => CallVersion::EIGHTH,
             _ if self.experiment.is_some() => CallVersion::SIXTH,
             _ => CallVersion::FIRST,

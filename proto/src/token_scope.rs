@@ -34,11 +34,13 @@ pub enum TokenScope {
     AuditRead,
     /// Changing only items and vectors. [`Self::ItemsWrite`] includes it.
     CatalogWrite,
+    /// Exporting the catalog, and the events and privacy choices of the users of one domain.
+    Export,
 }
 
 impl TokenScope {
     /// All scopes.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Recommend,
         Self::Events,
         Self::Person,
@@ -53,6 +55,7 @@ impl TokenScope {
         Self::ReportsRead,
         Self::PrivacyRequests,
         Self::AuditRead,
+        Self::Export,
     ];
 
     /// The scopes that users have for themselves. A token that a server key mints has no others.
@@ -70,6 +73,7 @@ impl TokenScope {
                 | Self::ReportsRead
                 | Self::PrivacyRequests
                 | Self::AuditRead
+                | Self::Export
         )
     }
 
@@ -91,6 +95,7 @@ impl TokenScope {
             Self::ReportsRead => "reports:read",
             Self::PrivacyRequests => "privacy:requests",
             Self::AuditRead => "audit:read",
+            Self::Export => "export",
         }
     }
 }

@@ -236,8 +236,17 @@ fn validate_limit(found: Option<u32>) -> ValidationResult<u32> {
 /// # Errors
 /// A [`Failure`] that names the invalid field, or says that there is nothing to change.
 pub fn validate_consent(request: &v1::PutConsentRequest) -> ValidationResult<ConsentChange> {
+    let change = parse_choices(request)?;
+    if change == ConsentChange::default() {
+        let message = "one of consent, sensitive, toggle and purposes is needed";
+        return Err(Failure::invalid_field("consent", message));
+    }
+    Ok(change)
+}
+
+fn parse_choices(request: &v1::PutConsentRequest) -> ValidationResult<ConsentChange> {
     let purposes = request.purposes.clone().unwrap_or_default();
-    let change = ConsentChange {
+    Ok(ConsentChange {
         consent: validate_optional(request.consent.as_deref(), |text| parse_enum("consent", text))?,
         sensitive: validate_optional(request.sensitive.as_deref(), parse_sensitive_consent)?,
         toggle: validate_optional(request.toggle.as_deref(), |text| parse_enum("toggle", text))?,
@@ -247,12 +256,7 @@ pub fn validate_consent(request: &v1::PutConsentRequest) -> ValidationResult<Con
         notification: validate_optional(purposes.notification.as_deref(), |text| {
             parse_enum("purposes.notification", text)
         })?,
-    };
-    if change == ConsentChange::default() {
-        let message = "one of consent, sensitive, toggle and purposes is needed";
-        return Err(Failure::invalid_field("consent", message));
-    }
-    Ok(change)
+    })
 }
 
 /// Parses consent to sensitive attributes. A request may not send `na`. The system uses it if it knows no such
@@ -327,6 +331,18 @@ fn hex_digit(byte: u8) -> Option<u8> {
 /// A [`Failure`] that names the field `pack`.
 pub fn parse_pack_name(text: &str) -> ValidationResult<Jurisdiction> {
     parse_id("pack", text)
+}
+
+/// Checks the users of an export.
+///
+/// # Errors
+/// A [`Failure`] that names the field `users`.
+pub fn validate_exported_users(
+    request: &v1::ExportEventsRequest,
+) -> ValidationResult<Vec<bailiwick_core::ids::Subject>> {
+    check_len("users", request.users.len(), limits::EVENTS_MAX)?;
+    let users = request.users.iter().enumerate();
+    users.map(|(at, user)| parse_id(&format!("users[{at}]"), user)).collect()
 }
 
 /// Checks the codes of homes whose domains an import asks for.

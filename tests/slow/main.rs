@@ -11,6 +11,7 @@
 
 mod audit;
 mod erasure;
+mod export;
 mod import;
 mod law;
 mod learning;

@@ -178,6 +178,66 @@ async fn a_refund_undoes_what_is_linked(cluster: &Cluster) {
     .await;
 }
 
+/// The best-selling tent gets a new handle, and keeps its SKU.
+#[tokio::test]
+async fn a_product_keeps_its_history_under_a_new_handle() {
+    let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);
+    let import_products = |tent: &str, flags: &[&str]| {
+        let mut text = format!("handle,title,sku\n{tent},Tent,T-1\n");
+        for number in 0..12 {
+            writeln!(text, "mat-{number},Mat {number},M-{number}").unwrap();
+        }
+        import(&cluster, &text, &[&["items", "--hide-missing"], flags].concat()).unwrap()
+    };
+    let at = jiff::Timestamp::now().as_second() - 100;
+    let import_orders = |status: &str| {
+        let mut text = "order,customer,sku,country,state,date,financial status\n".to_owned();
+        for buyer in 1..=60 {
+            let home = ["DE,", "US,California"][buyer % 2];
+            let status = if buyer == 1 { status } else { "paid" };
+            for sku in ["T-1".to_owned(), format!("M-{}", buyer / 2 % 3)] {
+                writeln!(text, "{buyer},c{buyer},{sku},{home},{at},{status}").unwrap();
+            }
+        }
+        import(&cluster, &text, &["events", "--age", "18+"]).unwrap()
+    };
+    import_products("tent", &[]);
+    import_orders("paid");
+    let pinned = json!({"kind": "new", "pins": [{"item": "tent"}]});
+    let _: Value = cluster.operator_client("eu").put("/v1/rows/pinned", &pinned).await.unwrap();
+    let blocker = TestUser::new(&cluster, "bob", "US-CA");
+    blocker.send_event("1", "block", "tent").await;
+
+    let summary = import_products("dome", &[]);
+    assert!(summary["notes"].to_string().contains("`tent` is now `dome`"), "{summary}");
+    import_products("dome", &["--replace"]);
+    assert_eq!(import_orders("paid")["duplicates"], 120);
+    assert_eq!(import_orders("refunded")["undone"], 2);
+
+    let buyer = TestUser::new(&cluster, "c3", "US-CA");
+    let expect_first = async |user: &TestUser<'_>, request: Value, item: &str| {
+        eventually(&request.to_string(), Duration::from_secs(60), || async {
+            let answer = ask(user, request.clone()).await;
+            let ids = item_ids(&answer);
+            if ids.first() == Some(&item) { Ok(()) } else { Err(format!("{ids:?}")) }
+        })
+        .await;
+    };
+    for user in [TestUser::new(&cluster, "ann", "US-CA"), TestUser::new(&cluster, "uwe", "EU-DE")] {
+        expect_first(&user, json!({"row": "popular", "fill": false}), "dome").await;
+        expect_first(&user, json!({"row": "pinned"}), "dome").await;
+        let together = json!({"row": "together", "context": {"item": "mat-0"}, "fill": false});
+        expect_first(&user, together, "dome").await;
+    }
+    assert!(item_ids(&ask(&buyer, json!({"row": "again", "fill": false})).await).contains(&"dome"));
+    assert!(!item_ids(&ask(&blocker, json!({"row": "popular"})).await).contains(&"dome"));
+    blocker.send_event("2", "unblock", "dome").await;
+    expect_first(&blocker, json!({"row": "popular"}), "dome").await;
+
+    import_products("tent", &[]);
+    expect_first(&blocker, json!({"row": "popular"}), "tent").await;
+}
+
 #[tokio::test]
 async fn a_shop_gets_its_rows_from_its_exports() {
     let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);

@@ -36,6 +36,7 @@ fn the_workload_uses_every_route_that_writes() {
         Operation::CreateToken,
         Operation::FindUser,
         Operation::ExportUser,
+        Operation::ExportEvents,
     ];
     let writes = Operation::ALL.into_iter().filter(|route| route.effect() == CallEffect::Write);
     let is_used = |route: &Operation| {

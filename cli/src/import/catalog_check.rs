@@ -59,6 +59,7 @@ impl CatalogCheck {
         let new = rows
             .iter()
             .map(|(_, row)| row)
+            .filter(|row| !row.item.is_empty())
             .filter(|row| row.undone_state.is_none() && self.checked.insert(row.item.clone()))
             .take(room);
         let missing = match find_missing_items(&self.router, new).await {

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::policy::AgeBand;
-use bailiwick_import::{EventRow, RowReport};
+use bailiwick_import::{ColumnRole, EventRow, RowReport};
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::read_json;
 use http::Method;
 use indicatif::ProgressBar;
 
@@ -158,6 +159,7 @@ impl EventSink {
             self.stored.duplicates += u64::from(answer.duplicates);
             self.stored.undone += u64::from(answer.undone);
             self.stored.not_undone += u64::from(answer.not_undone);
+            self.stored.choices += u64::from(answer.choices);
             self.stored.conflicts += u64::from(answer.conflicts);
             self.stored.linked_ids += u64::from(answer.linked_ids);
             self.left_out.add_report(left_out);
@@ -172,11 +174,18 @@ impl BatchSink for EventSink {
 
     async fn send_batch(&mut self, rows: Vec<(u64, EventRow)>) -> Result<(), ImportError> {
         self.catalog.check_items(&rows).await?;
-        let mut events = rows.into_iter().map(|(line, row)| (line, row_to_message(row)));
+        let mut events = Vec::with_capacity(rows.len());
+        for (line, row) in rows {
+            match row.exported.as_ref().map(|json| read_json(json.as_bytes())) {
+                None => events.push((line, row_to_message(row))),
+                Some(Ok(event)) => events.push((line, event)),
+                Some(Err(failure)) => self.left_out.add_row(line, &failure.message),
+            }
+        }
         let Some(spool) = &mut self.spool else {
-            return self.collect_events(events.collect()).await;
+            return self.collect_events(events).await;
         };
-        events.try_for_each(|(line, event)| {
+        events.into_iter().try_for_each(|(line, event)| {
             if !spool.add_event(line, &event).map_err(ImportError::Spool)? {
                 self.progress.dec_length(1);
             }
@@ -212,7 +221,12 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
     let youngest = ages.filter(|age| *age != AgeBand::Unknown).min_by_key(|age| age.lower_bound());
     let mut consents = rows.iter().filter_map(|(_, own)| own.consent.clone());
     let refusal = consents.rfind(|consent| matches!(consent.as_str(), "refused" | "withdrawn"));
+    let is_any = |has: fn(&v1::ImportedEvent) -> bool| rows.iter().any(|(_, own)| has(own));
+    let is_switched_off = is_any(|own| own.toggle() == "off");
+    let refuses_sensitive = is_any(|own| own.sensitive() == "no");
     for (_, own) in rows {
+        own.toggle = is_switched_off.then(|| "off".to_owned()).or(own.toggle.take());
+        own.sensitive = refuses_sensitive.then(|| "no".to_owned()).or(own.sensitive.take());
         own.age_band = youngest.map(|age| age.to_string()).or(own.age_band.take());
         own.consent = refusal.clone().or(own.consent.take());
     }
@@ -259,9 +273,15 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
     let EventRow { person, home, id, item, value, at, order, price, quantity, .. } = row;
     let age_band = row.age_band.map(str::to_owned);
     let consent = row.consent.map(str::to_owned);
+    let answer = |role, refusal: &str| row.switched_off.contains(&role).then(|| refusal.to_owned());
+    let purposes = v1::PurposeSwitches {
+        advertising: answer(ColumnRole::Advertising, "off"),
+        notification: answer(ColumnRole::Notification, "off"),
+    };
     let event = v1::ImportedEvent {
-        of: None,
-        event: None,
+        toggle: answer(ColumnRole::Toggle, "off"),
+        sensitive: answer(ColumnRole::SensitiveConsent, "no"),
+        purposes: (purposes != v1::PurposeSwitches::default()).then_some(purposes),
         former: row.former.map(|former| v1::FormerIdentity {
             ids: former.ids,
             order: former.order,
@@ -281,6 +301,7 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
         quantity,
         currency: row.currency.map(str::to_owned),
         progress: row.progress,
+        ..v1::ImportedEvent::default()
     };
     match row.undone_state {
         Some(_) => v1::ImportedEvent {

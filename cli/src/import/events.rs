@@ -2,7 +2,8 @@
 
 use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
-    ColumnRole, EventFile, EventOptions, EventRow, Interpretation, ItemFile, ReadSummary, RowReport,
+    ColumnRole, EventInput, EventOptions, EventRow, Interpretation, ItemFile, ReadSummary,
+    RowReport,
 };
 
 use super::args::EventArgs;
@@ -24,7 +25,8 @@ pub(super) fn import_events(
     let has_variants = !options.variants.is_empty();
     let file = with_spinner(common, |progress| {
         let read = common.prepare_file(progress)?;
-        EventFile::open(&common.file, &read, options).map_err(ImportError::read_error(&common.file))
+        EventInput::open(&common.file, &read, options)
+            .map_err(ImportError::read_error(&common.file))
     })?;
     output.show_interpretation(&common.file, &interpret_file(&file, args, has_variants))?;
     match clients {
@@ -68,8 +70,9 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
 }
 
 /// Adds to the file's interpretation what the flags and the law mean for it.
-fn interpret_file(file: &EventFile, args: &EventArgs, has_variants: bool) -> Interpretation {
+fn interpret_file(file: &EventInput, args: &EventArgs, has_variants: bool) -> Interpretation {
     let mut interpretation = file.interpretation();
+    let EventInput::Foreign(file) = file else { return interpretation };
     let lacks = |role| interpretation.columns.iter().all(|(found, _)| *found != role);
     let is_upload = args.common.browser.is_some();
     let notes = [
@@ -101,7 +104,7 @@ fn interpret_file(file: &EventFile, args: &EventArgs, has_variants: bool) -> Int
 }
 
 fn send_file(
-    file: &EventFile,
+    file: &EventInput,
     args: &EventArgs,
     clients: ClusterClients,
     output: &mut dyn ImportOutput,
@@ -129,7 +132,7 @@ fn send_file(
 ///
 /// Also returns the rows without a usable home. Only a dry run visits them, since it needs no `--home`.
 fn visit_events(
-    file: &EventFile,
+    file: &EventInput,
     args: &EventArgs,
     mut visit: impl FnMut(EventRow) -> Result<(), ImportError>,
 ) -> Result<(ReadSummary, RowReport), ImportError> {
@@ -163,7 +166,7 @@ fn visit_events(
 
 fn decide_home(
     row: &EventRow,
-    file: &EventFile,
+    file: &EventInput,
     args: &EventArgs,
 ) -> Result<Option<String>, &'static str> {
     match &row.home {

@@ -93,7 +93,7 @@ pub(super) fn row_to_patch(
         attributes,
         skus,
         sku_details,
-        former_ids: Vec::new(),
+        former_ids: row.former_ids,
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) struct ItemSink {
     router: RetryingClient,
     progress: ProgressBar,
     replaces: bool,
-    /// No file has the former ids, so a replaced item keeps them.
+    /// Only an export has the former ids, so a replaced item keeps them.
     renames: Renames,
     call_size: CallSize,
     pub(super) upserted: u64,
@@ -49,9 +49,13 @@ impl ItemSink {
     ) -> Result<Option<v1::PutItemsResponse>, ImportError> {
         let patches = rows.iter().map(|(_, patch)| patch);
         if self.replaces {
-            let items = patches.map(|patch| v1::Item {
-                former_ids: self.renames.former_ids.get(&patch.item).cloned().unwrap_or_default(),
-                ..patch.clone().into()
+            let items = patches.map(|patch| {
+                let mut item = v1::Item::from(patch.clone());
+                let stored = self.renames.former_ids.get(&item.item);
+                if let Some(stored) = stored.filter(|_| item.former_ids.is_empty()) {
+                    item.former_ids.clone_from(stored);
+                }
+                item
             });
             self.router.offer_lines(Method::PUT, ITEMS_PATH, items, &self.call_size).await
         } else {

@@ -23,6 +23,8 @@ pub(super) struct StoredEvents {
     pub(super) not_undone: u64,
     pub(super) conflicts: u64,
     pub(super) linked_ids: u64,
+    /// The lines that had privacy choices, and no event.
+    pub(super) choices: u64,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -193,7 +195,8 @@ pub(super) fn require_rows(
     let taken = match outcome {
         ImportOutcome::DryRun { .. } => shown_rows,
         ImportOutcome::Events(stored) => {
-            stored.linked + stored.counted + stored.duplicates + stored.undone + stored.not_undone
+            let undos = stored.undone + stored.not_undone;
+            stored.linked + stored.counted + stored.duplicates + stored.choices + undos
         }
         ImportOutcome::Items { upserted, .. } => upserted,
     };
@@ -252,7 +255,13 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
             not_undone,
             conflicts,
             linked_ids,
+            choices,
         }) => {
+            let choices = match choices {
+                0 => String::new(),
+                1 => "\nThe privacy choices of 1 person were taken.".to_owned(),
+                _ => format!("\nThe privacy choices of {choices} people were taken."),
+            };
             let links = match linked_ids {
                 0 => String::new(),
                 1 => "\n1 id was linked with another spelling of the same id.".to_owned(),
@@ -279,7 +288,7 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
             };
 
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before or repeated in the file, {left_out} left out.{links}{conflicts}{undone}{why}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before or repeated in the file, {left_out} left out.{choices}{links}{conflicts}{undone}{why}"
             )
         }
     }

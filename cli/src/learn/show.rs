@@ -149,6 +149,9 @@ pub(super) fn format_status(status: &v1::LearningStatus) -> String {
         let _ = writeln!(text, "weights of the ranking in {}:", status.domain);
         text.extend(status.weights.iter().map(format_occasion));
     }
+    if let Some(share) = status.vector_share {
+        let _ = writeln!(text, "share of uploaded vectors in `similar`: {share:.2}");
+    }
     text.extend(status.domains.iter().map(format_domain));
     if !status.flows.is_empty() {
         text.push_str("counts and models between domains:\n");

@@ -20,6 +20,7 @@ mod feed;
 mod formats;
 mod items;
 mod options;
+mod people;
 mod progress;
 mod report;
 pub mod text;
@@ -27,13 +28,14 @@ mod values;
 
 pub use columns::{ColumnChoice, ColumnRole, FileContent, Interpretation};
 pub use error::ReadError;
-pub use events::{EventFile, EventOptions, EventRow, FormerIdentity, RatingScale};
+pub use events::{EventFile, EventInput, EventOptions, EventRow, FormerIdentity, RatingScale};
 pub use feed::{FeedError, FeedLimits};
 pub use formats::{FilePreview, RemoteFile, SmallTable};
 pub use items::{
     AttributeChoice, ItemFile, ItemRow, ItemValue, REGULAR_PRICE, SkuRow, VariantIndex,
 };
 pub use options::ReadOptions;
+pub use people::PeopleFile;
 pub use progress::ReadProgress;
 pub use report::{ReadSummary, RowGroup, RowReport};
 pub use values::currency::parse_currency;

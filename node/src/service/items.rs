@@ -96,7 +96,12 @@ grpc_service!(
             request: Request<v1::ListItemsRequest>,
         ) -> RpcResult<v1::ListItemsResponse> {
             let (caller, request) = self.context.accept(request)?;
-            caller.require_scope(TokenScope::CatalogWrite)?;
+            if let Ok(grant) = caller.describe_grant(TokenScope::Export)
+                && request.after_item().is_empty()
+                && request.include.is_some()
+            {
+                tracing::info!(grant, "an export of the catalog begins");
+            }
             let after = request.after_item();
             let has_vectors = request.includes_vectors()?;
             let read = self.read_latest(&caller, |rows| read::list_items(rows, after, has_vectors));

@@ -34,7 +34,7 @@ grpc_service!(
             if checked.has_feed_fields() {
                 self.catalog_group()?.require_log_version(LogVersion::ROW_GOALS)?;
             }
-            if checked.has_language_switch() {
+            if checked.has_source_settings() {
                 self.catalog_group()?.require_log_version(LogVersion::LANGUAGES)?;
             }
             if checked.has_feedback_fields() {

@@ -22,6 +22,7 @@ use bailiwick_proto::v1::audit_server::AuditServer;
 use bailiwick_proto::v1::cluster_server::ClusterServer;
 use bailiwick_proto::v1::desk_server::DeskServer;
 use bailiwick_proto::v1::events_server::EventsServer;
+use bailiwick_proto::v1::exports_server::ExportsServer;
 use bailiwick_proto::v1::imports_server::ImportsServer;
 use bailiwick_proto::v1::items_server::ItemsServer;
 use bailiwick_proto::v1::law_server::LawServer;
@@ -102,6 +103,7 @@ impl NodeServices {
             .add_service(server!(ReportsServer, self.events))
             .add_service(server!(TokensServer, self.users))
             .add_service(server!(ImportsServer, self.imports))
+            .add_service(server!(ExportsServer, self.users))
             .add_service(server!(PersonServer, self.users))
             .add_service(server!(DeskServer, self.users))
             .add_service(server!(AuditServer, self.audit))

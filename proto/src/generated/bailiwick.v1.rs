@@ -221,6 +221,11 @@ pub struct Row {
     #[prost(double, optional, tag = "15")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ask: ::core::option::Option<f64>,
+    /// For the kind `similar`: the share of uploaded vectors beside the items' texts, 0 to 1. By default it is measured, by how
+    /// well the vectors predict the items' categories. Set it to 1 for vectors of pictures or sound.
+    #[prost(double, optional, tag = "16")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vector_share: ::core::option::Option<f64>,
 }
 /// The goals of a row besides relevance. The four weights are 0 to 1, and so is their sum.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -302,6 +307,9 @@ pub struct Experiment {
     #[prost(uint32, optional, tag = "14")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run: ::core::option::Option<u32>,
+    #[prost(double, optional, tag = "15")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vector_share: ::core::option::Option<f64>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1547,6 +1555,64 @@ pub struct ImportedEvent {
     #[prost(double, optional, tag = "17")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: ::core::option::Option<f64>,
+    /// The other privacy choices on record, as in PUT /v1/me/consent. A line without `id`, `item` and `kind` has only these,
+    /// the consent and the age.
+    #[prost(string, optional, tag = "18")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sensitive: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "19")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub toggle: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "20")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purposes: ::core::option::Option<PurposeSwitches>,
+    /// The certainty of `age_band`, as in a token. The default is declared.
+    #[prost(string, optional, tag = "21")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if the user's browser has sent Global Privacy Control.
+    #[prost(bool, optional, tag = "22")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpc: ::core::option::Option<bool>,
+    /// These four are those of an event that an app sends.
+    #[prost(string, optional, tag = "23")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_id: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "24")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub position: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "25")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "26")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason_item: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportEventsRequest {
+    /// The users, as the tokens of the same issuer name them in `sub`. At most 1000.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The `next_page` of the last answer to the same users.
+    #[prost(string, optional, tag = "2")]
+    pub page: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportEventsResponse {
+    /// For each resident with data: a line with the privacy choices, and then the events by time. Each repeats the choices.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub events: ::prost::alloc::vec::Vec<ImportedEvent>,
+    /// Present if more lines follow.
+    #[prost(string, optional, tag = "2")]
+    pub next_page: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The identity that an earlier import may have given to an event, for example before its order had a number.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1599,6 +1665,10 @@ pub struct ImportEventsResponse {
     #[prost(uint32, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub linked_ids: u32,
+    /// The lines without an event, whose privacy choices were taken.
+    #[prost(uint32, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub choices: u32,
 }
 /// The rows that were left out for one reason.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2915,6 +2985,9 @@ pub struct LearningStatus {
     #[prost(message, repeated, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub flows: ::prost::alloc::vec::Vec<LearningFlow>,
+    /// The measured share of uploaded vectors in `similar`, 0 to 1. Absent if the catalog has none.
+    #[prost(double, optional, tag = "13")]
+    pub vector_share: ::core::option::Option<f64>,
 }
 /// Changes what the edge's domain sends to other domains, and what it takes from them.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -5444,6 +5517,309 @@ pub mod imports_server {
     }
 }
 /// Generated client implementations.
+pub mod exports_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The data of many users, in the form that an import reads. Needs the scope `export`, and answers for the router's domain.
+    #[derive(Debug, Clone)]
+    pub struct ExportsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ExportsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ExportsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ExportsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ExportsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// POST /v1/export/events
+        pub async fn events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Exports/Events",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Exports", "Events"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod exports_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ExportsServer.
+    #[async_trait]
+    pub trait Exports: std::marker::Send + std::marker::Sync + 'static {
+        /// POST /v1/export/events
+        async fn events(
+            &self,
+            request: tonic::Request<super::ExportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportEventsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The data of many users, in the form that an import reads. Needs the scope `export`, and answers for the router's domain.
+    #[derive(Debug)]
+    pub struct ExportsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ExportsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ExportsServer<T>
+    where
+        T: Exports,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Exports/Events" => {
+                    #[allow(non_camel_case_types)]
+                    struct EventsSvc<T: Exports>(pub Arc<T>);
+                    impl<
+                        T: Exports,
+                    > tonic::server::UnaryService<super::ExportEventsRequest>
+                    for EventsSvc<T> {
+                        type Response = super::ExportEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Exports>::events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EventsSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ExportsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Exports";
+    impl<T> tonic::server::NamedService for ExportsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
 pub mod person_client {
     #![allow(
         unused_variables,
@@ -6689,7 +7065,7 @@ pub mod items_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Items", "PatchMany"));
             self.inner.client_streaming(req, path, codec).await
         }
-        /// GET /v1/items. Needs the scope `catalog:write` or `items:write`
+        /// GET /v1/items. Needs the scope `catalog:write`, `items:write` or `export`
         pub async fn list(
             &mut self,
             request: impl tonic::IntoRequest<super::ListItemsRequest>,
@@ -6804,7 +7180,7 @@ pub mod items_server {
             tonic::Response<super::PutItemsResponse>,
             tonic::Status,
         >;
-        /// GET /v1/items. Needs the scope `catalog:write` or `items:write`
+        /// GET /v1/items. Needs the scope `catalog:write`, `items:write` or `export`
         async fn list(
             &self,
             request: tonic::Request<super::ListItemsRequest>,

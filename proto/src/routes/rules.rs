@@ -85,6 +85,9 @@ pub(super) const READ_REPORTS: AccessRule =
     AccessRule::Scoped(&[TokenScope::ReportsRead, TokenScope::ClusterAdmin]);
 const CHANGE_CATALOG: AccessRule =
     AccessRule::Scoped(&[TokenScope::CatalogWrite, TokenScope::ItemsWrite]);
+pub(super) const LIST_CATALOG: AccessRule =
+    AccessRule::Scoped(&[TokenScope::CatalogWrite, TokenScope::ItemsWrite, TokenScope::Export]);
+pub(super) const EXPORT_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Export]);
 pub(super) const IMPORT_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Import]);
 pub(super) const READ_PACKS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyRead]);
 pub(super) const WRITE_DRAFTS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyWrite]);

@@ -16,9 +16,9 @@ use serde_json::Value;
 
 use super::messages::{AnswerDecoder, RequestReaders, decode_answer, decode_request};
 use super::rules::{
-    APPROVE_DRAFTS, AUDIT, AccessRule, CATALOG, DEFAULTS, DESK, IMPORT_EVENTS, LAW, LEARNING,
-    OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, SERVER_KEYS, STOREFRONT,
-    USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
+    APPROVE_DRAFTS, AUDIT, AccessRule, CATALOG, DEFAULTS, DESK, EXPORT_EVENTS, IMPORT_EVENTS, LAW,
+    LEARNING, LIST_CATALOG, OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules,
+    SERVER_KEYS, STOREFRONT, USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
 };
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -223,6 +223,11 @@ routes! {
         "Imports/ResolveHomes"(ResolveHomesRequest) -> ResolveHomesResponse,
         RouteRules { access: IMPORT_EVENTS, only_reads: true, ..DEFAULTS };
 
+    /// Exporting the events and privacy choices of many users.
+    ExportEvents, "export_events", POST "/v1/export/events",
+        "Exports/Events"(ExportEventsRequest) -> ExportEventsResponse,
+        RouteRules { access: EXPORT_EVENTS, only_reads: true, ..DESK };
+
     /// Reading the user's consent and switches.
     GetConsent, "get_consent", GET "/v1/me/consent",
         "Person/GetConsent"(GetConsentRequest, query: [revision]) -> Consent,
@@ -371,7 +376,7 @@ routes! {
     /// Listing the catalog.
     ListItems, "list_items", GET "/v1/items",
         "Items/List"(ListItemsRequest, query: [after_item, include]) -> ListItemsResponse,
-        RouteRules { timeout_seconds_min: 10, ..CATALOG };
+        RouteRules { access: LIST_CATALOG, timeout_seconds_min: 10, ..CATALOG };
 
     /// Changing some fields of many items.
     PatchItems, "patch_items", PATCH "/v1/items",

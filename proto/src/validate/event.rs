@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{EventId, ItemId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
-use bailiwick_core::policy::{AgeBand, Consent};
+use bailiwick_core::policy::{AgeAssurance, AgeBand};
 
 use super::reason::{CardReason, validate_reason};
 use super::text::validate_text;
 use super::time::parse_time;
+use super::{ConsentChange, parse_choices};
 use super::{
     EventKind, ValidationResult, check_len, parse_enum, parse_id, validate_optional,
     validate_receipt,
@@ -117,10 +118,14 @@ pub struct ImportRow {
     pub home: Option<Jurisdiction>,
     /// The user's age.
     pub age_band: AgeBand,
-    /// The consent that the row has on record.
-    pub consent: Consent,
-    /// The event.
-    pub event: CheckedEvent,
+    /// The certainty of that age.
+    pub age_assurance: AgeAssurance,
+    /// Whether the user has sent Global Privacy Control.
+    pub has_gpc: bool,
+    /// The privacy choices that the row has on record.
+    pub choices: ConsentChange,
+    /// The event. A row without one states only the choices and the age.
+    pub event: Option<CheckedEvent>,
     /// The identity that an earlier import may have given to the event.
     pub former: Option<FormerIdentity>,
 }
@@ -191,57 +196,51 @@ pub fn check_guest_events(events: &[v1::Event]) -> ValidationResult<()> {
 /// # Errors
 /// A [`Failure`] that names the invalid field.
 pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow> {
-    let v1::ImportedEvent {
-        person,
-        home,
-        age_band,
-        consent,
-        id,
-        item,
-        kind,
-        value,
-        at,
-        order,
-        of,
-        event,
-        price,
-        quantity,
-        currency,
-        former,
-        progress,
-    } = row;
-    let is_order_line = matches!(kind.parse(), Ok(EventKind::Purchase))
-        && order.as_ref().is_some_and(|order| !order.is_empty());
+    let is_order_line =
+        matches!(row.kind.parse(), Ok(EventKind::Purchase)) && !row.order().is_empty();
+    let has_event = !(row.id.is_empty() && row.item.is_empty() && row.kind.is_empty());
+    let event = v1::Event {
+        id: row.id,
+        item: row.item,
+        kind: row.kind,
+        value: row.value,
+        at: row.at,
+        log_id: row.log_id,
+        position: row.position,
+        order: row.order,
+        of: row.of,
+        event: row.event,
+        price: row.price,
+        quantity: row.quantity,
+        currency: row.currency,
+        reason: row.reason,
+        reason_item: row.reason_item,
+        progress: row.progress,
+    };
+    let choices = v1::PutConsentRequest {
+        consent: row.consent,
+        sensitive: row.sensitive,
+        toggle: row.toggle,
+        purposes: row.purposes,
+    };
+
     Ok(ImportRow {
-        former: former.map(validate_former).transpose()?,
-        person: if is_order_line && person.is_empty() {
+        former: row.former.filter(|_| has_event).map(validate_former).transpose()?,
+        person: if is_order_line && row.person.is_empty() {
             None
         } else {
-            Some(parse_id("person", &person)?)
+            Some(parse_id("person", &row.person)?)
         },
-        home: validate_optional(home, |text| parse_id("home", &text))?,
-        age_band: validate_optional(age_band, |text| parse_enum("age_band", &text))?
+        home: validate_optional(row.home, |text| parse_id("home", &text))?,
+        age_band: validate_optional(row.age_band, |text| parse_enum("age_band", &text))?
             .unwrap_or(AgeBand::Unknown),
-        consent: validate_optional(consent, |text| parse_enum("consent", &text))?
-            .unwrap_or(Consent::None),
-        event: validate_event(
-            "",
-            v1::Event {
-                id,
-                item,
-                kind,
-                value,
-                at,
-                order,
-                of,
-                event,
-                price,
-                quantity,
-                currency,
-                progress,
-                ..v1::Event::default()
-            },
-        )?,
+        age_assurance: validate_optional(row.age_assurance, |text| {
+            parse_enum("age_assurance", &text)
+        })?
+        .unwrap_or(AgeAssurance::Declared),
+        has_gpc: row.gpc == Some(true),
+        choices: parse_choices(&choices)?,
+        event: has_event.then(|| validate_event("", event)).transpose()?,
     })
 }
 

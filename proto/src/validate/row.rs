@@ -121,6 +121,8 @@ pub struct NamedRow {
     pub fatigue: Option<bool>,
     /// Whether a request without a language follows those of the user or the country. Without it, it does.
     pub infer_language: Option<bool>,
+    /// The share of uploaded vectors in `similar`. Without it, the catalog's measured one counts.
+    pub vector_share: Option<Ratio>,
     /// The share of results that ask whether they were useful. The main arm's applies to both arms.
     pub ask: Option<Ratio>,
     /// The items with fixed places.
@@ -154,10 +156,10 @@ impl NamedRow {
         })
     }
 
-    /// Returns whether an arm has `infer_language`, which releases before 0.7 don't know.
+    /// Returns whether an arm has `infer_language` or `vector_share`, which releases before 0.7 don't know.
     #[must_use]
-    pub fn has_language_switch(&self) -> bool {
-        self.list_arms().any(|arm| arm.infer_language.is_some())
+    pub fn has_source_settings(&self) -> bool {
+        self.list_arms().any(|arm| arm.infer_language.is_some() || arm.vector_share.is_some())
     }
 
     /// Returns whether the row has a goal, a question or fair attention, which releases before 0.7 don't know.
@@ -287,6 +289,7 @@ fn validate_experiment(
         fatigue,
         distinct,
         infer_language,
+        vector_share,
         goal,
         run,
     } = found;
@@ -309,6 +312,7 @@ fn validate_experiment(
         fatigue,
         distinct,
         infer_language,
+        vector_share,
         ..v1::Row::default()
     })?;
     if control.kind.needs_item() && !main_kind.needs_item() {
@@ -348,6 +352,7 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
         objectives: found.objectives.as_ref().map(parse_objectives).transpose()?,
         exploration: parse_share("exploration", found.exploration, "a list")?,
         ask: parse_share("ask", found.ask, "the results")?,
+        vector_share: parse_share("vector_share", found.vector_share, "the score")?,
         fatigue: found.fatigue,
         infer_language: found.infer_language,
         distinct: validate_optional(found.distinct.clone(), |name| {

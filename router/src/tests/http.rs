@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use crate::Operation;
 use crate::tests::fake_node::{Rig, rig};
 
-pub(super) const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read privacy:requests audit:read";
+pub(super) const ALL: &str = "import export recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read privacy:requests audit:read";
 
 /// Sends a request as a user with all scopes. Checks the status, the error's field and a part of its message.
 async fn check(

@@ -81,9 +81,17 @@ impl UploadRow for v1::ImportedEvent {
     /// A refusal or an age in one of a user's rows holds for all of them, so they are one group. So is an order
     /// without a customer.
     fn into_encoded(self) -> EncodedRow {
+        // An earlier node would skip these restrictions.
+        let has_restrictions = self.sensitive.is_some()
+            || self.toggle.is_some()
+            || self.purposes.is_some()
+            || self.age_assurance.is_some()
+            || self.gpc.is_some();
         EncodedRow {
             message: self.encode_to_vec().into(),
-            version_needed: if self.former.is_some() {
+            version_needed: if has_restrictions {
+                CallVersion::NINTH
+            } else if self.former.is_some() {
                 CallVersion::SEVENTH
             } else {
                 CallVersion::FIRST

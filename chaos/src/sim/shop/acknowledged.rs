@@ -26,7 +26,7 @@ const STORED_PARTS: [&str; 9] = [
 /// A write that the cluster has acknowledged. It is noted under a name: a SKU, a row, an item, a key or a draft.
 #[derive(Clone)]
 pub(super) enum AcknowledgedWrite {
-    /// The SKU belongs to this item, in every domain.
+    /// The SKU or the former id belongs to this item, in every domain.
     Sku { item: String },
     /// The row is defined, in every domain.
     NamedRow,

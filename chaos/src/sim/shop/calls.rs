@@ -12,7 +12,7 @@ use crate::sim::client::SimResponse;
 use crate::sim::clients::NO_REFUSAL;
 
 pub(in crate::sim) const USER_SCOPES: &str = "recommend events person";
-const STAFF_SCOPES: &str = "items:write import policy:read policy:write policy:approve cluster:admin privacy:requests audit:read reports:read";
+const STAFF_SCOPES: &str = "items:write import export policy:read policy:write policy:approve cluster:admin privacy:requests audit:read reports:read";
 const RETRY_PAUSE: Duration = Duration::from_millis(400);
 /// The most attempts of one request. They outlast a fault.
 const ATTEMPTS_MAX: usize = 20;

@@ -25,10 +25,12 @@ fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
 fn draw_patch(dice: &mut ChaCha8Rng) -> Value {
     let item = pick_name(dice);
     let other = pick_name(dice);
-    match dice.random_range(0..4) {
+    match dice.random_range(0..6) {
         0 => json!({"item": item, "available": dice.random::<bool>()}),
         1 => json!({"item": item, "skus": [other], "create": true}),
         2 => json!({"item": item, "sku_details": {other: {"available": false}}}),
+        3 => json!({"item": item, "available": false, "former_ids": [other], "create": true}),
+        4 => json!({"item": item, "former_ids": []}),
         _ => json!({"item": item, "attributes": {other: item}}),
     }
 }
@@ -58,15 +60,17 @@ impl<H: ShopHost> Shop<H> {
         let home = pick_home(dice);
         let staff = self.staff(home);
         let item = format!("{}-{round}", pick_name(dice));
-        let [sku, spare] = ["sku", "spare"].map(|word| format!("{item}-{word}"));
+        let [sku, spare, former] = ["sku", "spare", "former"].map(|word| format!("{item}-{word}"));
         self.demand(
             &staff,
             Route::PutItems,
             "",
-            json!([{"item": item, "title": item, "skus": [sku, spare]}]),
+            json!([{"item": item, "title": item, "skus": [sku, spare], "former_ids": [former]}]),
         )
         .await?;
-        self.note_write(&sku, AcknowledgedWrite::Sku { item: item.clone() });
+        for name in [&sku, &former] {
+            self.note_write(name, AcknowledgedWrite::Sku { item: item.clone() });
+        }
         self.demand(&staff, Route::PatchItem, &sku, json!({"available": false})).await?;
         for name in [&item, &spare] {
             self.demand(

@@ -15,7 +15,8 @@ const EVENT_KINDS: [&str; 9] =
     ["view", "cart", "like", "dislike", "purchase", "play", "follow", "block", "unblock"];
 
 /// The route that a step of the crowd is about.
-const STEPS: [Route; 12] = [
+const STEPS: [Route; 13] = [
+    Route::ExportEvents,
     Route::ImportEvents,
     Route::PutConsent,
     Route::PutInterests,
@@ -73,6 +74,13 @@ impl<H: ShopHost> Shop<H> {
                 let line = json!({"person": name, "former": {"person": pick_from(&USER_NAMES, dice)},
                     "home": home.place, "id": pick_name(dice), "item": pick_name(dice), "kind": "view"});
                 return self.offer(&self.staff(home), route, "", json!([line])).await;
+            }
+            // An import of the own export must change nothing that the checks rely on.
+            Route::ExportEvents => {
+                let staff = self.staff(home);
+                let export = self.offer(&staff, route, "", json!({"users": USER_NAMES})).await?;
+                let lines = Value::from(list_at(&export, "/events"));
+                return self.offer(&staff, Route::ImportEvents, "", lines).await;
             }
             Route::PutConsent if dice.random_ratio(1, 4) => {
                 json!({"purposes": {"advertising": pick_from(&["on", "off"], dice)}})

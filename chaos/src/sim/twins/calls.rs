@@ -14,8 +14,9 @@ use crate::sim::client::SimResponse;
 use crate::sim::shop::UserHome;
 use crate::sim::shop::calls::{ShopCaller, USER_SCOPES, text_at};
 
-pub(super) const SHOP_SCOPES: &str = "recommend events person import privacy:requests reports:read";
-pub(super) const STAFF_SCOPES: &str = "import items:write privacy:requests audit:read policy:read policy:write policy:approve cluster:admin";
+pub(super) const SHOP_SCOPES: &str =
+    "recommend events person import export privacy:requests reports:read";
+pub(super) const STAFF_SCOPES: &str = "import export items:write privacy:requests audit:read policy:read policy:write policy:approve cluster:admin";
 /// It keeps a request out of the millisecond of its token, and of the request before it.
 const TRAVEL_TIME: Duration = Duration::from_millis(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -20,6 +20,8 @@ pub(super) const SECRET_ITEMS: [&str; 3] = ["item-axe", "item-bow", SENSITIVE_IT
 pub(super) const LOOKALIKE_ITEM: &str = "item-hat";
 /// Three people and the person take this item. So it stays one below `item_support_min`, unless ids count as people.
 pub(super) const NEARLY_POPULAR_ITEM: &str = "item-fig";
+/// One of those three has also bought it under this former id.
+const FORMER_ID: &str = "item-fig-old";
 /// Four people have viewed this one, and the person skips it.
 pub(super) const SKIPPED_ITEM: &str = "item-ivy";
 /// Equally popular items, whose order must not depend on the person.
@@ -96,6 +98,8 @@ fn list_crowd_lines(home: UserHome, is_ranked: bool) -> Vec<Value> {
             lines.push(event_to_line(&event, &format!("fan-{number}-of-{item}"), home, "granted"));
         }
     }
+    let event = json!({"id": FORMER_ID, "item": FORMER_ID, "kind": "purchase"});
+    lines.push(event_to_line(&event, &format!("fan-0-of-{NEARLY_POPULAR_ITEM}"), home, "granted"));
     for (item, _, country) in BOOKS {
         if is_ranked && country.domain == home.domain {
             let event = json!({"id": item, "item": item, "kind": "purchase"});
@@ -120,8 +124,9 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
     let items = list_items(script.steps.len()).map(|item| {
         let word = item.trim_start_matches(ITEM_PREFIX);
         let sensitive: Vec<_> = (item == SENSITIVE_ITEM).then_some("health").into_iter().collect();
+        let former_ids = Vec::from_iter((item == NEARLY_POPULAR_ITEM).then_some(FORMER_ID));
         json!({
-            "item": item, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive,
+            "item": item, "former_ids": former_ids, "title": word, "category": [word], "origin": "EU", "sensitive": sensitive,
             "language": find_language(&item), "creator": word,
         })
     });

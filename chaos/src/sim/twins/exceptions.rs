@@ -11,7 +11,7 @@ pub(super) struct FieldException {
 }
 
 const RESULTS: &[Route] = &[Recommend, RecommendBatch];
-const EXPORTS: &[Route] = &[Export, ExportLocal, ExportUser];
+const EXPORTS: &[Route] = &[Export, ExportLocal, ExportUser, ExportEvents];
 const ERASURES: &[Route] = &[Erase, EraseUser, GetErasure, FindUser];
 const CASES: &[Route] = &[Complain, OpenCase, AnswerCase, ListCases, FindUser];
 const DRAFTS: &[Route] = &[

@@ -108,7 +108,11 @@ mod tests {
         consent sensitive toggle purposes from erase_rest token text categories";
 
     /// The fields that no seed sends, each with its reason.
-    const UNSENT_FIELDS: [(&str, &str); 6] = [
+    const UNSENT_FIELDS: [(&str, &str); 7] = [
+        (
+            "age_assurance gpc",
+            "only the lines of an export have them, which the workload imports again",
+        ),
         ("event", "an undo by item takes back the same events, and their entry too"),
         ("reason reason_item", "only an impression has them, and no model links one to a fate"),
         ("revision receipt", "they only make a replica catch up, or stand in for home"),

@@ -149,6 +149,7 @@ impl ObserverClues {
                 let renamed = event_to_line(&view, SCRATCH_NAME, self.home, "none");
                 self.guess_orders().into_iter().map(to_line).chain([renamed]).collect()
             }
+            Route::ExportEvents => json!({"users": [PERSON_ID, SCRATCH_NAME]}),
             Route::ResolveHomes => json!({"homes": [place, other_place]}),
             Route::PutConsent => json!({"consent": "granted", "sensitive": "yes", "toggle": "on"}),
             Route::PutInterests => json!({"categories": ["tea"]}),

@@ -10,7 +10,7 @@ use crate::error::ClientError;
 
 /// The scopes that open every page of the console.
 pub const STAFF_SCOPES: &str = "policy:read policy:write policy:approve cluster:admin privacy:requests audit:read \
-                                items:write recommend import";
+                                items:write recommend import export";
 
 /// One made-up person. Each has all roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

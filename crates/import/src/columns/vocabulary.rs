@@ -260,6 +260,13 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
             "consent personalizationconsent personalisationconsent einwilligung consentement consentimiento",
         )],
     ),
+    (Toggle, &[Exact("toggle personalizationtoggle personalisationtoggle")]),
+    (SensitiveConsent, &[Exact("sensitiveconsent")]),
+    (Advertising, &[Exact("purposesadvertising personalizedadvertising personalisedadvertising")]),
+    (
+        Notification,
+        &[Exact("purposesnotification personalizednotifications personalisednotifications")],
+    ),
     (
         Price,
         &[

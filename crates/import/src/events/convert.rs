@@ -27,7 +27,20 @@ const UNKNOWN_AGE: &str = "the age is not understood; write years, or a band suc
 const UNKNOWN_CONSENT: &str =
     "the consent is not understood; write none, granted, refused, withdrawn or parental";
 /// The facts that shops write only into the first row of an order.
-const ORDER_ROLES: [ColumnRole; 8] = [Shop, Person, Time, Home, Region, Age, Consent, Currency];
+const ORDER_ROLES: [ColumnRole; 12] = [
+    Shop,
+    Person,
+    Time,
+    Home,
+    Region,
+    Age,
+    Consent,
+    Toggle,
+    SensitiveConsent,
+    Advertising,
+    Notification,
+    Currency,
+];
 
 pub(super) struct EventConverter<'a> {
     file: &'a EventFile,
@@ -135,6 +148,7 @@ impl<'a> EventConverter<'a> {
         let age_band = age.map(|text| parse_age_band(text).ok_or(UNKNOWN_AGE)).transpose()?;
         let consent = self.read_value(cells, Consent);
         let consent = consent.map(|text| parse_consent(text).ok_or(UNKNOWN_CONSENT)).transpose()?;
+        let switched_off = self.list_switched_off(cells)?;
         let (kind, value) = self.read_rating(line, kind, cells)?;
         if undone_state.is_none() {
             self.add_remarks(line, &person, &items, at.is_some());
@@ -173,7 +187,9 @@ impl<'a> EventConverter<'a> {
                 region: self.read_value(cells, Region).map(str::to_owned),
                 age_band,
                 consent,
+                switched_off: switched_off.clone(),
                 undone_state,
+                exported: None,
             };
             let source = EventSource {
                 cells,
@@ -185,6 +201,20 @@ impl<'a> EventConverter<'a> {
             events.push(self.file.identify_event(event, &source));
         }
         Ok(events)
+    }
+
+    /// Returns the switches that the person has turned off. One that is on permits nothing beyond the consent.
+    fn list_switched_off(&self, cells: &StringRecord) -> Result<Vec<ColumnRole>, String> {
+        let mut roles = Vec::new();
+        for role in [Toggle, SensitiveConsent, Advertising, Notification] {
+            let Some(text) = self.read_value(cells, role) else { continue };
+            match (fold_text(text).as_str(), parse_consent(text)) {
+                ("off", _) | (_, Some("refused" | "withdrawn")) => roles.push(role),
+                ("on", _) | (_, Some(_)) => {}
+                _ => return Err(format!("`{}` is not understood; write on or off", role.as_str())),
+            }
+        }
+        Ok(roles)
     }
 
     fn is_page_view(&self, cells: &StringRecord) -> bool {

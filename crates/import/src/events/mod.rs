@@ -4,6 +4,7 @@ mod addresses;
 mod convert;
 mod distinct;
 mod doubts;
+mod exported;
 mod identity;
 mod implied_kind;
 mod layout;
@@ -25,6 +26,7 @@ use serde::Serialize;
 
 use self::convert::EventConverter;
 use self::distinct::DistinctCounter;
+pub use self::exported::EventInput;
 use self::layout::EventLayout;
 use self::survey::EventSurvey;
 use crate::columns::{FileContent, fold_name};
@@ -76,7 +78,7 @@ impl EventOptions {
 }
 
 /// One event. It has no `Debug`, because it is personal.
-#[derive(Clone, PartialEq, Serialize)]
+#[derive(Clone, Default, PartialEq, Serialize)]
 pub struct EventRow {
     /// The first line of its row, from 1.
     pub line: u64,
@@ -125,6 +127,16 @@ pub struct EventRow {
     pub age_band: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consent: Option<&'static str>,
+    /// The roles of the switches that the person has turned off.
+    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "write_roles")]
+    pub switched_off: Vec<ColumnRole>,
+    /// The JSON of a line of `bailiwick export events`. It is to be sent as it is.
+    #[serde(skip)]
+    pub exported: Option<String>,
+}
+
+fn write_roles<S: serde::Serializer>(roles: &[ColumnRole], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(roles.iter().map(|role| role.as_str()))
 }
 
 /// A file of events that was checked to its end.
@@ -145,7 +157,15 @@ impl EventFile {
     /// # Errors
     /// [`ReadError`] if the file is damaged, holds no events, or can be read in two ways.
     pub fn open(path: &Path, read: &ReadOptions, options: EventOptions) -> Result<Self, ReadError> {
-        let table = Table::open(path, FileContent::Events, read)?;
+        Self::from_table(Table::open(path, FileContent::Events, read)?, path, read, options)
+    }
+
+    fn from_table(
+        table: Table,
+        path: &Path,
+        read: &ReadOptions,
+        options: EventOptions,
+    ) -> Result<Self, ReadError> {
         let mut notes = Vec::new();
         let mut layout = EventLayout::new(path, &table, read, options, &mut notes)?;
         let mut survey = EventSurvey::default();

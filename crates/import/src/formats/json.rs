@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::input::{InputFile, is_remark};
 use super::json_splitter::split_json;
 use super::nested::{DEPTH_MAX, NestedValue, RecordSource, RecordVisitor};
-use super::{LISTING_COLUMN, NO_ITEMS, continue_if, list_names};
+use super::{EXPORT_COLUMN, LISTING_COLUMN, NO_ITEMS, continue_if, list_names};
 use crate::ReadError;
 use crate::columns::{FileContent, is_other_sort};
 use crate::text::{LINE_BYTES_MAX, TextLine, TextReader};
@@ -17,6 +17,8 @@ use crate::values::text::{fold_text, has_word};
 /// Keys of lists that are parts of one record.
 const PART_LISTS: [&str; 6] =
     ["variants", "images", "options", "line_items", "event_params", "user_properties"];
+/// Fields that `bailiwick export events` writes into every line, and that no other program has together.
+const EXPORT_FIELDS: [&str; 5] = ["person", "home", "age_band", "age_assurance", "consent"];
 /// Fields that `GET /v1/items` writes for every item, and that no other program has together.
 const LISTING_FIELDS: [&str; 6] = ["item", "title", "category", "barred_in", "skus", "sku_details"];
 /// The most lists of a document that are compared.
@@ -219,8 +221,11 @@ fn parse_fields(bytes: &[u8]) -> Result<JsonFields, &'static str> {
         Ok(NestedValue::Object(mut fields)) => {
             if LISTING_FIELDS.iter().all(|name| find_field(&fields, name).is_some()) {
                 // Each SKU would be several columns.
-                fields.retain(|(name, _)| !has_word("attributes skus sku_details", name));
+                fields
+                    .retain(|(name, _)| !has_word("attributes skus sku_details former_ids", name));
                 fields.push((LISTING_COLUMN.to_owned(), NestedValue::Text(text.to_owned())));
+            } else if EXPORT_FIELDS.iter().all(|name| find_field(&fields, name).is_some()) {
+                fields.push((EXPORT_COLUMN.to_owned(), NestedValue::Text(text.to_owned())));
             }
             Ok(fields)
         }

@@ -321,6 +321,7 @@ impl ItemLayout {
             available: is_listed != Some(false),
             is_listed,
             skus: BTreeMap::new(),
+            former_ids: Vec::new(),
             min_age: group.limits.min_age,
             sensitive: group.limits.sensitive.clone(),
             barred_in: group.limits.barred_in.clone(),

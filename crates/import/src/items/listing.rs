@@ -19,6 +19,8 @@ struct ListedItem {
     attributes: BTreeMap<String, Option<ItemValue>>,
     skus: Vec<String>,
     sku_details: BTreeMap<String, ListedSku>,
+    #[serde(default)]
+    former_ids: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -40,6 +42,7 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         attributes,
         skus,
         mut sku_details,
+        former_ids,
     } = serde_json::from_str(record)
         .map_err(|_| "not an item as GET /v1/items writes it; check its attributes and SKUs")?;
     let skus = skus.into_iter().map(|sku| {
@@ -56,6 +59,7 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         category_paths: Vec::new(),
         attributes,
         skus: skus.collect(),
+        former_ids,
         ..item
     })
 }

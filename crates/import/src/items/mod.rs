@@ -61,6 +61,9 @@ pub struct ItemRow {
     /// The SKUs.
     #[serde(serialize_with = "write_keys")]
     pub skus: BTreeMap<String, SkuRow>,
+    /// The ids that the item had before. Only an export of the catalog has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: Vec<String>,
     /// The lowest age, in years.
     pub min_age: u32,
     /// The author or the brand.

@@ -22,6 +22,7 @@ use super::recency::UploadTimes;
 use super::rows;
 use super::series::SeriesIndex;
 use super::vector_mean::VectorSum;
+use super::vector_share::VectorShare;
 use super::{AttributeMask, FormerIds, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
@@ -55,6 +56,9 @@ pub(super) struct CatalogState {
     /// The latest generation of the index that the group has published.
     pub(super) published_generation: Option<Arc<GenerationManifest>>,
     pub(super) vector_sum: VectorSum,
+    pub(super) vector_share: VectorShare,
+    /// Rises with each item or vector that is stored or removed.
+    pub(super) change_count: usize,
     pub(super) texts: TextIndex,
     pub(super) model: Option<RowBinding<ServedModel>>,
     pub(super) lists: Option<RowBinding<ServedLists>>,
@@ -170,6 +174,7 @@ impl CatalogState {
     fn replace_index(&mut self, index: LiveIndex) {
         self.item_index = Some(Arc::new(index));
         self.vector_sum = VectorSum::default();
+        self.change_count += self.item_count;
         let mut vectors = std::mem::take(&mut self.idle_vectors);
         let entries = (0..).zip(&mut self.entries);
         vectors
@@ -211,6 +216,7 @@ impl CatalogState {
         old: Option<&ItemMetadata>,
         new: Option<&ItemMetadata>,
     ) {
+        self.change_count += 1;
         self.columns.update_row(at, old, new);
         self.open_times.resize(self.entries.len(), NEVER_OPEN);
         if let Some(time) = self.open_times.get_mut(at as usize) {

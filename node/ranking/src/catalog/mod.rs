@@ -19,6 +19,7 @@ mod rows;
 pub(crate) mod series;
 mod skus;
 mod vector_mean;
+mod vector_share;
 mod view;
 
 pub use attribute_mask::AttributeMask;

@@ -110,7 +110,10 @@ pub(super) fn link_former_ids(
 }
 
 /// Hands the former ids of a deleted item to its successor, or frees them.
-pub(super) fn pass_on_former_ids(deleted: &ItemRow, view: &mut StateView<'_>) -> Result<(), String> {
+pub(super) fn pass_on_former_ids(
+    deleted: &ItemRow,
+    view: &mut StateView<'_>,
+) -> Result<(), String> {
     let successor = find_successor(&deleted.item, view).and_then(|id| read_item(&id, view));
     let Some(mut successor) = successor else {
         for former in &deleted.former_ids {

@@ -10,6 +10,7 @@ use super::testing::{CatalogReplica, test_item};
 use super::{FORMAT, check_catalog_proposal};
 
 mod item_changes;
+mod renames;
 
 /// Returns a manifest that the third entry of a log may publish.
 fn good() -> GenerationManifest {

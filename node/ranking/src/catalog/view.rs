@@ -372,6 +372,11 @@ impl CatalogView<'_> {
         self.state.vector_sum.mean()
     }
 
+    /// Returns the share that uploaded vectors have earned in `similar`, beside the items' texts.
+    pub fn vector_share(&self) -> f32 {
+        self.state.vector_share.get(self, self.state.change_count)
+    }
+
     /// Returns a number that rises with each change of items, model or lists. Rows that were found under one revision
     /// hold for no other.
     pub fn revision(&self) -> u64 {

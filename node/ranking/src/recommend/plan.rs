@@ -34,6 +34,9 @@ const FEED_RISING_MIN: f32 = 0.15;
 /// The weight of the profile and of the session in the order of an item's slate.
 const ORDERING_SHARE: f32 = 0.25;
 
+/// The weight of texts in `similar`.
+pub(super) const SIMILAR_TEXTS_WEIGHT: f32 = 0.1;
+
 /// The seeds of one ranking.
 pub(super) struct RankingPlan<'a> {
     pub(super) evidence: &'a Evidence<'a>,
@@ -51,6 +54,8 @@ pub(super) struct RankingPlan<'a> {
     pub(super) purchases: OwnPurchases,
     pub(super) boosts: &'a [&'a RowBoost],
     pub(super) candidates_weight: f32,
+    /// The row's own share of uploaded vectors in `similar`.
+    vector_share: Option<f32>,
     /// The share in which today's trends count.
     pub(super) trend_share: f32,
 }
@@ -72,6 +77,7 @@ impl<'a> RankingPlan<'a> {
             purchases: OwnPurchases::default(),
             boosts: &[],
             candidates_weight: 0.0,
+            vector_share: None,
             trend_share,
         }
     }
@@ -100,6 +106,7 @@ impl<'a> RankingPlan<'a> {
             seen: find_seen_rows(request, row, evidence.catalog),
             boosts: &row.boosts,
             candidates_weight: request.query.candidates_weight,
+            vector_share: row.definition.vector_share.map(|share| share.get()),
             ..Self::new(evidence, seed_sets).for_row(row.kind)
         };
         if !row.ranks_by_purchases(request) {
@@ -206,8 +213,17 @@ impl<'a> RankingPlan<'a> {
         !seeds.any(|seed| self.evidence.has_lists(seed.row))
     }
 
+    /// Returns the weight of uploaded vectors in `similar`, 0 to 1.
+    pub(super) fn weigh_vectors(&self) -> f32 {
+        if self.row_kind != RowKind::Similar || !self.has_leading_vector() {
+            return 0.0;
+        }
+        let share = self.vector_share.unwrap_or_else(|| self.evidence.catalog.vector_share());
+        (SIMILAR_TEXTS_WEIGHT * share / (1.0 - share)).min(1.0)
+    }
+
     /// Returns whether one of the leading seeds has an uploaded vector.
-    pub(super) fn has_leading_vector(&self) -> bool {
+    fn has_leading_vector(&self) -> bool {
         let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
         seeds.any(|seed| self.evidence.catalog.vector(seed.row).is_some())
     }

@@ -9,7 +9,7 @@ use bailiwick_proto::validate::{
 };
 
 use super::filters::find_passing_rows;
-use super::plan::RankingPlan;
+use super::plan::{RankingPlan, SIMILAR_TEXTS_WEIGHT};
 use super::{HistoryDisclosure, RecommendationInput, items_to_rows};
 use crate::catalog::CatalogView;
 
@@ -222,8 +222,8 @@ impl<'a> RequestedRow<'a> {
         let weights = match (self.kind, leading) {
             (RowKind::Similar, Occasion::InView) => BlendPart::list_weights(&[
                 (Model, 0.2),
-                (Vectors, 1.0),
-                (RecentTexts, 0.1),
+                (Vectors, plan.weigh_vectors()),
+                (RecentTexts, SIMILAR_TEXTS_WEIGHT),
                 (Adjacent, 0.08),
                 (Popular, 0.002),
                 (Rising, 0.001),

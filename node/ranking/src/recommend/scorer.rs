@@ -21,7 +21,7 @@ use super::sources::{BoostSource, ReturnSource, share_with_itself};
 
 /// The weight below which a source is minor, beside seeds whose stale items count in full.
 const MINOR_WEIGHT_MAX: f32 = 0.25;
-/// The weight of the seed's kind in `similar`, if the seed has an uploaded vector.
+/// The weight of the seed's kind in `similar`, if uploaded vectors have their full weight.
 const KIND_BESIDE_VECTORS: f32 = 0.15;
 /// The share of its score that an item keeps when it has stopped selling.
 const STOPPED_FACTOR: f32 = 0.5;
@@ -81,7 +81,7 @@ impl RankingPlan<'_> {
             SourceWeight::Learned(part) => self.weigh_part(part, blends) * NO_SEEDS_SHARE,
             SourceWeight::Kinship => {
                 let asked = self.kinship.as_ref().map(|kinship| kinship.source_name());
-                let weight = if self.has_leading_vector() { KIND_BESIDE_VECTORS } else { 1.0 };
+                let weight = 1.0 - self.weigh_vectors() * (1.0 - KIND_BESIDE_VECTORS);
                 if asked == Some(kind.name) { weight } else { 0.0 }
             }
             SourceWeight::Editors if RequestedRow::is_plain(self.row_kind) => 2e-6,

@@ -148,7 +148,7 @@ impl EventService {
         let stored = read_id_states(&user, &ids).await?;
         let mut found = BTreeMap::new();
         for (line, row) in rows {
-            let at = row.event.at.unwrap_or(BEFORE_ANY_CHOICE);
+            let at = row.event.as_ref().and_then(|event| event.at).unwrap_or(BEFORE_ANY_CHOICE);
             let verdict = known.judge(Datum { at, source: DatumSource::Import(Consent::None) });
             if list_event_ids(row).any(|id| stored.contains_key(id)) {
                 found.insert(*line, FormerLine::Stored);
@@ -222,8 +222,8 @@ impl EventService {
 /// Lists the ids that a row's event may be stored under. An undo goes where its target is.
 fn list_event_ids(row: &ImportRow) -> impl Iterator<Item = &EventId> {
     let former = row.former.iter().flat_map(|former| &former.ids);
-    let target = row.event.undo.as_ref().and_then(|undo| undo.event.as_ref());
-    former.chain(target).chain([&row.event.id])
+    let target = row.event.as_ref().and_then(|event| event.undo.as_ref()?.event.as_ref());
+    former.chain(target).chain(row.event.as_ref().map(|event| &event.id))
 }
 
 /// Returns the states of the ids that the user's group knows.

@@ -10,19 +10,19 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, EventId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
-    AgeAssurance, Consent, Decision, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
+    AgeBand, Consent, Decision, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
 };
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{
     AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ChoicesInForce, Datum, DatumSource, EventKind,
-    KnownUser, StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
+    KnownUser, StoredRequestFacts, UserAnswer, UserClaim, UserEvent,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
-use bailiwick_proto::validate::{self, ImportRow, OrderCurrencies};
+use bailiwick_proto::validate::{self, ConsentChange, ImportRow, OrderCurrencies};
 use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tokio::task::coop::consume_budget;
@@ -67,6 +67,8 @@ struct UserRows {
     stated: KnownUser,
     /// The events, each with its line.
     events: Vec<(u32, UserEvent)>,
+    /// The lines without an event.
+    choice_lines: Vec<u32>,
     /// True if an event has no time. It may then be from before an erasure.
     lacks_times: bool,
     /// True if the former person of a line has refused. That may be this user, so the lines count as refused.
@@ -243,14 +245,23 @@ impl ImportService {
             home,
             service: token.app.service,
             age_band: row.age_band,
-            age_assurance: AgeAssurance::Declared,
-            gpc: GlobalPrivacyControl::Absent,
+            age_assurance: row.age_assurance,
+            gpc: if row.has_gpc {
+                GlobalPrivacyControl::Sent
+            } else {
+                GlobalPrivacyControl::Absent
+            },
             stated_at: UnixMillis(0),
         };
-        let owner = row.person.map(RowOwner::User).or(row.event.order.clone().map(RowOwner::Order));
+        let order = row.event.as_ref().and_then(|event| event.order.clone());
+        let owner = row.person.map(RowOwner::User).or(order.map(RowOwner::Order));
         let owner = owner.ok_or_else(|| Failure::invalid_field("person", "person is empty"))?;
         let mut rows = users.entry(owner).or_default();
-        rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
+        rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.choices))?;
+        let Some(event) = row.event else {
+            rows.choice_lines.push(line);
+            return Ok(());
+        };
         if former_line == Some(FormerLine::Forgotten) {
             return Ok(());
         }
@@ -259,23 +270,22 @@ impl ImportService {
             && let Some(subject) = row.former.as_ref().and_then(|former| former.person.clone())
         {
             // A consent would link counted events under an id that the app's erasure misses.
-            let refuses = row.consent.meaning() == AnswerMeaning::Refuses;
-            let consent = if refuses { row.consent } else { Consent::None };
             rows = users.entry(RowOwner::User(subject)).or_default();
-            rows.stated = rows.stated.merge(UserClaim::Import(&facts, consent))?;
+            rows.stated =
+                rows.stated.merge(UserClaim::Import(&facts, select_refusals(row.choices)))?;
         }
-        rows.currencies.check_event("", &row.event)?;
+        rows.currencies.check_event("", &event)?;
         if let Some(former) = row.former
             && (!former.ids.is_empty() || former.order.is_some())
         {
-            rows.former.insert(row.event.id.clone(), former);
+            rows.former.insert(event.id.clone(), former);
         }
-        rows.lacks_times |= row.event.at.is_none();
-        rows.events.push((line, self.events.to_user_event(row.event, now)));
+        rows.lacks_times |= event.at.is_none();
+        rows.events.push((line, self.events.to_user_event(event, now)));
         Ok(())
     }
 
-    /// Stores the rows' consent where it holds. Returns the facts and the choices by which their events are decided,
+    /// Stores the rows' choices where they hold. Returns the facts and the choices by which their events are decided,
     /// or `None` for a user of another domain.
     async fn merge_rows(
         &self,
@@ -284,7 +294,8 @@ impl ImportService {
         report: &mut ImportEventsResponse,
     ) -> Result<Option<(StoredRequestFacts, ChoicesInForce)>, Failure> {
         let users = &self.events.users;
-        let consent = rows.stated.judge(Datum::from_request(None)).choices.consent;
+        let choices = rows.stated.to_imported_choices();
+        let consent = choices.consent.unwrap_or(Consent::None);
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
@@ -297,27 +308,48 @@ impl ImportService {
             return Ok(None);
         };
         let refuses = consent.meaning() == AnswerMeaning::Refuses;
+        let has_refusal = rows.stated.has_refusal();
+        let refusals = select_refusals(choices);
+        let mut known = known.merge(UserClaim::Import(stated, ConsentChange::default()))?;
         // An erasure stops a permission from before it, and no refusal.
-        let asked_at = if refuses { self.events.context.now() } else { BEFORE_ANY_CHOICE };
-        let merged = users.merge_choices(user, UserClaim::Import(stated, consent), asked_at);
-        let known = match merged.await {
-            // A tombstone is later than any row's consent.
-            Err(failure) if failure.kind == ErrorKind::Stale => {
-                users.read_known(user)?.merge(UserClaim::Import(stated, Consent::None))?
+        for (is_stated, choices, asked_at) in [
+            (rows.stated.has_permission(), choices, BEFORE_ANY_CHOICE),
+            (has_refusal, refusals, self.events.context.now()),
+        ] {
+            if !is_stated {
+                continue;
             }
-            merged => merged?,
-        };
-        if refuses {
-            if known.judge(Datum::from_request(None)).choices.consent.meaning()
-                == AnswerMeaning::Permits
-            {
-                report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
-            }
+            let merged = users.merge_choices(user, UserClaim::Import(stated, choices), asked_at);
+            known = match merged.await {
+                // A tombstone is later than any row's consent.
+                Err(failure) if failure.kind == ErrorKind::Stale => users
+                    .read_known(user)?
+                    .merge(UserClaim::Import(stated, ConsentChange::default()))?,
+                merged => merged?,
+            };
+        }
+
+        let in_force = known.judge(Datum::from_request(None)).choices;
+        if refuses && in_force.consent.meaning() == AnswerMeaning::Permits {
+            report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
+        }
+        if has_refusal {
             users.share_choices(user).await?;
         }
+        // Without a linked event, nothing else would store a child's age. An erased user's stays forgotten.
+        let has_facts =
+            stated.age_band != AgeBand::Unknown || stated.gpc == GlobalPrivacyControl::Sent;
+        if has_facts && !rows.choice_lines.is_empty() && !known.is_gone() {
+            users.note_facts(user, stated, self.events.context.now(), true).await?;
+        }
+
         let consent = if rows.has_former_refusal && !refuses { Consent::Refused } else { consent };
         let line = Datum { at: self.events.context.now(), source: DatumSource::Import(consent) };
-        Ok(known.facts().map(|facts| (facts.clone(), known.judge(line).choices)))
+        let mut of_lines = known.judge(line).choices;
+        // A refusal that is not stored holds for its own lines.
+        of_lines.sensitive = refusals.sensitive.unwrap_or(of_lines.sensitive);
+        of_lines.toggle = refusals.toggle.unwrap_or(of_lines.toggle);
+        Ok(known.facts().map(|facts| (facts.clone(), of_lines)))
     }
 
     async fn import_rows(
@@ -398,7 +430,9 @@ impl ImportService {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
         let mut report = ImportEventsResponse::default();
         let now = clock_monitor.now()?;
-        let list_lines = || rows.events.iter().map(|(line, _)| *line).collect();
+        let list_lines = || {
+            rows.events.iter().map(|(line, _)| line).chain(&rows.choice_lines).copied().collect()
+        };
         let user = match users.locate_subject(token, &subject).await {
             Err(failure) if failure.kind != ErrorKind::Unavailable => {
                 leave_out_all(&failure.message, list_lines(), &mut report);
@@ -410,6 +444,10 @@ impl ImportService {
             leave_out_all(HOME_ABROAD, list_lines(), &mut report);
             return Ok((report, StoredEvents::default()));
         };
+        report.choices = u32::try_from(rows.choice_lines.len()).unwrap_or(u32::MAX);
+        if rows.events.is_empty() && report.choices > 0 {
+            return Ok((report, StoredEvents::default()));
+        }
         let law = context.require_law(&facts.home, &facts.location)?;
         let request_facts = facts.to_request_facts(choices);
         let decision = decide_with(&law, &request_facts);
@@ -510,6 +548,19 @@ fn report_outcome(
     let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
     let reason = format!("the law allows no storage ({})", codes.join(", "));
     report.leave_out(&reason, barred, lines_if_all(barred));
+}
+
+fn select_refusals(choices: ConsentChange) -> ConsentChange {
+    fn is_refusal(answer: &impl UserAnswer) -> bool {
+        answer.meaning() == AnswerMeaning::Refuses
+    }
+    ConsentChange {
+        consent: choices.consent.filter(is_refusal),
+        sensitive: choices.sensitive.filter(is_refusal),
+        toggle: choices.toggle.filter(is_refusal),
+        advertising: choices.advertising.filter(is_refusal),
+        notification: choices.notification.filter(is_refusal),
+    }
 }
 
 fn leave_out_all(reason: &str, lines: Vec<u32>, report: &mut ImportEventsResponse) {

@@ -29,7 +29,8 @@ impl EventService {
                 trials.push(UserEvent { item, ..event.clone() });
                 true
             });
-            let lines = self.read_orders(&[trials.iter().collect()]).await?.pop().unwrap_or_default();
+            let lines =
+                self.read_orders(&[trials.iter().collect()]).await?.pop().unwrap_or_default();
 
             let mut rest = Vec::new();
             for ((event, ids), trial) in unplaced.into_iter().zip(trials) {
@@ -45,7 +46,10 @@ impl EventService {
     }
 
     /// Gives each undo and unblock the id under which the user has its item.
-    pub(super) fn follow_renamed_targets(&self, pending: &mut PendingEvents) -> Result<(), Failure> {
+    pub(super) fn follow_renamed_targets(
+        &self,
+        pending: &mut PendingEvents,
+    ) -> Result<(), Failure> {
         if pending.events.iter().any(|event| is_retraction(event.kind))
             && !self.item_catalog.view().former_ids().is_empty()
         {

@@ -1,5 +1,6 @@
 //! The export of a user's data. The first page has everything but the later events.
 
+mod bulk;
 mod decisions;
 mod guests;
 mod indexing;
@@ -196,7 +197,7 @@ impl UserService {
 }
 
 /// The start of a page of events. As text it is `<time>:<id>`, and `<guest>/` before it for a guest's events.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 struct PageStart {
     guest: Option<usize>,
     after: Option<TimePosition>,

@@ -45,7 +45,9 @@ impl TrainingService {
         let alike = domains.iter().filter(|domain| hash(&domain.active) == hash(&active));
         let ledger = view.control.learning_of(own).privacy.clone().unwrap_or_default();
         let lists = self.learning.catalog.view().served_lists().map(|lists| lists.shared());
+        let catalog = &self.learning.catalog;
         v1::LearningStatus {
+            vector_share: catalog.dimensions().map(|_| catalog.view().vector_share().into()),
             run: view.latest_run(own).map(run_to_proto),
             nodes: alike.flat_map(|domain| domain.nodes.clone()).collect(),
             active,

@@ -4,6 +4,7 @@
 //!
 //! The user's last choice holds. Where the order of two choices is unknown, the stricter one does.
 
+mod imported;
 mod in_force;
 mod messages;
 mod purposes;
@@ -15,7 +16,7 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle, SensitiveConsent,
 };
 use bailiwick_proto::store::UserRole;
-use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_proto::validate::ConsentChange;
 
 pub(crate) use self::in_force::ChoiceHistory;
 pub use self::in_force::ChoicesInForce;
@@ -96,8 +97,8 @@ pub enum UserClaim<'a> {
     Token(&'a StoredRequestFacts),
     /// The facts from a caller who may not correct them, such as a mailing list. Only what is stricter counts.
     Hint(&'a StoredRequestFacts),
-    /// The facts and the consent in the rows of an import.
-    Import(&'a StoredRequestFacts, Consent),
+    /// The facts and the choices in the rows of an import.
+    Import(&'a StoredRequestFacts, ConsentChange),
     /// The knowledge of a former home, when the user moves here.
     Arrival(&'a KnownUser),
     /// The knowledge of another home, without a move. No permission comes with it.
@@ -134,7 +135,7 @@ impl KnownUser {
             UserClaim::App(patch) => merged.take_choice(patch)?,
             UserClaim::Token(facts) => merged.take_facts(facts),
             UserClaim::Hint(facts) => merged.take_hint(facts),
-            UserClaim::Import(facts, consent) => merged.take_import(facts, consent),
+            UserClaim::Import(facts, choices) => merged.take_import(facts, choices),
             UserClaim::Arrival(former) => {
                 merged.take_all_answers(former, self.has_left());
                 merged.choices.left_at = None;
@@ -383,33 +384,6 @@ impl KnownUser {
             newer.stated_at = stated.stated_at;
         }
         *own = newer;
-    }
-
-    /// A row's consent has no time. So it answers only an open question, and its refusal replaces an earlier row's.
-    fn take_import(&mut self, stated: &StoredRequestFacts, consent: Consent) {
-        let facts = self.facts.get_or_insert_with(|| stated.clone());
-        facts.keep_younger_age(stated);
-        if facts.age_band == AgeBand::Unknown && stated.age_band == AgeBand::Adult {
-            facts.age_band = stated.age_band;
-            facts.age_assurance = stated.age_assurance;
-        }
-        let is_new = self.choices == ConsentState::default();
-        let is_erased = self.erased_at.is_some();
-        let own = &mut self.choices;
-        let answered_at = &mut own.answered_at.consent;
-        let is_taken = match consent.meaning() {
-            _ if is_erased && is_planted(Mutant::ErasureBarsRefusal) => false,
-            AnswerMeaning::Open => false,
-            AnswerMeaning::Permits => is_new && !is_erased,
-            AnswerMeaning::Refuses => {
-                own.consent == Consent::None || *answered_at <= BEFORE_ANY_CHOICE
-            }
-        };
-        if is_taken {
-            own.consent = consent;
-            *answered_at = BEFORE_ANY_CHOICE.max(*answered_at);
-            own.asked_at = own.asked_at.max(BEFORE_ANY_CHOICE);
-        }
     }
 
     fn take_all_answers(&mut self, former: &Self, is_return: bool) {

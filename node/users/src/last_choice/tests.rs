@@ -74,7 +74,7 @@ fn only_a_later_token_with_an_age_makes_a_child_an_adult() {
     let [late, silent, later] = [late, silent, later].map(|(age, at)| state_age(age, at));
     assert_eq!(age_after(UserClaim::Token(&late)), "13");
     assert_eq!(age_after(UserClaim::Token(&silent)), "13");
-    assert_eq!(age_after(UserClaim::Import(&later, Consent::Granted)), "13");
+    assert_eq!(age_after(UserClaim::Import(&later, state_consent(Consent::Granted))), "13");
     assert_eq!(age_after(UserClaim::Token(&later)), "18+");
 }
 
@@ -127,7 +127,8 @@ fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
     let erased = KnownUser { erased_at: Some(UnixMillis(50)), ..KnownUser::default() };
     let renamed = KnownUser::default().merge(UserClaim::FormerId(&erased)).unwrap();
     let facts = state_age("18+", 0);
-    let former = erased.merge(UserClaim::Import(&facts, Consent::Withdrawn)).unwrap();
+    let former =
+        erased.merge(UserClaim::Import(&facts, state_consent(Consent::Withdrawn))).unwrap();
     let merged = renamed.merge(UserClaim::Guest(&former)).unwrap();
     assert_eq!(merged.choices.consent, Consent::Withdrawn);
     let permitted = choose(&merged, "granted", 60).merge(UserClaim::Guest(&former)).unwrap();
@@ -147,8 +148,41 @@ fn a_false_link_withdraws_what_a_stranger_may_have_answered_until_the_next_answe
     for answer in ["granted", "none"] {
         let withdrawn = withdraw(&choose(&refuser, answer, 7));
         assert_eq!(withdrawn.choices.consent, Consent::Withdrawn);
-        let imported = withdrawn.merge(UserClaim::Import(&state_age("18+", 0), Consent::Granted));
+        let imported = withdrawn
+            .merge(UserClaim::Import(&state_age("18+", 0), state_consent(Consent::Granted)));
         assert_eq!(imported.unwrap().choices.consent, Consent::Withdrawn);
         assert_eq!(choose(&withdrawn, "granted", 8).choices.consent, Consent::Granted);
+    }
+}
+
+fn state_consent(consent: Consent) -> ConsentChange {
+    ConsentChange { consent: Some(consent), ..ConsentChange::default() }
+}
+
+#[test]
+fn an_import_brings_each_refusal_and_lifts_none() {
+    let facts = state_age("18+", 0);
+    let off = Some(PersonalizationToggle::Off);
+    let refusals = ConsentChange {
+        sensitive: Some(SensitiveConsent::No),
+        toggle: off,
+        advertising: off,
+        notification: off,
+        ..state_consent(Consent::Refused)
+    };
+    let on = Some(PersonalizationToggle::On);
+    let permissions = ConsentChange {
+        sensitive: Some(SensitiveConsent::Yes),
+        toggle: on,
+        advertising: on,
+        notification: on,
+        ..state_consent(Consent::Granted)
+    };
+    let import = |user: KnownUser, choices| user.merge(UserClaim::Import(&facts, choices)).unwrap();
+
+    assert_eq!(import(KnownUser::default(), permissions).to_imported_choices(), permissions);
+    for order in [[refusals, permissions], [permissions, refusals]] {
+        let user = order.into_iter().fold(KnownUser::default(), import);
+        assert_eq!(user.to_imported_choices(), refusals);
     }
 }

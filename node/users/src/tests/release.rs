@@ -14,6 +14,8 @@ use crate::CountingPolicy::{Confirming, Counted, Unconfirmed};
 use crate::training::UserHistory;
 
 const ITEMS: [&str; 2] = ["gas", "tent"];
+/// A former id of the gas.
+const FORMER_GAS: &str = "fuel";
 const GAS: u32 = 0;
 const TENT: u32 = 1;
 
@@ -42,7 +44,15 @@ impl TentShop {
     }
 
     fn sell(&mut self, buyers: Range<u32>, counting: CountingPolicy) {
-        let mut lines = order("1", &ITEMS);
+        self.sell_lines(order("1", &ITEMS), buyers, counting);
+    }
+
+    fn sell_lines(
+        &mut self,
+        mut lines: Vec<UserEvent>,
+        buyers: Range<u32>,
+        counting: CountingPolicy,
+    ) {
         for (line, kind) in lines.iter_mut().zip(0..) {
             line.item_kind = Some(kind);
         }
@@ -60,7 +70,9 @@ impl TentShop {
             language: (item == GAS).then(|| "mt".to_owned()),
             is_sensitive: item == GAS && self.is_gas_sensitive,
         });
-        let numbering = ItemNumbering::new(catalog.iter().map(|item| item.id.clone()).collect());
+        let mut numbering =
+            ItemNumbering::new(catalog.iter().map(|item| item.id.clone()).collect());
+        numbering.add_former_id(&FORMER_GAS.parse().unwrap(), &catalog[0].id);
         let late = self.late_histories.iter().map(|items| (items, NOW.plus_ms(3_600_000)));
         let mut users: Vec<_> = self
             .histories
@@ -298,4 +310,31 @@ fn only_the_aggregate_events_since_the_upgrade_are_shared() {
     shop.sell(30..37, Counted);
     assert_eq!(count_shared(&shop), [7, 7]);
     assert_eq!(shop.release().0.popular.find(GAS).unwrap().users, 37);
+}
+
+#[test]
+fn the_ids_of_an_item_add_their_weights_but_not_their_people() {
+    let sell_under_both_ids = |buyers: u32| {
+        let mut shop = TentShop::new();
+        shop.sell(0..buyers, Counted);
+        shop.sell_lines(order("2", &[FORMER_GAS, "tent"]), 0..buyers, Counted);
+        shop
+    };
+    assert_eq!(sell_under_both_ids(2).list_traces(), "");
+    assert!(!sell_under_both_ids(4).list_traces().contains("count"));
+
+    let (lists, _) = sell_under_both_ids(25).release();
+    let mut once = TentShop::new();
+    once.sell(0..25, Counted);
+    let gas = lists.popular.find(GAS).unwrap();
+    assert_eq!(
+        (gas.users, gas.weight),
+        (25, 2.0 * once.release().0.popular.find(GAS).unwrap().weight)
+    );
+
+    let mut renamed = TentShop::new();
+    renamed.sell_lines(order("1", &[FORMER_GAS, "tent"]), 0..25, Counted);
+    assert_eq!(renamed.list_traces(), once.list_traces());
+    renamed.is_gas_sensitive = true;
+    assert!(!renamed.list_traces().contains("pair"));
 }

@@ -3,8 +3,12 @@
 use bailiwick_ann::{Metric, VectorSpace};
 use bailiwick_core::ranking::BlendPart;
 use bailiwick_learning::{ItemTrend, ItemTrends};
+use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::catalog_command::Change;
 
 use super::*;
+use crate::catalog::FORMAT;
+use crate::catalog::testing::CatalogReplica;
 
 fn with_lists(lists: ServedLists) -> ItemCatalog {
     let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).collect());
@@ -94,16 +98,27 @@ fn texts_stand_in_for_a_missing_vector() {
 }
 
 #[test]
-fn uploaded_vectors_lead_similar_across_the_shop_s_sections() {
+fn uploaded_vectors_lead_similar_across_the_shop_s_sections_only_if_the_row_says_so() {
     let describe = |number: u32| {
         let mut vector = vec![0.0; 4096];
         vector[number as usize % 10] = 1.0;
         vector[10 + number as usize] = 0.8;
         v1::Item { vector, category: vec![format!("section {}", number % 7)], ..item(number) }
     };
-    let space = VectorSpace::new("default", 4096, Metric::Cosine).unwrap();
-    let catalog = ItemCatalog::standalone(Some(&space), (0..120).map(describe).collect());
+    let mut replica = CatalogReplica::new();
+    replica.put_items((0..120).map(describe));
+    let catalog = Arc::clone(&replica.catalog);
     let asked = serde_json::json!({"row": "similar", "context": {"item": "0003"}, "limit": 10});
+    let shown = rows(&catalog, &liked(&[]), from_json(asked.clone()));
+    assert!(shown.len() == 10 && shown.iter().all(|row| row % 7 == 3), "{shown:?}");
+
+    let definition = serde_json::json!({"name": "similar", "kind": "similar", "vector_share": 1});
+    let definition = Some(from_json(definition));
+    replica.apply(Change::PutNamedRow(NamedRowRow {
+        format: FORMAT,
+        definition,
+        changed_index: None,
+    }));
     let shown = rows(&catalog, &liked(&[]), from_json(asked));
     assert!(shown.len() == 10 && shown.iter().all(|row| row % 10 == 3), "{shown:?}");
 }

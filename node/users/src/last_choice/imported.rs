@@ -1,0 +1,96 @@
+//! The choices and facts in the rows of an import. They have no time, so they count as older than any choice in an app.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl, ListPurpose};
+use bailiwick_proto::validate::ConsentChange;
+use bailiwick_raft::mutant::{Mutant, is_planted};
+
+use super::purposes::DatedSwitch;
+use super::{BEFORE_ANY_CHOICE, KnownUser};
+use crate::{AnswerMeaning, ConsentState, StoredRequestFacts, UserAnswer};
+
+impl KnownUser {
+    /// Returns the answers of a record that only rows have filled, to merge them into the stored one.
+    pub fn to_imported_choices(&self) -> ConsentChange {
+        let find_switch = |purpose| self.choices.purposes.get(purpose).map(|it| it.toggle);
+        ConsentChange {
+            consent: Some(self.choices.consent),
+            sensitive: Some(self.choices.sensitive),
+            toggle: Some(self.choices.toggle),
+            advertising: find_switch(ListPurpose::Advertising),
+            notification: find_switch(ListPurpose::Notification),
+        }
+    }
+
+    /// Returns whether any answer is a permission.
+    pub fn has_permission(&self) -> bool {
+        let mut switches = self.choices.purposes.iter().map(|(_, switch)| switch.toggle.meaning());
+        self.choices.has_permission() || switches.any(|meaning| meaning == AnswerMeaning::Permits)
+    }
+
+    /// Returns whether any answer is a refusal.
+    pub fn has_refusal(&self) -> bool {
+        let own = &self.choices;
+        let switches = own.purposes.iter().map(|(_, switch)| switch.toggle.meaning());
+        [own.consent.meaning(), own.sensitive.meaning(), own.toggle.meaning()]
+            .into_iter()
+            .chain(switches)
+            .any(|meaning| meaning == AnswerMeaning::Refuses)
+    }
+
+    /// A permission counts only for a user who has never answered. A refusal answers an open question, and replaces the
+    /// answer of an earlier row.
+    pub(super) fn take_import(&mut self, stated: &StoredRequestFacts, choices: ConsentChange) {
+        let facts = self.facts.get_or_insert_with(|| stated.clone());
+        facts.keep_younger_age(stated);
+        if facts.age_band == AgeBand::Unknown && stated.age_band == AgeBand::Adult {
+            facts.age_band = stated.age_band;
+            facts.age_assurance = stated.age_assurance;
+        }
+        if stated.gpc == GlobalPrivacyControl::Sent {
+            facts.gpc = stated.gpc;
+        }
+
+        let is_erased = self.erased_at.is_some();
+        if is_erased && is_planted(Mutant::ErasureBarsRefusal) {
+            return;
+        }
+        let can_permit = self.choices == ConsentState::default() && !is_erased;
+        let own = &mut self.choices;
+        let at = &mut own.answered_at;
+        take_answer(&mut own.consent, &mut at.consent, choices.consent, can_permit);
+        take_answer(&mut own.sensitive, &mut at.sensitive, choices.sensitive, can_permit);
+        take_answer(&mut own.toggle, &mut at.toggle, choices.toggle, can_permit);
+        for (purpose, stated) in [
+            (ListPurpose::Advertising, choices.advertising),
+            (ListPurpose::Notification, choices.notification),
+        ] {
+            let mut switch = own.purposes.get(purpose).unwrap_or(DatedSwitch::UNSET);
+            take_answer(&mut switch.toggle, &mut switch.at, stated, can_permit);
+            if switch != DatedSwitch::UNSET {
+                own.purposes.set(purpose, switch);
+            }
+        }
+        own.asked_at = own.asked_at.max(own.find_last_answer().min(BEFORE_ANY_CHOICE));
+    }
+}
+
+fn take_answer<T: UserAnswer>(
+    own: &mut T,
+    answered_at: &mut UnixMillis,
+    stated: Option<T>,
+    can_permit: bool,
+) {
+    let Some(stated) = stated else { return };
+    let is_taken = match stated.meaning() {
+        AnswerMeaning::Open => false,
+        AnswerMeaning::Permits => can_permit,
+        AnswerMeaning::Refuses => {
+            own.meaning() == AnswerMeaning::Open || *answered_at <= BEFORE_ANY_CHOICE
+        }
+    };
+    if is_taken {
+        *own = stated;
+        *answered_at = BEFORE_ANY_CHOICE.max(*answered_at);
+    }
+}
