@@ -10,7 +10,7 @@ use bailiwick_core::ranking::{
 };
 use bailiwick_proto::validate::{RowBoost, RowKind};
 
-use super::evidence::Evidence;
+use super::evidence::{Evidence, NeighborKind};
 use super::filters::{find_blocked_rows, find_passing_rows, find_seen_rows};
 use super::fit::{FitSource, SearchBounds};
 use super::playback::Playback;
@@ -220,6 +220,13 @@ impl<'a> RankingPlan<'a> {
         }
         let share = self.vector_share.unwrap_or_else(|| self.evidence.catalog.vector_share());
         (SIMILAR_TEXTS_WEIGHT * share / (1.0 - share)).min(1.0)
+    }
+
+    /// Returns whether the users' histories put other items next to one of the leading seeds.
+    pub(super) fn has_leading_neighbors(&self) -> bool {
+        let Some(lists) = self.evidence.lists else { return false };
+        let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
+        seeds.any(|seed| lists.has_neighbors(NeighborKind::Adjacent, seed.row))
     }
 
     /// Returns whether one of the leading seeds has an uploaded vector.

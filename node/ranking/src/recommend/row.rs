@@ -224,7 +224,8 @@ impl<'a> RequestedRow<'a> {
                 (Model, 0.2),
                 (Vectors, plan.weigh_vectors()),
                 (RecentTexts, SIMILAR_TEXTS_WEIGHT),
-                (Adjacent, 0.08),
+                // Orders without consent make no histories, but they still join a bag's colors.
+                if plan.has_leading_neighbors() { (Adjacent, 0.08) } else { (Orders, 0.2) },
                 (Popular, 0.002),
                 (Rising, 0.001),
                 (New, 0.001),
