@@ -183,6 +183,13 @@ def test_retries_wait_and_keep_the_event_ids(sleeps):
     assert len(sleeps) == 2 and sleeps[0] > 0.7
 
 
+@pytest.mark.parametrize("status", [500, 502, 521, 522, 523, 530])
+def test_any_failure_of_a_proxy_is_tried_again(status, sleeps):
+    cluster = FakeCluster(httpx.Response(status, text="<html>"), STORED)
+    cluster.connect().for_user("ann", home="DE").record_events(make_views())
+    assert len(cluster.requests) == 2
+
+
 def test_an_erasure_with_an_unknown_outcome_is_not_repeated():
     cluster = FakeCluster(fail(503, "unavailable"), fail(504, "uncertain"))
     with pytest.raises(bailiwick.UncertainError):

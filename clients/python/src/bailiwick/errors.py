@@ -54,8 +54,8 @@ _BY_KIND = {
     "unavailable": UnavailableError,
     "uncertain": UncertainError,
 }
-# The failures of a proxy have only a status.
-_BY_STATUS = {429: OverloadedError, 502: UncertainError, 503: UnavailableError, 504: UncertainError}
+# The failures of a proxy have only a status. Any other 5xx leaves the outcome unknown.
+_BY_STATUS = {429: OverloadedError, 503: UnavailableError}
 
 # The failures after which the same request may succeed.
 TRANSIENT_ERRORS = (OverloadedError, UnavailableError, UncertainError)
@@ -77,5 +77,6 @@ def response_to_error(response: httpx.Response) -> BailiwickError:
         kind = kind_to_class(error["kind"])
         return kind(error["message"], error.get("field"), retry_after_s)
     except (ValueError, LookupError, TypeError, AttributeError):
-        kind = _BY_STATUS.get(response.status_code, BailiwickError)
+        other = UncertainError if response.is_server_error else BailiwickError
+        kind = _BY_STATUS.get(response.status_code, other)
         return kind(f"{response.url.netloc.decode()} answered with status {response.status_code}")
