@@ -1,5 +1,6 @@
 //! `bailiwick node` and `bailiwick router`: each runs one process of a cluster.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,6 +14,9 @@ use clap::builder::FalseyValueParser;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
+
+use crate::setup::print_line;
+use crate::standalone::wait_until_ready;
 
 /// A process stops within this time.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(8);
@@ -121,9 +125,21 @@ async fn wait_for_shutdown(
     }
 }
 
+/// Prints a line once the node or router at each of these admin ports is ready.
+pub(crate) fn announce_readiness(tasks: &TaskSupervisor, ports: Vec<SocketAddr>) {
+    tasks.spawn_cancellable("readiness", async move {
+        for admin in ports {
+            while wait_until_ready(admin, Duration::from_secs(60)).await.is_err() {
+                tracing::info!("not ready yet: `bailiwick doctor` on this machine tells why");
+            }
+        }
+        print_line("This machine has joined, and is ready. `bailiwick status` shows the cluster.");
+    });
+}
+
 /// Runs a node.
 pub async fn run_node(args: ServeArgs) -> Result<(), ServeError> {
-    serve_node(&args.config, &args.process, prepare_process(&args.process)?).await
+    serve_node(&args.config, &args.process, prepare_process(&args.process)?, |_, _| {}).await
 }
 
 pub(crate) fn load_node_config(file: &Path) -> Result<node::NodeConfig, ServeError> {
@@ -158,9 +174,11 @@ pub(crate) async fn serve_node(
     file: &Path,
     args: &ProcessArgs,
     stop: CancellationToken,
+    on_start: fn(&TaskSupervisor, Vec<SocketAddr>),
 ) -> Result<(), ServeError> {
     let tasks = TaskSupervisor::new();
     let node = start_node(load_node_config(file)?, args, &stop, &tasks).await?;
+    on_start(&tasks, vec![node.admin_address()]);
     let ended = wait_for_shutdown(&stop, &tasks).await;
     if ended.is_ok() {
         node.stop(STOP_TIMEOUT).await;
@@ -170,7 +188,7 @@ pub(crate) async fn serve_node(
 
 /// Runs a router.
 pub async fn run_router(args: ServeArgs) -> Result<(), ServeError> {
-    serve_router(&args.config, prepare_process(&args.process)?).await
+    serve_router(&args.config, prepare_process(&args.process)?, |_, _| {}).await
 }
 
 pub(crate) fn start_router(file: &Path, tasks: &TaskSupervisor) -> Result<Router, ServeError> {
@@ -179,9 +197,14 @@ pub(crate) fn start_router(file: &Path, tasks: &TaskSupervisor) -> Result<Router
     Ok(Router::start(RouterResources::open(config, Some(crate::import::import_upload))?, tasks)?)
 }
 
-pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result<(), ServeError> {
+pub(crate) async fn serve_router(
+    file: &Path,
+    stop: CancellationToken,
+    on_start: fn(&TaskSupervisor, Vec<SocketAddr>),
+) -> Result<(), ServeError> {
     let tasks = TaskSupervisor::new();
     let router = start_router(file, &tasks)?;
+    on_start(&tasks, vec![router.admin_address()]);
     let ended = wait_for_shutdown(&stop, &tasks).await;
     router.stop(STOP_TIMEOUT).await;
     ended

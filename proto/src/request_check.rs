@@ -47,6 +47,7 @@ checked_requests! {
     ResetRequest: |_| Ok(());
     ComplaintRequest: validate::check_complaint;
     DeskRequest: |r| validate::validate_desk_request(r).map(drop);
+    DeskChangeRequest: |r| validate::validate_desk_change(r).map(drop);
     ListCasesRequest: |_| Ok(());
     OpenCaseRequest: |r| validate::validate_open_request(r).map(drop);
     LetterFactsRequest: |r| validate::validate_letter_request(r).map(drop);

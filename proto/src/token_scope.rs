@@ -3,6 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+/// The server key `staff-ada` invites the handle `ada`. Only an operator can make a key of such a name.
+pub const STAFF_KEY_PREFIX: &str = "staff-";
+
 /// One right that a token carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TokenScope {

@@ -51,8 +51,8 @@ pub use patch::{PatchRecord, validate_patch};
 pub use reason::{CardReason, ReasonKey};
 pub use rights::{
     DeskQuery, LETTER_ITEMS_MAX, RequestIntake, check_complaint, check_free_text, check_probes,
-    parse_period, parse_place, trim_pasted_text, validate_desk_request, validate_letter_request,
-    validate_open_request,
+    parse_period, parse_place, trim_pasted_text, validate_desk_change, validate_desk_request,
+    validate_letter_request, validate_open_request,
 };
 pub use row::{
     NamedRow, RowBoost, RowExperiment, RowKind, RowPin, RowSchedule, parse_row_name, validate_row,

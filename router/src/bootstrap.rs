@@ -128,7 +128,9 @@ impl RouterResources {
             certificates,
             public,
             admin,
-            console: config.console,
+            console: config
+                .console
+                .map(|console| ConsoleConfig { state_dir: Some(config.identity), ..console }),
             importer,
         })
     }

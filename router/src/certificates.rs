@@ -139,7 +139,16 @@ impl PublicCertificate {
         let edge = edge.and_then(|url| url.parse::<http::Uri>().ok());
         // An edge with a path is a proxy, which shows a certificate of its own.
         let host = edge.as_ref().filter(|url| url.path() == "/").and_then(http::Uri::host);
-        list_public_problems(&self.cell.chain(), host, system_clock())
+        let mut roots = Vec::new();
+        if let Some(file) = &self.files.root {
+            match CertificateDer::pem_file_iter(file).and_then(Iterator::collect) {
+                Ok(read) => roots = read,
+                Err(error) => {
+                    return vec![format!("`tls.root` can't be read: {error}; correct it")];
+                }
+            }
+        }
+        list_public_problems(&self.cell.chain(), &roots, host, system_clock())
     }
 
     /// Takes the files if they have changed since `read`.

@@ -53,9 +53,7 @@ pub use certificates::RouterCertificates;
 pub use config::console::{ConsoleConfig, RawConsole};
 pub use config::network;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
-pub use console::invitations::{
-    INVITATION_LIFETIME, InvitationRequest, InvitationState, STAFF_KEY_PREFIX,
-};
+pub use console::invitations::{INVITATION_LIFETIME, InvitationRequest, InvitationState};
 pub use console::upload::{FileImporter, UploadHost, UploadOption, UploadProgress, UploadRequest};
 pub use http::{openapi, pages};
 pub use state::RouterParts;

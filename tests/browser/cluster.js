@@ -59,11 +59,15 @@ function isFreePort(port) {
   });
 }
 
-/** Starts `bailiwick serve` in Germany. It has no temporary folder, so any attempt to copy an upload fails. */
-export async function startServe(cwd, ...flags) {
-  // `dev` claims blocks of higher ports before it listens on them.
+/** Returns a port for `serve`. `dev` claims blocks of higher ports before it listens on them. */
+export async function findServePort() {
   let port = 6_200;
   while ((await Promise.all([0, 1000, 2100, 2200].map((offset) => isFreePort(port + offset)))).includes(false)) port++;
-  const words = ["serve", "--location", "DE", "--bind", "127.0.0.1", "--port", port, ...flags];
+  return port;
+}
+
+/** Starts `bailiwick serve` in Germany. It has no temporary folder, so any attempt to copy an upload fails. */
+export async function startServe(cwd, ...flags) {
+  const words = ["serve", "--location", "DE", "--bind", "127.0.0.1", "--port", await findServePort(), ...flags];
   return startProgram(words, { cwd, env: { TMPDIR: join(cwd, "missing") } }, (output) => output.includes("Bailiwick is "));
 }

@@ -193,6 +193,7 @@ test("a key stays in its browser, and can be added and revoked", async () => {
 test("the cluster's page shows where the groups are, and follows a drain without a reload", async () => {
   await follow(ada, "Cluster");
   await see(ada, ".alert", "No group of users has a member outside its domain");
+  await ada.getByText(/^Healthy: control/).click();
   const roles = await ada.getByRole("row", { name: /^users-eu-0/ }).locator(".state").allTextContents();
   assert.deepEqual(roles.sort(), ["leader", "voter", "voter"]);
   const state = join(folder, ".bailiwick");
@@ -349,6 +350,7 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await see(ada, ".panel", "Events are kept at most");
   await follow(ada, "New version");
   await ada.getByLabel("For people below").selectOption("16");
+  await ada.getByLabel("A list may use at most").selectOption("contextual");
   await ada.getByLabel("The law behind it").fill('Order "16"');
   await see(ada, "#sentence", "For people below 16: a list may use the context only.");
   await press(ada, "Add the rule");
@@ -361,7 +363,7 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await tryChildIn("EU-FR");
 });
 
-test("the same in Austria, which has no pack, takes one approver and twelve clicks, and no request is STRICT", async () => {
+test("the same in Austria, which has no pack, takes one approver and thirteen clicks, and no request is STRICT", async () => {
   const child = runDev(folder, "token", "--sub", "toni", "--home", "AT", "--age", "15").stdout.trim();
   const decisions = [];
   const askAsChild = async () => decisions.push((await callAsUser("POST", "/v1/recommendations", {}, child)).decision);
@@ -376,6 +378,7 @@ test("the same in Austria, which has no pack, takes one approver and twelve clic
     () => place.selectOption({ label: "Austria (EU-AT)" }),
     () => Promise.all([ada.waitForEvent("load"), press(ada, "Open the editor")]),
     () => ada.getByLabel("For people below").pressSequentially("16"),
+    () => ada.getByLabel("A list may use at most").pressSequentially("Context"),
     () => ada.getByLabel("The law behind it").fill('Order "16"'),
     () => press(ada, "Add the rule").then(() => see(ada, "#check", "one approver")),
     () => sign(ada, "Sign the draft", "draft"),
@@ -391,7 +394,7 @@ test("the same in Austria, which has no pack, takes one approver and twelve clic
     await asking;
   }
   await askAsChild();
-  assert.ok(clicks.length <= 12);
+  assert.ok(clicks.length <= 13);
   assert.deepEqual(decisions.filter(({ variant }) => variant !== "contextual"), []);
   assert.ok(decisions[0].reason_codes.includes("PARENTAL_REQUIRED"));
   assert.ok(decisions.at(-1).reason_codes.includes("CONSENT_NO_EFFECT"));
@@ -459,6 +462,21 @@ test("the shop leads to the console, people switch and leave, and a link works o
   await sign(page, "Log out");
   await audit(page, "login");
   assert.equal((await page.goto(cluster.output.match(/^console: (\S+)/m)[1])).status(), 401);
+});
+
+test("with India down, the overview and Cluster say who is affected, since when, and what to do", async () => {
+  ada = await logIn(runDev(folder, "console", "--as", "ada").stdout);
+  await fetch(cluster.shop, { method: "POST", body: new URLSearchParams({ cut: "in" }) });
+  await ada.goto(`${origin}/console/cluster`);
+  const finding = /The users of domain in get no personal.*It began \d+ s ago.*no node of in answers: start each/;
+  await see(ada, ".alert.failure", finding);
+  assert.doesNotMatch(await ada.locator("#cluster").textContent(), /is well/);
+  const control = await ada.getByRole("row", { name: /^control/ }).textContent();
+  assert.match(control, /no answer/);
+  await audit(ada, "cluster-down");
+  await follow(ada, "Overview");
+  await see(ada, ".alert.failure", finding);
+  await audit(ada, "overview-down");
 });
 
 test("no script threw, and no page asked another host", () => Promise.all(lastChecks.map((check) => check())));

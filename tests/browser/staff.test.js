@@ -28,7 +28,8 @@ const readLinks = (output) => Object.fromEntries([...output.matchAll(/^(\w+): (h
 /** Accepts an invitation in a browser profile of its own. */
 async function join(link) {
   const page = await openPage({ after: (check) => lastChecks.push(check) }, browser, link);
-  await submit(page, "Make my key and join");
+  await press(page, "Make my key and join");
+  await follow(page, "Open the console");
   return page;
 }
 
@@ -51,6 +52,8 @@ test("three people join, each link works once, and one browser is one person", a
   cleo = await join(links.cleo);
   const { code, output } = await inviting.ended;
   assert.equal(code, 0, output);
+  await ada.goto(new URL("/console/keys", links.ada).href);
+  await see(ada, "#recovery-advice", "You have a recovery key");
   await cleo.reload();
   await see(cleo, "#signer", "Signs as cleo");
   assert.doesNotMatch(await cleo.locator("#overview").innerText(), /this router|whole days/, "her scopes are those of the law");
@@ -70,6 +73,7 @@ test("a stricter rule for Spain comes from the form, and holds", async () => {
   await submit(cleo, "Open the editor");
   await cleo.getByLabel("For people below").selectOption("18");
   await cleo.getByLabel("Feeds").check();
+  await cleo.getByLabel("A list may use at most").selectOption("contextual");
   await cleo.getByLabel("The law behind it").fill("<b>Ley 3</b>");
   await see(cleo, "#sentence", "For people below 18, in feeds: a list may use the context only.<b>Ley 3</b>");
   await auditPage(cleo, "rule-form", true);

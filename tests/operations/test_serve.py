@@ -121,6 +121,8 @@ class FirstDay(ServeStory):
         self.assertTrue(ask_list(self.edge, self.key)["items"])
         made = run_to_end([PROGRAM, "key", "create", "vod", "--client", "vod"], cwd=self.shop)
         self.assertIn("the key's service is `general`", made.stderr)
+        operator = (self.shop / "keys/operator.key").read_text().strip()
+        require(f"{self.edge}/v1/keys", "POST", {"name": "staff-ben"}, operator, status=400)
         advice = r"import items.*\n.*key create.*\n.*curl(?s:.*)Copy \S*/pki/.*No backup opens"
         self.assertRegex(serve.log.read_text(), advice)
         self.assertEqual({path.name for path in self.shop.iterdir()}, {"pki", "keys", "data"})
@@ -240,6 +242,7 @@ class FirstDay(ServeStory):
     def test_a_bad_public_certificate_is_named_until_it_is_renewed(self):
         self.write_certificate("shop.invalid", days=-1)
         tls = ["--tls-certificate", "../public.pem", "--tls-key", "../public.key"]
+        tls += ["--tls-root", "../public.pem"]
         serve = self.start_serve(*self.flags, *tls, "--edge", "https://shop.invalid")
         self.assertRegex(serve.log.read_text(), "Warning: .* has expired on .*: renew it")
         for mend in ("browsers refuse it: renew it", "is not for shop.invalid: get one"):
@@ -323,6 +326,68 @@ class LaterDays(ServeStory):
         self.net.processes["e"] = Process(join, self.root / "e.log")
         roster = self.shop / "pki/eu/roster.toml"
         eventually(lambda: self.lacks_only_a_router_in_us() and '"e:7100"' in roster.read_text())
+
+    def lose_the_first_of_three(self, *flags):
+        """Returns the id of a decision of the lost machine, and a key of staff."""
+        serve = self.start_on("a", *flags)
+        self.open_shop_on("a")
+        log_id = ask_list(self.edge, self.mint_token("ann"))["decision"]["log_id"]
+        invite = ["cluster", "invite", "--region", "eu-de"]
+        self.net.join("b", self.run_command(*invite, "--role", "both", "--location", "EU-DE"))
+        self.net.join("c", self.run_command(*invite))
+        self.wait_for_status("voters 3", 14)
+        for host in "bc":
+            eventually(lambda h=host: "is ready." in self.net.processes[h].log.read_text())
+        scope = "policy:read audit:read privacy:requests"
+        staff = self.run_command("key", "create", "officer", "--scope", scope)
+        self.edge = "http://b:8080"
+        self.assertEqual(self.sign_report(staff)["log"]["result"], "passed")
+        if flags:
+            self.run_command("backup", "now")
+        serve.kill()
+        for folder in ("keys", "data"):
+            shutil.rmtree(self.shop / folder)
+        eventually(lambda: "It began" in run_to_end([PROGRAM, "status"], cwd=self.shop).stdout)
+        return log_id, staff
+
+    def remove_the_first(self):
+        told = self.run_command("cluster", "remove", "eu-de-1", "--first-machine")
+        self.assertRegex(told, "(?s)eu-de-router-1 has so far are revoked.*operator is revoked")
+
+    def sign_report(self, staff):
+        today = datetime.now(UTC).date().isoformat()
+        url = f"{self.edge}/v1/audit/reports"
+        signed = eventually(lambda: require(url, "POST", {"to": today}, staff))
+        return {check["name"]: check for check in signed["report"]["checks"]}
+
+    def test_without_a_backup_a_lost_machine_makes_the_report_incomplete(self):
+        _, staff = self.lose_the_first_of_three()
+        self.remove_the_first()
+        for name in ("log", "replay"):
+            check = self.sign_report(staff)[name]
+            self.assertEqual(check["result"], "incomplete")
+            self.assertRegex(check["detail"], r"eu-de-1 was lost, with records of \d{4}-")
+
+    def test_a_lost_machine_s_decisions_come_from_the_backup_unless_that_was_changed(self):
+        log_id, staff = self.lose_the_first_of_three("--backup", "../backup")
+        part = next(self.root.glob("backup/eu/decisions/eu-de-1.*/*.batches/000000"))
+        whole = part.read_bytes()
+        part.write_bytes(whole[:-1] + bytes([whole[-1] ^ 1]))
+        self.remove_the_first()
+        self.assertEqual(self.sign_report(staff)["log"]["result"], "failed")
+        findings = require(f"{self.edge}/v1/audit/verify", token=staff)["findings"]
+        self.assertIn("put the original object back", findings[0]["problem"])
+
+        part.write_bytes(whole)
+        checks = self.sign_report(staff)
+        self.assertEqual([checks[name]["result"] for name in ("log", "replay")], ["passed"] * 2)
+        found = require(f"{self.edge}/v1/me/export", token=self.mint_token("ann"))
+        self.assertIn(log_id, [decision["log_id"] for decision in found["decisions"]])
+        self.assertEqual(found["lost_logs"], [])
+        # A file that goes missing afterwards is no loss of the machine.
+        for file in self.root.glob("[bc]/data/decisions/eu-de-1.*/*.batches"):
+            file.unlink()
+        self.assertEqual(self.sign_report(staff)["log"]["result"], "failed")
 
     def test_an_empty_machine_restores_it_from_the_first_day_s_pki(self):
         serve = self.start_on("a", "--host-places", "UK", "--backup", "../backup")
@@ -412,7 +477,7 @@ class LaterDays(ServeStory):
         certificate, key = self.root / "public.pem", self.root / "public.key"
         request = ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=shop.invalid"]
         login.openssl(*request, "-out", certificate, "-keyout", key)
-        flags = ["--tls-certificate", certificate, "--tls-key", key]
+        flags = ["--tls-certificate", certificate, "--tls-key", key, "--tls-root", certificate]
         self.run_command("serve", *flags, "--edge", "https://shop.invalid", "--no-serve")
         self.start_serve()
         self.assertEqual(self.edge, "https://127.0.0.1:8080")

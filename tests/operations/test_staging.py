@@ -84,6 +84,11 @@ class OneWriter(ServeStory):
             self.assertIn("is a copy", self.run_in("copy", "backup", *words, code=1))
         self.run_in("copy", "cluster", "compact")
         self.assertIn("is well", self.read_status("trial"))
+        for name in ("copy", "trial"):
+            self.assertIn(f"This is a {name}", self.read_status(name))
+            self.assertIn("signs no report", self.run_in(name, "audit", "report", code=1))
+            erase = ["user", "erase", "ann", "--home", "DE", "--json"]
+            self.assertNotRegex(self.run_in(name, *erase), '"signature": ?"')
         self.assertIn("makes no backup", self.run_in("trial", "backup", "take-over", code=1))
         self.assertEqual(self.read_backup(), before)
 
@@ -114,7 +119,9 @@ class OneWriter(ServeStory):
             conflict = self.run_in(name, "backup", "verify", code=1)
             self.assertRegex(conflict, "two writers.*restored/data.*shop/data.*backup take-over")
 
-        self.run_in("shop", "backup", "take-over")
+        refusal = self.run_in("shop", "backup", "take-over", code=1)
+        self.assertRegex(refusal, "restored/data.*last wrote at.*--force")
+        self.assertIn("is taken from", self.run_in("shop", "backup", "take-over", "--force"))
         self.assertIn("whole", self.run_in("shop", "backup", "verify"))
         eventually(lambda: "is well" in self.read_status("shop"))
         self.assertIn("stays with", self.run_in("restored", "backup", "now", code=1))
@@ -129,7 +136,7 @@ class OneWriter(ServeStory):
         for name in names:
             self.start(name)
             self.add_item(name, f"of-{name}")
-        command = [PROGRAM, "backup", "take-over"]
+        command = [PROGRAM, "backup", "take-over", "--force"]
         takeovers = [
             threading.Thread(target=run_to_end, args=[command], kwargs={"cwd": self.root / name})
             for name in names

@@ -104,7 +104,7 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
     let token = cluster.mint_token(&reader);
     let warnings =
         sign_report(&cluster, &["--router", &cluster.router_url("eu"), "--token", &token]);
-    assert!(warnings.contains("`residency`") && warnings.contains("cluster:admin"), "{warnings}");
+    assert_eq!(warnings, "", "an officer's report is complete");
 
     let (path, node) = find_log(&cluster);
     let bytes = fs::read(&path).unwrap();

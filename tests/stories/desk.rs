@@ -383,3 +383,27 @@ async fn a_fresh_start_keeps_only_choices_and_blocks() {
         ("granted", vec!["b".to_owned()])
     );
 }
+
+#[tokio::test]
+async fn staff_record_refusals_as_cases_and_can_permit_nothing() {
+    const CHANGE: &str = "POST /v1/users/change";
+    let wanda = TestUser::new(cluster().await, "wanda-desk", "EU-DE");
+    settle(&wanda, json!({"consent": "granted"})).await;
+    let officer = connect_officer("eu", "DE").await;
+    let change = |kind: &str, user: &str| json!({"kind": kind, "user": user, "home": "DE", "reference": "T-99"});
+    let intake = json!({"kind": "withdrawal", "home": "DE", "reference": "T-99"});
+    let opened = expect(&officer, "POST /v1/requests", intake).await;
+
+    let miss = expect(&officer, CHANGE, change("withdrawal", "wanda-typo")).await;
+    assert!(miss["found"] == false && miss["id"] != opened["id"], "{miss}");
+    let case = expect(&officer, CHANGE, change("withdrawal", "wanda-desk")).await;
+    assert!(case["id"] == opened["id"] && case["answered_at"].is_string(), "{case}");
+    let found = expect(&officer, FIND, json!({"user": "wanda-desk", "home": "DE"})).await;
+    assert_eq!(found["consent"]["consent"], "withdrawn");
+
+    expect_refusal(&officer, CHANGE, change("granted", "wanda-desk"), 400, "objection").await;
+    expect_refusal(&officer, CHANGE, change("correction", "wanda-desk"), 400, "interests").await;
+    let mut correction = change("correction", "wanda-unknown");
+    correction["interests"] = json!({});
+    expect_refusal(&officer, CHANGE, correction, 404, "no such person").await;
+}

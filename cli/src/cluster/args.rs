@@ -64,6 +64,9 @@ pub(super) enum ClusterCommand {
     Remove {
         /// The node.
         name: NodeName,
+        /// It ran under `serve`: also revoke that machine's router and its server key `operator`.
+        #[arg(long)]
+        first_machine: bool,
     },
     /// Remove a node, and print the invitation for another machine in its region.
     Replace {
@@ -130,7 +133,7 @@ impl ClusterCommand {
     /// Returns the node or router that the command names.
     pub(super) fn find_machine(&self) -> Option<&NodeName> {
         match self {
-            Self::Drain { name, .. } | Self::Remove { name } | Self::Replace { name, .. } => {
+            Self::Drain { name, .. } | Self::Remove { name, .. } | Self::Replace { name, .. } => {
                 Some(name)
             }
             Self::Revoke(RevokeArgs { name, .. }) | Self::Issuer { name } => name.as_ref(),

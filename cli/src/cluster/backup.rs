@@ -43,7 +43,11 @@ enum BackupCommand {
     /// Read the whole backup. The exit code is 1 if an object is missing, cut or changed.
     Verify(OfflineArgs),
     /// Make this domain the only writer of its backup. Any other writer stops, and a restore then brings this one's data.
-    TakeOver,
+    TakeOver {
+        /// Go on although the present writer is alive. Its newer data, and its erasures, are then in no later restore.
+        #[arg(long)]
+        force: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -156,8 +160,8 @@ impl BackupArgs {
             BackupCommand::Now { full: true } => (BackupOrder::Full, None),
             BackupCommand::List(offline) => (BackupOrder::List, offline.config),
             BackupCommand::Verify(offline) => (BackupOrder::Verify, offline.config),
-            BackupCommand::TakeOver => {
-                return OperatorSession::open(&self.access)?.take_backup().await;
+            BackupCommand::TakeOver { force } => {
+                return OperatorSession::open(&self.access)?.take_backup(force).await;
             }
         };
         if let Some(config) = config {
@@ -198,9 +202,21 @@ impl OperatorSession {
         }
     }
 
-    async fn take_backup(&self) -> Result<(), OperationError> {
+    async fn take_backup(&self, force: bool) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
+        let question = Action::Backup(BackupOrder::Rival.into());
+        // If the backup can't be read, the takeover itself says why, or mends it.
+        let answer = self.send_to(self.find_working_node(&survey, None)?, question).await;
+        if !force && let Some(rival) = answer.unwrap_or_default().first() {
+            return Err(OperationError::refused(format!(
+                "the backup's writer is {rival}, so it seems to be alive. A restore after a takeover lacks its newer data \
+                 and its erasures. If this domain has the real data, add --force"
+            )));
+        }
         self.apply_everywhere(&survey, &Action::TakeBackup(rand::random())).await?;
+        if survey.statuses_in(self.domain()).all(|node| !node.makes_backup && node.copy.is_some()) {
+            return Ok(());
+        }
         self.order_backup(BackupOrder::Full).await
     }
 

@@ -13,7 +13,7 @@ use super::folder::{OperatorFolder, SETTINGS_FILE};
 use super::{OperatorSession, RestoreOptions};
 use crate::setup::OperationError;
 
-const OPERATOR_KEY_NAME: &str = "operator";
+pub(super) const OPERATOR_KEY_NAME: &str = "operator";
 /// The lines are used at once, and never leave the process.
 const VALID_MINUTES: u64 = 10;
 

@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::OperatorSession;
 use super::args::{InviteArgs, InvitedRole};
+use super::local_operator::OPERATOR_KEY_NAME;
 use super::session::{POLL_INTERVAL, STATEMENT_TIME_MAX};
 use super::survey::ClusterSurvey;
 use crate::setup::{OperationError, print_line};
@@ -121,7 +122,12 @@ impl OperatorSession {
             .statuses_in(self.domain())
             .any(|node| node.node == name.as_str() && node.key_epoch.is_some())
         {
-            eprintln!("{name} does not answer, so its decision log is lost. Exports say so.");
+            let outcome = if survey.statuses_in(self.domain()).any(|node| node.makes_backup) {
+                "another node will read its decision log from the backup"
+            } else {
+                "its decision log is lost. Exports say so, and a regulator's report is incomplete for its days"
+            };
+            eprintln!("{name} does not answer, so {outcome}.");
             return Ok(());
         }
         self.apply_at(
@@ -154,6 +160,25 @@ impl OperatorSession {
         eprintln!(
             "{name} is removed, and its certificate revoked. Wipe its disks: they hold the domain's keys and sealed data."
         );
+        Ok(())
+    }
+
+    /// Ends all that the machine of `serve` had: its node, its router, and the key with all scopes of staff.
+    pub(super) async fn remove_first_machine(&self, name: &NodeName) -> Result<(), OperationError> {
+        let Some(region) = name.as_str().strip_suffix("-1") else {
+            return Err(OperationError::refused(format!(
+                "{name} is not the node of `serve`, whose name ends in -1: leave --first-machine out"
+            )));
+        };
+        let router = format!("{region}-router-1").parse().map_err(OperationError::refused)?;
+        self.remove(name).await?;
+        self.revoke_name(&router).await?;
+        let keys = self.fetch_report().await?.report.server_keys;
+        if keys.iter().any(|key| key.name == OPERATOR_KEY_NAME && !key.is_revoked) {
+            self.state_at_all_nodes(Action::RevokeServerKey(OPERATOR_KEY_NAME.into())).await?;
+            print_line(format_args!("The key {OPERATOR_KEY_NAME} is revoked."));
+        }
+        self.back_up_ledger().await;
         Ok(())
     }
 

@@ -51,7 +51,10 @@ impl ClusterArgs {
             ClusterCommand::Status { json } => StatusArgs { access, json }.run().await,
             ClusterCommand::Drain { name, undo: false } => open()?.drain(&name).await,
             ClusterCommand::Drain { name, undo: true } => open()?.resume(&name).await,
-            ClusterCommand::Remove { name } => open()?.remove(&name).await,
+            ClusterCommand::Remove { name, first_machine: false } => open()?.remove(&name).await,
+            ClusterCommand::Remove { name, first_machine: true } => {
+                open()?.remove_first_machine(&name).await
+            }
             ClusterCommand::Replace { name, with, host, port } => {
                 open()?.replace(name, with, host, port).await.map(print_line)
             }

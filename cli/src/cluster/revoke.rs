@@ -69,7 +69,7 @@ impl OperatorSession {
         self.state(Action::RevokeName(name.to_string())).await
     }
 
-    async fn revoke_name(&self, name: &NodeName) -> Result<(), OperationError> {
+    pub(super) async fn revoke_name(&self, name: &NodeName) -> Result<(), OperationError> {
         // The stolen node itself must not take the order, since it could drop it.
         let domain = self.domain().to_owned();
         let at_ms = system_clock().0;

@@ -220,7 +220,7 @@ impl OperatorSession {
     }
 
     /// Returns when each node that answers has applied the statement. The others learn of it from the ledger.
-    async fn state_at_all_nodes(&self, action: Action) -> Result<(), OperationError> {
+    pub(super) async fn state_at_all_nodes(&self, action: Action) -> Result<(), OperationError> {
         self.state(action.clone()).await?;
         if let Ok(survey) = self.fetch_report().await {
             join_all(self.own_nodes(&survey).map(|node| self.insist_at(node, &action))).await;

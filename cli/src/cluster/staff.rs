@@ -1,14 +1,15 @@
 //! `bailiwick staff invite`: a link for each person, and the domain's first policy keys.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bailiwick_auth::TokenScope;
+use bailiwick_auth::{STAFF_KEY_PREFIX, TokenScope};
 use bailiwick_cli_client::{ApiClient, ClientError, ServeFolder};
 use bailiwick_core::ids::NodeName;
 use bailiwick_ledger::{KeyGrant, PublicKey, StaffRole};
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_proto::edge::operation::Action;
-use bailiwick_router::{INVITATION_LIFETIME, InvitationRequest, InvitationState, STAFF_KEY_PREFIX};
+use bailiwick_router::{INVITATION_LIFETIME, InvitationRequest, InvitationState};
 use clap::{Args, Subcommand};
 use http::StatusCode;
 use tokio::time::{Instant, sleep};
@@ -49,12 +50,21 @@ struct InviteArgs {
     /// The people who also get the role `keys`. The default is the first two of a domain's first people.
     #[arg(long, value_delimiter = ',', value_name = "HANDLES")]
     keys: Vec<NodeName>,
-    /// Further scopes of their logins, such as "privacy:requests audit:read".
-    #[arg(long, default_value = "", hide_default_value = true)]
-    scope: String,
+    /// The job of these people. Without --role and --scope, a person keeps the scopes of their last invitation.
+    #[arg(long)]
+    role: Option<StaffJob>,
+    /// Further scopes of their logins, such as "reports:read".
+    #[arg(long)]
+    scope: Option<String>,
     /// The console's `url`. The folder of `serve` needs none.
     #[arg(long, value_name = "URL")]
     console: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum StaffJob {
+    /// A compliance officer: changes the law, answers people's requests, and signs reports for regulators.
+    Officer,
 }
 
 struct Invitee {
@@ -97,7 +107,7 @@ impl InviteArgs {
         if is_first && self.keys.is_empty() {
             holders.extend(self.people.iter().take(FIRST_KEY_HOLDERS_MIN));
         }
-        let distinct: std::collections::BTreeSet<_> = self.people.iter().collect();
+        let distinct: BTreeSet<_> = self.people.iter().collect();
         let problem = if distinct.len() < self.people.len() {
             "a handle stands twice: give each person one of their own"
         } else if self.keys.iter().any(|holder| !self.people.contains(holder)) {
@@ -110,6 +120,22 @@ impl InviteArgs {
             return Ok(holders);
         };
         Err(OperationError::refused(problem))
+    }
+
+    /// Returns the scopes of a person's login. `earlier` are those of their last invitation.
+    fn choose_scopes(&self, earlier: &[String]) -> String {
+        let mut scopes =
+            vec![TokenScope::PolicyRead, TokenScope::PolicyWrite, TokenScope::PolicyApprove];
+        if let Some(StaffJob::Officer) = self.role {
+            scopes.extend([TokenScope::PrivacyRequests, TokenScope::AuditRead]);
+        }
+        let mut words: BTreeSet<_> = scopes.into_iter().map(TokenScope::as_str).collect();
+        match (&self.scope, self.role) {
+            (Some(scope), _) => words.extend(scope.split_whitespace()),
+            (None, None) => words.extend(earlier.iter().map(String::as_str)),
+            (None, Some(_)) => {}
+        }
+        Vec::from_iter(words).join(" ")
     }
 
     fn connect_console(&self, access: &AccessArgs) -> Result<ApiClient, OperationError> {
@@ -126,15 +152,16 @@ impl InviteArgs {
     async fn run(self, access: AccessArgs) -> Result<(), OperationError> {
         let console = self.connect_console(&access)?;
         let session = OperatorSession::open(&access.with_local_domain())?;
-        let is_first = !session.fetch_report().await?.report.has_staff;
+        let report = session.fetch_report().await?.report;
+        let is_first = !report.has_staff;
         let key_holders = self.choose_key_holders(is_first)?;
-        let of_law = [TokenScope::PolicyRead, TokenScope::PolicyWrite, TokenScope::PolicyApprove];
-        let scope = format!("{} {}", of_law.map(TokenScope::as_str).join(" "), self.scope);
         let mut invitees = Vec::new();
         for person in &self.people {
-            let name =
-                format!("{STAFF_KEY_PREFIX}{person}").parse().map_err(OperationError::refused)?;
-            let server_key = session.replace_server_key(name, scope.clone()).await?;
+            let name = format!("{STAFF_KEY_PREFIX}{person}");
+            let earlier = report.server_keys.iter().find(|key| key.name == name && !key.is_revoked);
+            let scope = self.choose_scopes(earlier.map_or(&[], |key| &key.scopes));
+            let name = name.parse().map_err(OperationError::refused)?;
+            let server_key = session.replace_server_key(name, scope).await?;
             let mut roles = vec![StaffRole::Author, StaffRole::Approver];
             roles.extend(key_holders.contains(&person).then_some(StaffRole::Keys));
             let request = InvitationRequest { server_key, roles };
@@ -198,7 +225,8 @@ impl OperatorSession {
         self.state(Action::StateOwners(text)).await?;
         write_owners(&trust_dir, &owners)?;
         print_line(format_args!(
-            "Domain {} has policy keys. Its staff can change the law now.",
+            "Domain {} has policy keys. Its staff can change the law now.\n\
+             Ask each to open the console once more today: their recovery keys count from then on.",
             self.domain()
         ));
         Ok(())

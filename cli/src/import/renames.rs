@@ -91,7 +91,7 @@ impl Renames {
 
         let patches = [patch(&old, ids_of_old), patch(&new, ids_of_new.clone())];
         let answer: v1::PutItemsResponse =
-            router.send_lines(Method::PATCH, ITEMS_PATH, patches.into_iter()).await?;
+            router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
         if let Some(refusal) = answer.errors.first() {
             self.notes.push(format!("`{new}` lacks the history of `{old}`: {}", refusal.error));
         } else {

@@ -20,7 +20,7 @@ use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 use super::enroll::{answer_founder, ask_issuer, check_validity};
 use super::router_nodes::replace_router_nodes;
 use crate::cluster::{fill_empty_seeds, restore_invited, split_router_line};
-use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
+use crate::serve::{ProcessArgs, announce_readiness, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
 use crate::setup::settings::{
     IDENTITY_DIR, MachineLayout, PERMIT_FILE, POLICIES_DIR, TRUST_DIR, advertised_addresses,
@@ -147,9 +147,9 @@ impl JoinArgs {
                 Some(router) => {
                     self.target.serve_with_router(&router, router_line, &self.process, &stop).await
                 }
-                None => Ok(serve_node(&config, &self.process, stop).await?),
+                None => Ok(serve_node(&config, &self.process, stop, announce_readiness).await?),
             },
-            (false, _) => Ok(serve_router(&config, stop).await?),
+            (false, _) => Ok(serve_router(&config, stop, announce_readiness).await?),
         }
     }
 

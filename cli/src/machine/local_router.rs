@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::JoinTarget;
 use crate::serve::{
-    ProcessArgs, STOP_TIMEOUT, load_node_config, serve_node_and_router, start_node, start_router,
+    ProcessArgs, STOP_TIMEOUT, announce_readiness, load_node_config, serve_node_and_router,
+    start_node, start_router,
 };
 use crate::setup::OperationError;
 
@@ -55,7 +56,10 @@ impl JoinTarget {
             fatal = tasks.wait_fatal_error() => return Err(OperationError::refused(fatal.reason)),
         };
         match started {
-            Ok(Some(router)) => Ok(serve_node_and_router(node, router, stop, &tasks).await?),
+            Ok(Some(router)) => {
+                announce_readiness(&tasks, vec![node.admin_address(), router.admin_address()]);
+                Ok(serve_node_and_router(node, router, stop, &tasks).await?)
+            }
             stopped_or_failed => {
                 node.stop(STOP_TIMEOUT).await;
                 stopped_or_failed.map(drop)

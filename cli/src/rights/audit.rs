@@ -86,6 +86,7 @@ impl PeriodArgs {
             whole.records += page.records;
             whole.unsealed_bytes += page.unsealed_bytes;
             whole.lost_bytes += page.lost_bytes;
+            whole.losses.extend(page.losses);
             whole.replayed += page.replayed;
             whole.skipped += page.skipped;
             whole.findings.extend(page.findings);
@@ -147,7 +148,11 @@ fn write_log_audit(out: &mut impl Write, audit: &v1::LogAudit, check: &str) -> s
     let v1::LogAudit {
         domain, files, records, replayed, skipped, unsealed_bytes, checked_by, ..
     } = audit;
-    let verdict = if audit.ok { "intact" } else { "NOT PROVEN" };
+    let verdict = match (audit.ok, audit.losses.is_empty()) {
+        (true, true) => "intact",
+        (true, false) => "incomplete",
+        (false, _) => "NOT PROVEN",
+    };
     writeln!(
         out,
         "{domain}: {verdict}. {checked_by} has checked {records} records in {files} files."
@@ -166,6 +171,12 @@ fn write_log_audit(out: &mut impl Write, audit: &v1::LogAudit, check: &str) -> s
             out,
             "  A restore has lost {} sealed bytes, which the backup lacked.",
             audit.lost_bytes
+        )?;
+    }
+    for v1::LogLoss { node, day } in &audit.losses {
+        writeln!(
+            out,
+            "  The machine of {node} was lost, with records of {day} that no backup has."
         )?;
     }
     audit.missing_nodes.iter().try_for_each(|node| {

@@ -135,6 +135,11 @@ impl UserCommand {
         }
         let summary: v1::UserSummary = parse_response(&raw)?;
         if let Self::Certificate(_) = self {
+            if let Some(kind) = &summary.copy {
+                return Err(RightsError::Failed(format!(
+                    "this is a {kind}, which signs no certificate: erase the person in the real cluster"
+                )));
+            }
             let shop = fetch_shop(client).await?;
             let head = LetterHead::new(shop, request, language, find_stored_home(&summary), today);
             let certificate = render_certificate(&head, &summary)

@@ -57,6 +57,12 @@ pub(crate) struct StandaloneArgs {
     /// The PEM file with its private key.
     #[arg(long, value_name = "FILE", requires = "tls_certificate", value_parser = parse_path)]
     pub(super) tls_key: Option<PathBuf>,
+    /// The PEM file with your private root, if no public CA has signed the chain.
+    #[arg(long, value_name = "FILE", requires = "tls_certificate", value_parser = parse_path)]
+    pub(super) tls_root: Option<PathBuf>,
+    /// The address at which staff open the console, behind your proxy with TLS. Their browsers' keys belong to it.
+    #[arg(long, value_name = "URL", value_parser = bailiwick_router::config::console::parse_console_url)]
+    pub(super) console: Option<String>,
     /// The place of the backup: a folder, or s3://BUCKET/PREFIX with the AWS_ variables.
     #[arg(long, value_name = "PLACE", value_parser = parse_place)]
     pub(super) backup: Option<BackupPlace>,

@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
+use bailiwick_node::backup::find_copy_kind;
 use bailiwick_router::config::RawTls;
 
 use super::plan::{ProcessSettings, ServePlan};
 use crate::setup::{OperationError, print_line};
 
-const COPY_WARNING: &str = "This folder is a copy. It writes to its original's backup only after `bailiwick backup take-over`. \
-    For staging, give it its own --edge and --backup: see docs/staging.md.";
+const COPY_WARNING: &str = "This folder is a copy. It signs no erasure and no report, and leaves its original's backup alone. \
+    If it has the real data, run `bailiwick backup take-over`. For staging, give it its own --edge and --backup: see docs/staging.md.";
+const TRIAL_WARNING: &str = "This is a trial. Nothing that you do here reaches the real cluster, so it signs no erasure and no report.";
 
 impl ServePlan {
     /// Prints where the router is. `state` is a word such as "ready".
@@ -34,8 +36,10 @@ impl ServePlan {
             lines.extend(address.list_warnings(client.has_tls()));
         }
         lines.extend(self.list_tls_warnings(&settings));
-        if self.is_new_copy {
-            lines.push(COPY_WARNING.into());
+        match find_copy_kind(&self.folder.data_dir()) {
+            Some("trial") => lines.push(TRIAL_WARNING.into()),
+            kind if kind.is_some() || self.is_new_copy => lines.push(COPY_WARNING.into()),
+            _ => {}
         }
         print_line(lines.join("\n"));
         Ok(())
@@ -44,7 +48,11 @@ impl ServePlan {
     fn list_tls_warnings(&self, settings: &ProcessSettings) -> Vec<String> {
         let paths = ["tls.certificate", "tls.key"].map(|key| settings.router.find_text(key));
         let [Some(certificate), Some(key)] = paths else { return Vec::new() };
-        let files = RawTls { certificate: certificate.into(), key: key.into() };
+        let files = RawTls {
+            certificate: certificate.into(),
+            key: key.into(),
+            root: settings.router.find_text("tls.root").map(Into::into),
+        };
         let edge = settings.router.find_text("edge").or(settings.node.find_text("edge"));
         let has_proxy = settings.router.table.contains_key("trusted_proxies");
         let problems = files.list_problems(edge.filter(|_| !has_proxy));

@@ -102,7 +102,7 @@ impl ServePlan {
             return refuse("--until, --whole-cluster and --skip-damaged need --restore");
         }
         if let (Some(certificate), Some(key)) = (args.tls_certificate.clone(), args.tls_key.clone())
-            && let Err(error) = (RawTls { certificate, key }).check_files()
+            && let Err(error) = (RawTls { certificate, key, root: None }).check_files()
         {
             return refuse(error);
         }

@@ -34,7 +34,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const START_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Waits for the node or the router at an admin port. The error tells what is still pending.
-async fn wait_until_ready(admin: SocketAddr, limit: Duration) -> Result<(), OperationError> {
+pub(crate) async fn wait_until_ready(
+    admin: SocketAddr,
+    limit: Duration,
+) -> Result<(), OperationError> {
     let client = ApiClient::new(&format!("http://{admin}")).map_err(OperationError::refused)?;
     let deadline = Instant::now() + limit;
     loop {

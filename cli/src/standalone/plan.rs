@@ -198,6 +198,12 @@ impl ServePlan {
             router.set_value("tls.certificate", certificate.display().to_string());
             router.set_value("tls.key", key.display().to_string());
         }
+        if let Some(root) = &self.args.tls_root {
+            router.set_value("tls.root", root.display().to_string());
+        }
+        if let Some(url) = &self.args.console {
+            router.set_value("console.url", url.as_str());
+        }
         Ok(ProcessSettings { node, router, former_root })
     }
 

@@ -41,7 +41,7 @@ mod settings;
 mod verifier;
 
 pub use access::check_access;
-pub use bailiwick_proto::token_scope::TokenScope;
+pub use bailiwick_proto::token_scope::{STAFF_KEY_PREFIX, TokenScope};
 pub use explain::TokenReading;
 pub use jwks_refresh::{begin_safe_client, parse_safe_url};
 pub use key_file::TokenSetupError;

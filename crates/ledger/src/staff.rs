@@ -14,6 +14,8 @@ pub(crate) struct StaffKey {
     pub(crate) grant: KeyGrant,
     pub(crate) added_by: Option<String>,
     pub(crate) is_revoked: bool,
+    /// The key that may replace this one.
+    pub(crate) recovery_key: Option<PublicKey>,
 }
 
 #[derive(Debug, Clone)]
@@ -54,7 +56,37 @@ impl DomainStaff {
     }
 
     pub(crate) fn add_key(&mut self, grant: KeyGrant, added_by: Option<String>) {
-        self.keys.insert(grant.key, StaffKey { grant, added_by, is_revoked: false });
+        self.keys
+            .insert(grant.key, StaffKey { grant, added_by, is_revoked: false, recovery_key: None });
+    }
+
+    /// Returns the rights of the valid key that a recovery key may replace.
+    pub(crate) fn find_recoverable(
+        &self,
+        recovery: &PublicKey,
+    ) -> Result<&KeyGrant, LedgerRefusal> {
+        let guarded = || self.keys.values().filter(|key| key.recovery_key == Some(*recovery));
+        match guarded().find(|key| !key.is_revoked) {
+            Some(key) => Ok(&key.grant),
+            None if guarded().next().is_some() => Err(LedgerRefusal::RevokedKey),
+            None => Err(LedgerRefusal::invalid(
+                "key",
+                "this is no recovery key of the domain; choose the newest file, or ask a colleague with the role `keys`",
+            )),
+        }
+    }
+
+    pub(crate) fn check_recovery_key(&self, recovery: &PublicKey) -> Result<(), LedgerRefusal> {
+        let is_used = self.keys.contains_key(recovery)
+            || self.keys.values().any(|key| key.recovery_key == Some(*recovery));
+        let message = "the key was added before; make a new one";
+        require(!is_used, LedgerRefusal::Conflict(message.into()))
+    }
+
+    /// Returns whether the right to add keys would survive the loss of all keys in use.
+    pub(crate) fn has_recoverable_manager(&self) -> bool {
+        let mut managers = self.key_managers().filter_map(|key| self.keys.get(key));
+        managers.any(|key| key.recovery_key.is_some())
     }
 
     pub(crate) fn check_revocation(&self, key: &PublicKey) -> Result<(), LedgerRefusal> {

@@ -1,15 +1,15 @@
 // Connects the console's forms to the person's key, and loads the parts of a page that change.
 
 import { startDesk } from "./desk.js";
+import { startEditor } from "./editor.js";
 import { find } from "./elements.js";
 import { ProductsPage } from "./products.js";
 import { startServerKeys } from "./server-keys.js";
 import { startShopForm } from "./shop-form.js";
 import { startRegulator } from "./regulator.js";
-import { forgetKey, hasKey, INVITED, openKey, signForm } from "./signing.js";
+import { downloadRecoveryKey, findNewRecoveryKey, forgetKey, forgetNewRecoveryKey, hasKey, INVITED, openKey, signAction, signForm } from "./signing.js";
 import { startUploads } from "./upload.js";
 
-const TYPING_PAUSE_MS = 250;
 const POLL_PAUSE_MS = 500;
 const CLUSTER_PAUSE_MS = 2000;
 const QUALITY_PAUSE_MS = 3000;
@@ -51,7 +51,8 @@ function createLoader(target, selector = "body") {
   };
 }
 
-function explainObstacle({ role, only, except }, grant) {
+function explainObstacle({ sign, role, only, except }, grant) {
+  if (sign === "recoverKey") return grant && !grant.isWaiting ? "This browser's key is in the ledger already." : "";
   if (!grant) return "This browser can't sign yet. Ask your operator for an invitation, or give its key, from the page Keys, to a colleague who adds keys.";
   if (grant.isWaiting) return session.keys.length ? "Your key waits for a colleague with the role “keys”." : "Your key counts once all invited people have joined.";
   if (grant.revoked) return "The key of this browser was revoked.";
@@ -87,7 +88,30 @@ async function connectForm(form, key, grant) {
   });
 }
 
+/** Tells the ledger of a recovery key that this browser has made. That has to wait until the browser's own key counts. */
+async function stateRecoveryKey(key, grant) {
+  const recovery = await findNewRecoveryKey(key.name);
+  if (!recovery || explainObstacle({}, grant)) return;
+  if (recovery !== grant.recovery_key) await callRouter("/console/statements", await signAction({ set_recovery_key: { key: recovery } }, session.audience, key));
+  grant.recovery_key = recovery;
+  await forgetNewRecoveryKey(key.name);
+}
+
+function showRecovery(key, grant) {
+  const canSign = !explainObstacle({}, grant);
+  const button = find("#new-recovery");
+  find("#recover").hidden = Boolean(grant && !grant.isWaiting);
+  button.hidden = !canSign;
+  find("#recovery-advice").textContent = !canSign ? "" : grant.recovery_key ? "You have a recovery key." : "You have no recovery key. If this browser loses its key, you can't sign any more.";
+  button.onclick = async () => {
+    if (grant.recovery_key && !confirm("Your present recovery file will no longer work. Make a new one?")) return;
+    await downloadRecoveryKey(key.name, button.dataset.file).then(() => stateRecoveryKey(key, grant)).catch(showNotice);
+    showRecovery(key, grant);
+  };
+}
+
 function showOwnKey(key, grant) {
+  showRecovery(key, grant);
   find("#own-key").textContent = key.publicKey;
   find("#key-advice").textContent = explainObstacle({}, grant) || `It signs as ${grant.person}, with this key:`;
   find("#renew-key").hidden = !grant?.revoked;
@@ -108,12 +132,12 @@ async function chooseKey() {
 }
 
 async function startSigning() {
-  const key = await chooseKey().catch((cause) => {
-    throw new Error("This browser can't keep an Ed25519 key. Use a current one, and allow site data.", { cause });
-  });
+  const key = await chooseKey();
   let grant = findGrant(key);
   if (!grant && session.isDev) grant = JSON.parse(await callRouter("/console/dev/keys", key.publicKey));
   for (const form of document.querySelectorAll("[data-sign]")) connectForm(form, key, grant);
+  // The next page tries again. Only the page Keys tells of a failure.
+  await stateRecoveryKey(key, grant).catch((error) => find("#own-key") && showNotice(error));
   find("#signer").textContent = !explainObstacle({}, grant) ? `Signs as ${grant.person}` : "Can't sign yet";
   if (!find("#own-key")) return;
   showOwnKey(key, grant);
@@ -122,46 +146,6 @@ async function startSigning() {
   warning.className = "muted";
   warning.textContent = "This browser may delete the key; Safari does after seven days without a visit.";
   find("#key-advice").before(warning);
-}
-
-function selectLine(source, number) {
-  const lines = source.value.split("\n").slice(0, number);
-  const end = lines.join("\n").length;
-  source.setSelectionRange(end - lines.at(-1).length, end);
-  source.focus();
-}
-
-function startEditor(source) {
-  const load = createLoader(find("#check"));
-  const check = () => load("/console/check", source.value);
-  // Text that began from another version would undo what has changed since.
-  const unsaved = JSON.parse(sessionStorage.getItem(unsavedName));
-  if (unsaved?.base === source.defaultValue) source.value = unsaved.text;
-  let timer = setTimeout(check);
-  source.addEventListener("input", () => {
-    clearTimeout(timer);
-    timer = setTimeout(check, TYPING_PAUSE_MS);
-    sessionStorage.setItem(unsavedName, JSON.stringify({ base: source.defaultValue, text: source.value }));
-  });
-  find("#check").onclick = ({ target }) => target.dataset.line && selectLine(source, Number(target.dataset.line));
-}
-
-/** Reads the rule of the form back as a sentence, and adds it to the file. */
-function startRuleForm(form, source) {
-  const load = createLoader(find("#sentence"));
-  const readBack = () => load("/console/rule", Object.fromEntries(new FormData(form)));
-  form.addEventListener("input", readBack);
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    await readBack();
-    const rule = find("#sentence [data-rule]")?.dataset.rule;
-    if (!rule) return;
-    source.value = source.value.trimEnd() + rule;
-    source.dispatchEvent(new Event("input"));
-    form.reset();
-    find("#sentence").replaceChildren("The rule is in the draft. Add another one, or sign the draft.");
-  });
-  readBack();
 }
 
 function startTrial(form) {
@@ -191,6 +175,7 @@ async function watchCluster(target) {
     if (document.hidden) continue;
     const fresh = await callRouter(location.href).then((text) => parsePage(text).querySelector("#cluster"), () => null);
     find("#notice").replaceChildren(fresh ? "" : "This page is out of date: the router does not answer, or your login has ended.");
+    if (fresh) fresh.querySelector("details").open = target.querySelector("details").open;
     if (!fresh || fresh.isEqualNode(target)) continue;
     const { scrollLeft } = target.querySelector(".scroller");
     const hadFocus = target.contains(document.activeElement);
@@ -209,16 +194,15 @@ async function watchQuality(target) {
   }
 }
 
-/** A person without the desk's scope sees no number. */
 async function countOpenRequests() {
+  if (!find("#open-requests")) return;
   const count = await callRouter("/console/open-requests").then(Number, () => 0);
   find("#open-requests").textContent = count ? `${count} open` : "";
 }
 
 find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
 find("#notice").onclick = () => find("#notice").replaceChildren();
-if (find("#source")) startEditor(find("#source"));
-if (find("#rule")) startRuleForm(find("#rule"), find("#source"));
+if (find("#source")) startEditor({ callRouter, createLoader, showNotice, unsavedName });
 if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });
 if (find("#products")) new ProductsPage(callRouter).start();
 if (find("#shop-form")) startShopForm(find("#shop-form"), callRouter);

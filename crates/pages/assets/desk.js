@@ -5,7 +5,12 @@ import { find } from "./elements.js";
 
 const FILE_NAMES = { letter: "letter.html", export: "export.json", certificate: "certificate.html" };
 
+const CHANGES = ["objection", "withdrawal", "correction"];
+
 const readForm = (form) => Object.fromEntries(new FormData(form));
+
+/** Returns the lines of each field. */
+const readLists = (form) => Object.fromEntries([...new FormData(form)].map(([name, text]) => [name, text.split("\n").map((line) => line.trim()).filter(Boolean)]));
 
 /** Copies the fields that name a request into another form. */
 function copyRequest({ home, received, reference }, form) {
@@ -42,6 +47,11 @@ export function startDesk({ callRouter, createLoader, showNotice }) {
     }
     // The day and the reference may be typed after the search.
     if (search.user.value === shown.user) shown = { ...shown, received: search.received.value, reference: search.reference.value };
+    if (CHANGES.includes(action)) {
+      const interests = action === "correction" ? readLists(find("#interests")) : undefined;
+      const recorded = callRouter("/console/user-changes", { ...shown, kind: action, interests });
+      return recorded.then(() => showUser("find")).then(() => find("#notice").replaceChildren(`The ${action} is recorded.`), showNotice);
+    }
     if (!FILE_NAMES[action]) return showUser(action);
     const path = `/console/users/${action}?language=${find("#language").value}`;
     await callRouter(path, shown).then((text) => saveFile(FILE_NAMES[action], text), showNotice);

@@ -1,29 +1,51 @@
-// Accepts an invitation: makes this browser's key, and hands in its public half.
+// The pages before the login: accepts an invitation, or logs in with the key that an invitation has made.
 
 import { find } from "./elements.js";
-import { forgetKey, INVITED, openKey } from "./signing.js";
+import { downloadRecoveryKey, forgetKey, hasKey, INVITED, openKey, signLogin } from "./signing.js";
 
 const REVOKED_STATUS = 410;
-const form = find("#join");
 
-async function sendKey() {
-  const { publicKey } = await openKey(INVITED);
-  return fetch(location.href, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(publicKey), redirect: "manual" });
-}
+const post = (path, message) => fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(message), redirect: "manual" });
 
-async function join() {
-  let response = await sendKey();
-  if (response.status === REVOKED_STATUS) response = await forgetKey(INVITED).then(sendKey);
-  if (response.type === "opaqueredirect") return location.replace("/console");
-  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+/** Returns the text of an answer, or throws the router's own words. */
+async function readAnswer(response) {
+  const text = await response.text();
+  if (response.ok || response.type === "opaqueredirect") return text;
+  const page = new DOMParser().parseFromString(text, "text/html");
   throw new Error(page.querySelector("#problem")?.textContent ?? "The router refuses the key.");
 }
 
-form.onsubmit = async (event) => {
-  event.preventDefault();
-  if (form.ariaBusy) return;
-  form.ariaBusy = "true";
-  await join().catch((error) => (form.querySelector("output").value = error.message));
-  form.ariaBusy = null;
-};
-form.querySelector("button").disabled = false;
+async function join(form) {
+  const sendKey = async () => post(location.href, (await openKey(INVITED)).publicKey);
+  let response = await sendKey();
+  if (response.status === REVOKED_STATUS) response = await forgetKey(INVITED).then(sendKey);
+  await readAnswer(response);
+  if (!form.dataset.file) return location.replace("/console");
+  await downloadRecoveryKey(INVITED, form.dataset.file);
+  form.hidden = true;
+  find("#joined").hidden = false;
+  return find("#joined a").focus();
+}
+
+async function logIn() {
+  const challenge = await readAnswer(await post("/console/challenges"));
+  await readAnswer(await post("/console/sessions", await signLogin(challenge, await openKey(INVITED))));
+  // A link that has ended would only show this page again.
+  if (location.pathname.startsWith("/console/links/")) location.replace("/console");
+  else location.reload();
+}
+
+function connectForm(form, act) {
+  form.onsubmit = async (event) => {
+    event.preventDefault();
+    if (form.ariaBusy) return;
+    form.ariaBusy = "true";
+    await act(form).catch((error) => (form.querySelector("output").value = error.message));
+    form.ariaBusy = null;
+  };
+  form.querySelector("button").disabled = false;
+  form.hidden = false;
+}
+
+if (find("#join")) connectForm(find("#join"), join);
+else if (await hasKey(INVITED).catch(() => false)) connectForm(find("#login"), logIn);

@@ -1,6 +1,9 @@
 // The person's key, and the statements that it signs. The private half can't be exported, not even by this script.
 
+import { saveFile } from "./download.js";
+
 const STATEMENT_PREFIX = "bailiwick-statement-1\n";
+const LOGIN_PREFIX = "bailiwick-login-1\n";
 /** The name of the key that came by an invitation. A browser has one, so that it can't join as two people. */
 export const INVITED = "invited";
 const encodeText = (text) => new TextEncoder().encode(text);
@@ -29,7 +32,7 @@ function useKeyStore(makeRequest) {
 
 /** Returns the key of an account, and makes it on first use. The lock keeps two tabs from making one each. */
 export function openKey(account) {
-  return navigator.locks.request("bailiwick-key", async () => {
+  const open = async () => {
     let pair = await useKeyStore((store) => store.get(account));
     if (!pair) {
       pair = await crypto.subtle.generateKey("Ed25519", false, ["sign", "verify"]);
@@ -37,11 +40,44 @@ export function openKey(account) {
     }
     navigator.storage.persist();
     return { privateKey: pair.privateKey, publicKey: toBase64(await crypto.subtle.exportKey("raw", pair.publicKey)) };
+  };
+  return navigator.locks.request("bailiwick-key", open).catch((cause) => {
+    throw new Error("This browser can't keep an Ed25519 key. Use a current one, and allow site data.", { cause });
   });
 }
 
 export const hasKey = (account) => useKeyStore((store) => store.count(account)).then(Boolean);
 export const forgetKey = (account) => useKeyStore((store) => store.delete(account));
+
+/** The name under which the public half of a new recovery key waits until the ledger has it. */
+const nameRecovery = (account) => `recovery of ${account}`;
+export const findNewRecoveryKey = (account) => useKeyStore((store) => store.get(nameRecovery(account)));
+export const forgetNewRecoveryKey = (account) => forgetKey(nameRecovery(account));
+
+/** Makes a recovery key. Its private half goes only into the file, in the form that `bailiwick policy` reads too. */
+export async function downloadRecoveryKey(account, fileName) {
+  const pair = await crypto.subtle.generateKey("Ed25519", true, ["sign", "verify"]);
+  const publicKey = toBase64(await crypto.subtle.exportKey("raw", pair.publicKey));
+  const privateKey = toBase64(await crypto.subtle.exportKey("pkcs8", pair.privateKey));
+  saveFile(fileName, `-----BEGIN PRIVATE KEY-----\n${privateKey}\n-----END PRIVATE KEY-----\n`);
+  await useKeyStore((store) => store.put(publicKey, nameRecovery(account)));
+}
+
+async function readRecoveryKey(file) {
+  try {
+    const [, body] = (await file.text()).match(/BEGIN PRIVATE KEY-----(.*?)-----END/s);
+    const bytes = Uint8Array.from(atob(body), (letter) => letter.charCodeAt(0));
+    const privateKey = await crypto.subtle.importKey("pkcs8", bytes, "Ed25519", true, ["sign"]);
+    const { x } = await crypto.subtle.exportKey("jwk", privateKey);
+    return { privateKey, publicKey: `${x.replaceAll("-", "+").replaceAll("_", "/")}=` };
+  } catch (cause) {
+    throw new Error("This file is no recovery key. Choose the one whose name begins with “bailiwick-recovery”.", { cause });
+  }
+}
+
+const signText = async (text, privateKey) => toBase64(await crypto.subtle.sign("Ed25519", privateKey, encodeText(text)));
+
+export const signLogin = (challenge, { privateKey }) => signText(`${LOGIN_PREFIX}${location.origin}\n${challenge}`, privateKey);
 
 const beginDraft = (change, { reason, citation }) => ({
   draft: { change, reason: reason || null, citation: citation || null },
@@ -63,12 +99,16 @@ const ACTIONS = {
   revokeKey: ({ key }) => ({ revoke_key: { key } }),
 };
 
-/** Builds and signs the statement of a form. Returns the request for the API. */
-export async function signForm(form, audience, { privateKey, publicKey }) {
+/** Signs a statement. Returns the request for the API. */
+export async function signAction(action, audience, { privateKey, publicKey }) {
+  const statement = JSON.stringify({ audience, at: new Date().toISOString(), action });
+  return { statement, key: publicKey, signature: await signText(STATEMENT_PREFIX + statement, privateKey) };
+}
+
+/** Does the same for the statement of a form. */
+export async function signForm(form, audience, key) {
   const data = new FormData(form);
   const fields = { ...Object.fromEntries(data), roles: data.getAll("roles") };
-  const action = await ACTIONS[form.dataset.sign](fields);
-  const statement = JSON.stringify({ audience, at: new Date().toISOString(), action });
-  const signature = await crypto.subtle.sign("Ed25519", privateKey, encodeText(STATEMENT_PREFIX + statement));
-  return { statement, key: publicKey, signature: toBase64(signature), source: fields.source };
+  if (form.dataset.sign === "recoverKey") return signAction({ recover_key: { key: key.publicKey } }, audience, await readRecoveryKey(fields.file));
+  return { ...(await signAction(await ACTIONS[form.dataset.sign](fields), audience, key)), source: fields.source };
 }

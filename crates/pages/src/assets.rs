@@ -28,6 +28,7 @@ pub(crate) const REFERENCE_SCRIPT: Asset = embed!("reference.js", "text/javascri
 pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript");
 pub(crate) const MY_DATA_SCRIPT: Asset = embed!("my-data.js", "text/javascript");
 pub(crate) const JOIN_SCRIPT: Asset = embed!("join.js", "text/javascript");
+const EDITOR_SCRIPT: Asset = embed!("editor.js", "text/javascript");
 const DESK_SCRIPT: Asset = embed!("desk.js", "text/javascript");
 const UPLOAD_SCRIPT: Asset = embed!("upload.js", "text/javascript");
 const TRANSFER_SCRIPT: Asset = embed!("file-transfer.js", "text/javascript");
@@ -44,7 +45,7 @@ const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 19] = [
+pub const ASSETS: [Asset; 20] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
@@ -56,6 +57,7 @@ pub const ASSETS: [Asset; 19] = [
     SERVER_KEYS_SCRIPT,
     MY_DATA_SCRIPT,
     DESK_SCRIPT,
+    EDITOR_SCRIPT,
     UPLOAD_SCRIPT,
     TRANSFER_SCRIPT,
     DOWNLOAD_SCRIPT,

@@ -19,7 +19,7 @@ use super::{BackupError, BackupRound, BackupStore, BackupWriter};
 /// A file of the data directory.
 const CLAIM_FILE: &str = "backup-claim";
 /// The claim in force. A backup without this object has the claim 0.
-const CLAIM_OBJECT: &str = "writer/claim";
+pub(super) const CLAIM_OBJECT: &str = "writer/claim";
 /// The last sign of life of a writer that a restore has replaced.
 const PROTEST_OBJECT: &str = "writer/protest";
 /// A protest counts for this many rounds.
@@ -58,9 +58,23 @@ pub fn is_new_copy(data_dir: &Path) -> bool {
 /// # Errors
 /// [`BackupError`] if the directory can't be written.
 pub fn mark_as_copy(data_dir: &Path) -> Result<(), BackupError> {
-    let claim =
-        LocalClaim { id: rand::random(), is_trial: is_trial(data_dir), ..Default::default() };
+    let is_trial = is_trial(data_dir);
+    let claim = LocalClaim { id: rand::random(), is_trial, is_copy: true, ..Default::default() };
     write_local(data_dir, claim)
+}
+
+/// Returns `trial` or `copy` if a data directory is not that of the real cluster.
+pub fn find_copy_kind(data_dir: &Path) -> Option<&'static str> {
+    let claim = read_local(data_dir).ok()??;
+    if claim.is_trial {
+        return Some("trial");
+    }
+    (claim.is_copy || is_new_copy(data_dir)).then_some("copy")
+}
+
+/// Notes that a copy without a backup has the real data, as after a move to another disk.
+pub(crate) fn mark_as_original(data_dir: &Path, id: u64) -> Result<(), BackupError> {
+    write_local(data_dir, LocalClaim { id, ..LocalClaim::default() })
 }
 
 /// Returns whether `serve --restore --trial` has filled a data directory.
@@ -133,7 +147,27 @@ impl BackupWriter {
     }
 
     async fn assert_claim(&self, id: u64, former_id: Option<u64>) -> Result<(), BackupError> {
-        self.store.put(CLAIM_OBJECT, self.build_claim(id, former_id).encode_to_vec()).await
+        let claim = self.build_claim(id, former_id).encode_to_vec();
+        let Err(error) = self.store.put(CLAIM_OBJECT, claim).await else { return Ok(()) };
+        // Another round or node of this domain may have been faster.
+        if self.store.read_claim(CLAIM_OBJECT).await?.id == id { Ok(()) } else { Err(error) }
+    }
+
+    /// Describes the backup's writer if that is another one. The second result tells whether it has just written.
+    pub(crate) async fn find_rival(&self) -> Result<Option<(String, bool)>, BackupError> {
+        let claim = self.store.read_claim(CLAIM_OBJECT).await?;
+        if self.open_local_claim(&claim)?.id == claim.id {
+            return Ok(None);
+        }
+        let control = self.store.find_either_manifest(&GroupId::Control.to_string()).await?;
+        let written_ms = control.map_or(0, |manifest| manifest.at_ms).max(claim.at_ms);
+        if written_ms == 0 {
+            return Ok(None);
+        }
+        let silence = Duration::from_millis(self.now().0.abs_diff(written_ms));
+        let holder = if claim.holder.is_empty() { "the original" } else { &claim.holder };
+        let text = format!("{holder}, which last wrote at {}", format_time(UnixMillis(written_ms)));
+        Ok(Some((text, silence < self.settings.interval * PROTEST_ROUNDS)))
     }
 
     fn store_claim(&self, own: LocalClaim) -> Result<(), BackupError> {
@@ -233,5 +267,8 @@ mod tests {
         mark_as_copy(&copy).unwrap();
         let marked = read_local(&copy).unwrap().unwrap();
         assert!(marked.id != 7 && !marked.takes_over && !is_new_copy(&copy));
+        assert_eq!([&renamed, &copy].map(|dir| find_copy_kind(dir)), [None, Some("copy")]);
+        mark_as_original(&copy, 8).unwrap();
+        assert_eq!(find_copy_kind(&copy), None);
     }
 }

@@ -92,6 +92,33 @@ impl BackupStore {
             .collect())
     }
 
+    /// Returns the length of each file of a decision log. A log that was never copied has none.
+    pub(crate) async fn measure_decision_log(
+        &self,
+        log: &str,
+    ) -> Result<BTreeMap<String, u64>, BackupError> {
+        let folder = format!("{DECISIONS_DIR}/{log}");
+        if self.list(&folder).await?.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        Ok(self.get_manifest(&folder).await?.files.into_iter().collect())
+    }
+
+    pub(crate) async fn read_decision_file(
+        &self,
+        log: &str,
+        name: &str,
+        length: u64,
+    ) -> Result<Vec<u8>, BackupError> {
+        let mut bytes = Vec::new();
+        let append = |part: &[u8]| {
+            bytes.extend_from_slice(part);
+            Ok(())
+        };
+        self.read_file(&format!("{DECISIONS_DIR}/{log}/{name}"), length, append).await?;
+        Ok(bytes)
+    }
+
     /// Reads the manifest of a folder, or writes an empty one. The node still has the files that a lost one named.
     async fn open_mirror(&self, folder: &str) -> Result<BackupManifest, BackupError> {
         match self.find_manifest(folder).await {

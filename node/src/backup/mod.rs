@@ -30,7 +30,8 @@ use std::time::Duration;
 
 use bailiwick_proto::failure::Failure;
 
-pub use self::claim::{is_new_copy, is_trial, mark_as_copy};
+pub(crate) use self::claim::mark_as_original;
+pub use self::claim::{find_copy_kind, is_new_copy, is_trial, mark_as_copy};
 pub use self::reader::BackupReader;
 pub use self::restore::{check_empty, restore_node, restore_node_as};
 pub(crate) use self::store::BackupStore;
@@ -133,7 +134,7 @@ impl BackupError {
         Self::Refused(message.split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
-    fn other(error: impl std::fmt::Display) -> Self {
+    pub(crate) fn other(error: impl std::fmt::Display) -> Self {
         Self::Other(error.to_string())
     }
 

@@ -136,6 +136,7 @@ pub async fn restore_node_as(
         id: rand::random(),
         takes_over: !options.is_trial,
         is_trial: options.is_trial,
+        is_copy: false,
         dir_birth_ns: None,
     };
     let restored = restore_into(&unfinished, config, identity, options).await;

@@ -18,6 +18,7 @@ use prost::Message;
 use ring::rand::SystemRandom;
 
 use super::bucket_state::BucketState;
+use super::claim::CLAIM_OBJECT;
 use super::place::OpenedPlace;
 use super::{BackupError, BackupPlace};
 use crate::join::join_all;
@@ -111,7 +112,13 @@ impl BackupStore {
     /// Returns whether an object is written under a condition. No round reads a spare, so none knows its tag.
     fn is_guarded(&self, name: &str) -> bool {
         let folder = name.strip_suffix("/manifest");
-        self.folder.is_none() && folder.is_some_and(|folder| !folder.ends_with(SPARE_DIR))
+        let is_manifest = folder.is_some_and(|folder| !folder.ends_with(SPARE_DIR));
+        self.folder.is_none() && (is_manifest || name == CLAIM_OBJECT)
+    }
+
+    /// Returns whether the bucket has lately refused all conditional writes.
+    pub(super) fn lacks_conditions(&self) -> bool {
+        self.state.lacks_conditions()
     }
 
     /// Returns whether the bucket has named a version of the last object.
@@ -126,7 +133,13 @@ impl BackupStore {
             self.state.note_tag(&path, found.as_ref().ok().and_then(|it| it.meta.e_tag.clone()));
         }
         let object = match found {
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
+            Err(object_store::Error::NotFound { .. }) => {
+                // Of two restores at once, only one may make the first claim.
+                if name == CLAIM_OBJECT {
+                    self.state.note_absence(&path);
+                }
+                return Ok(None);
+            }
             found => {
                 found.map_err(BackupError::refused)?.bytes().await.map_err(BackupError::refused)?
             }

@@ -238,11 +238,9 @@ impl BackupWriter {
         });
         self.parts.machine.report("backup", failures.values().next().cloned());
         self.parts.machine.report("backup deletion", self.store.describe_undeleted());
-        self.parts
-            .machine
-            .upkeep
-            .keeps_versions
-            .store(self.store.keeps_versions(), Ordering::Relaxed);
+        let upkeep = &self.parts.machine.upkeep;
+        upkeep.keeps_versions.store(self.store.keeps_versions(), Ordering::Relaxed);
+        upkeep.lacks_conditions.store(self.store.lacks_conditions(), Ordering::Relaxed);
         outcome
     }
 

@@ -5,7 +5,7 @@ use bailiwick_proto::edge::BackupOrder;
 use bailiwick_proto::failure::Failure;
 
 use super::operator::{OperatorService, to_failure};
-use crate::backup::{BackupError, BackupRound};
+use crate::backup::{BackupError, BackupRound, find_copy_kind, mark_as_original};
 use crate::upkeep::ScanOrder;
 
 impl OperatorService {
@@ -30,9 +30,18 @@ impl OperatorService {
     }
 
     pub(super) async fn take_backup(&self, claim_id: u64) -> Result<Vec<String>, Failure> {
-        let backup = self.upkeep.backup.as_ref().ok_or_else(BackupError::not_configured)?;
+        let data_dir = &self.cluster.context.data_dir;
+        let Some(backup) = &self.upkeep.backup else {
+            if find_copy_kind(data_dir) != Some("copy") {
+                return Err(BackupError::not_configured().into());
+            }
+            mark_as_original(data_dir, claim_id)?;
+            return Ok(vec!["This data directory no longer counts as a copy.".to_owned()]);
+        };
+        // A takeover also mends a claim that can't be read.
+        let rival = backup.find_rival().await.unwrap_or_default();
         backup.take_over(claim_id).await?;
-        Ok(Vec::new())
+        Ok(Vec::from_iter(rival.map(|(rival, _)| format!("The backup is taken from {rival}."))))
     }
 
     pub(super) async fn handle_backup(&self, order: i32) -> Result<Vec<String>, Failure> {
@@ -54,6 +63,10 @@ impl OperatorService {
                 .then(|| "The backup has the ledger.".to_owned())
                 .into_iter()
                 .collect::<Vec<_>>(),
+            BackupOrder::Rival => {
+                let living = backup.find_rival().await?.filter(|(_, is_alive)| *is_alive);
+                Vec::from_iter(living.map(|(rival, _)| rival))
+            }
             BackupOrder::Full => backup.copy_all(BackupRound::Full).await.map(list_warnings)?,
         })
     }

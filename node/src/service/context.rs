@@ -53,6 +53,7 @@ impl TimeLimits {
 pub struct ServiceContext {
     /// The node's identity, as its certificate says.
     pub identity: ProcessIdentity,
+    pub(crate) data_dir: std::path::PathBuf,
     /// The domain of this node. It opens pinned data.
     pub local_domain: LocalDomain,
     /// The packs in force.
@@ -78,6 +79,11 @@ pub struct ServiceContext {
 }
 
 impl ServiceContext {
+    /// Returns `trial` or `copy` if this node's data are not those of the real cluster.
+    pub(crate) fn find_copy_kind(&self) -> Option<String> {
+        crate::backup::find_copy_kind(&self.data_dir).map(str::to_owned)
+    }
+
     /// Returns the domain of this node.
     pub fn domain(&self) -> &DomainId {
         &self.identity.domain

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_auth::{TokenScope, generate_server_key};
+use bailiwick_auth::{STAFF_KEY_PREFIX, TokenScope, generate_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::KEY_QUOTA_DEFAULT;
@@ -40,6 +40,10 @@ grpc_service!(
             let (caller, request) = self.cluster.context.accept(request)?;
             let admin = self.cluster.context.require_domain_admin(&caller)?;
             let scopes = validate_key_request(&request)?;
+            if request.name.starts_with(STAFF_KEY_PREFIX) {
+                let message = "name begins with `staff-`, which only `bailiwick staff invite` may use: choose another";
+                return Err(Failure::invalid_field("name", message).into());
+            }
             for scope in scopes.iter().filter(|scope| !TokenScope::OF_USERS.contains(scope)) {
                 caller.require_scope(*scope)?;
             }

@@ -157,7 +157,7 @@ impl UserService {
         Ok(self.consent_to_proto(caller, &user, consent, None))
     }
 
-    async fn change_consent(
+    pub(super) async fn change_consent(
         &self,
         caller: &VerifiedCaller,
         request: &v1::PutConsentRequest,
@@ -255,7 +255,7 @@ impl UserService {
         Ok(interests_to_proto(interests, None))
     }
 
-    async fn change_interests(
+    pub(super) async fn change_interests(
         &self,
         caller: &VerifiedCaller,
         request: &v1::PutInterestsRequest,

@@ -70,7 +70,7 @@ impl NodeComponents {
             catalog: Arc::clone(&items),
         });
         let erasures = Arc::new(self.build_erasure_service(&events));
-        let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup));
+        let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup.clone()));
         let cluster = Arc::new(self.build_cluster_service());
         let law = Arc::new(self.build_law_service(config, &upkeep, offload));
         let user_service = Arc::new(UserService {
@@ -81,7 +81,7 @@ impl NodeComponents {
             events: Arc::clone(&events),
             control: Arc::clone(&self.control),
             items: Arc::clone(&items),
-            decisions: self.build_decision_finder(config, offload),
+            decisions: self.build_decision_finder(config, offload, backup),
             event_scans: ScanQueue::new(offload),
             local_edge_url: config.local_edge_url.clone(),
         });
@@ -174,6 +174,7 @@ impl NodeComponents {
         &self,
         config: &NodeConfig,
         offload: BlockingExecutor,
+        backup: Option<BackupStore>,
     ) -> DecisionFinder {
         DecisionFinder {
             users: Arc::clone(&self.users),
@@ -181,6 +182,8 @@ impl NodeComponents {
             control: Arc::clone(&self.control),
             dir: config.data_dir.join(DECISIONS_DIR),
             sealed_lengths: Default::default(),
+            backup,
+            settled_logs: Default::default(),
             scans: ScanQueue::new(offload),
         }
     }
@@ -435,6 +438,7 @@ impl StartContext<'_> {
             degraded_answers: Default::default(),
             consent_answers: Default::default(),
             identity: self.identity.clone(),
+            data_dir: self.config.data_dir.clone(),
             local_domain: LocalDomain::from_certificate(domain.clone()),
             policy: Arc::new(policy),
             token_verifier,

@@ -156,6 +156,10 @@ impl NodeCore {
         tasks.spawn_cancellable("rewrite", upkeep().maintain_files());
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
         let users = Arc::clone(&services.users);
+        let recovering = Arc::clone(&users);
+        tasks.spawn_cancellable("lost logs", async move {
+            recovering.decisions.maintain_lost_logs().await;
+        });
         tasks.spawn_cancellable("heads", async move { users.decisions.maintain_heads().await });
         let users = Arc::clone(&services.users);
         tasks.spawn_cancellable("decision indexes", async move {

@@ -41,6 +41,8 @@ pub struct UpkeepStatus {
     pub(crate) backups: Mutex<BTreeMap<GroupId, BackupState>>,
     /// True if the bucket has named a version of the last object.
     pub(crate) keeps_versions: AtomicBool,
+    /// Whether the backup's bucket refuses conditional writes.
+    pub(crate) lacks_conditions: AtomicBool,
     /// By the last scan of each group that this node leads.
     pub(crate) unreadable_users: Mutex<BTreeMap<GroupId, u64>>,
     /// The groups whose links this process has repaired.
@@ -61,6 +63,7 @@ impl UpkeepStatus {
             clean: Mutex::default(),
             backups: Mutex::default(),
             keeps_versions: false.into(),
+            lacks_conditions: false.into(),
             unreadable_users: Mutex::default(),
             checked_groups: Mutex::default(),
             late_erasures: 0.into(),
@@ -157,6 +160,12 @@ impl UpkeepStatus {
     pub(crate) fn describe_versions(&self) -> Option<String> {
         self.keeps_versions.load(Ordering::Relaxed).then(|| {
             "the backup's bucket may keep versions of deleted objects, and so erased users; turn versioning and soft delete off, or let a rule delete them".to_owned()
+        })
+    }
+
+    pub(crate) fn describe_conditions(&self) -> Option<String> {
+        self.lacks_conditions.load(Ordering::Relaxed).then(|| {
+            "the backup's bucket refuses conditional writes, so a former leader's late write could drop a snapshot; prefer a provider with If-Match".to_owned()
         })
     }
 

@@ -1236,6 +1236,8 @@ pub enum BackupOrder {
     Full = 3,
     /// Copies the log of `control` at once. Only the node that has done so answers with a line.
     Ledger = 4,
+    /// Answers with a line if another writer has just written to the backup.
+    Rival = 5,
 }
 impl BackupOrder {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1249,6 +1251,7 @@ impl BackupOrder {
             Self::Now => "BACKUP_ORDER_NOW",
             Self::Full => "BACKUP_ORDER_FULL",
             Self::Ledger => "BACKUP_ORDER_LEDGER",
+            Self::Rival => "BACKUP_ORDER_RIVAL",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1259,6 +1262,7 @@ impl BackupOrder {
             "BACKUP_ORDER_NOW" => Some(Self::Now),
             "BACKUP_ORDER_FULL" => Some(Self::Full),
             "BACKUP_ORDER_LEDGER" => Some(Self::Ledger),
+            "BACKUP_ORDER_RIVAL" => Some(Self::Rival),
             _ => None,
         }
     }

@@ -3365,6 +3365,9 @@ pub struct LocalClaim {
     /// True for a restore that is only tried. Its node knows no other node.
     #[prost(bool, tag = "4")]
     pub is_trial: bool,
+    /// True for a copied data directory, until a takeover.
+    #[prost(bool, tag = "5")]
+    pub is_copy: bool,
 }
 /// A snapshot of a group, and the log after it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2824,6 +2824,12 @@ pub struct NodeStatus {
         ::prost::alloc::string::String,
         u32,
     >,
+    /// For a node that does not answer: the time since the asked node last heard it, if it has since its own start.
+    #[prost(uint64, optional, tag = "19")]
+    pub silent_seconds: ::core::option::Option<u64>,
+    /// `trial` or `copy` if the node's data are not the real cluster's. It then signs no erasure and no report.
+    #[prost(string, optional, tag = "20")]
+    pub copy: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -10558,6 +10564,9 @@ pub struct LawStatus {
     #[prost(string, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// `trial` or `copy` if the node's data are not the real cluster's.
+    #[prost(string, optional, tag = "11")]
+    pub copy: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -10627,6 +10636,9 @@ pub struct PolicyKey {
     #[prost(bool, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revoked: bool,
+    /// The public half of the key with which its holder can replace it.
+    #[prost(string, optional, tag = "6")]
+    pub recovery_key: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -11933,13 +11945,42 @@ pub struct DeskRequest {
     #[prost(string, optional, tag = "7")]
     pub reference: ::core::option::Option<::prost::alloc::string::String>,
 }
+/// Carries out a user's objection, withdrawal or correction. Staff can't give a permission for a user.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeskChangeRequest {
+    /// `objection` refuses a profile and switches personalization off. `withdrawal` takes the consents to a profile and to
+    /// sensitive attributes back. `correction` replaces the declared interests.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    /// As in `DeskRequest`.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "4")]
+    pub issuer: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub received: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub reference: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a correction: all interests that the user is to have.
+    #[prost(message, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub interests: ::core::option::Option<PutInterestsRequest>,
+}
 /// Keeps a request open until its user is found. With the kind and reference of an open request, it replaces the note.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OpenCaseRequest {
-    /// access or erasure.
+    /// access, erasure, objection, withdrawal or correction.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
@@ -12086,6 +12127,13 @@ pub struct UserSummary {
     #[prost(string, repeated, tag = "19")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub unreachable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The interests that the user has declared under this id.
+    #[prost(message, optional, tag = "20")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub declared_interests: ::core::option::Option<Interests>,
+    /// As in `NodeStatus`.
+    #[prost(string, optional, tag = "21")]
+    pub copy: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Another domain that stores the user as its resident.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -12108,7 +12156,7 @@ pub struct DeskCase {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub id: ::prost::alloc::string::String,
-    /// lookup, access, erasure, complaint, or tombstone for an erasure that found no data.
+    /// lookup, access, erasure, objection, withdrawal, correction, complaint, or tombstone for an erasure that found no data.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
@@ -12248,6 +12296,23 @@ pub struct LogAudit {
     #[prost(uint64, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub lost_bytes: u64,
+    /// The sealed records that went with a removed node, and that the backup lacks. They do not change `ok`.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub losses: ::prost::alloc::vec::Vec<LogLoss>,
+}
+/// A day on which some decisions of a removed node are lost.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogLoss {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub node: ::prost::alloc::string::String,
+    /// Such as 2027-01-25, in UTC.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub day: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -12868,6 +12933,25 @@ pub mod desk_client {
             req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Erase"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/users/change
+        pub async fn change(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeskChangeRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCase>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/Change");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Change"));
+            self.inner.unary(req, path, codec).await
+        }
         /// GET /v1/requests
         pub async fn list(
             &mut self,
@@ -12977,6 +13061,11 @@ pub mod desk_server {
             &self,
             request: tonic::Request<super::DeskRequest>,
         ) -> std::result::Result<tonic::Response<super::ErasureReceipt>, tonic::Status>;
+        /// POST /v1/users/change
+        async fn change(
+            &self,
+            request: tonic::Request<super::DeskChangeRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCase>, tonic::Status>;
         /// GET /v1/requests
         async fn list(
             &self,
@@ -13189,6 +13278,49 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EraseSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/Change" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::DeskChangeRequest>
+                    for ChangeSvc<T> {
+                        type Response = super::DeskCase;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeskChangeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::change(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

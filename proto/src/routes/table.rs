@@ -308,6 +308,11 @@ routes! {
         "Desk/Erase"(DeskRequest: shared) -> ErasureReceipt,
         DESK;
 
+    /// Recording a user's objection, withdrawal or correction.
+    ChangeUser, "change_user", POST "/v1/users/change",
+        "Desk/Change"(DeskChangeRequest) -> DeskCase,
+        DESK;
+
     /// Listing requests and complaints.
     ListCases, "list_cases", GET "/v1/requests",
         "Desk/List"(ListCasesRequest) -> DeskCases,

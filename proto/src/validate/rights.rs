@@ -101,13 +101,37 @@ pub fn validate_desk_request(request: &v1::DeskRequest) -> ValidationResult<Desk
     })
 }
 
+/// Checks a change for a named user, and returns the part that names the user.
+///
+/// # Errors
+/// [`Failure`].
+pub fn validate_desk_change(request: &v1::DeskChangeRequest) -> ValidationResult<v1::DeskRequest> {
+    let v1::DeskChangeRequest { kind, user, home, issuer, received, reference, interests } =
+        request.clone();
+    match (kind.as_str(), interests) {
+        ("objection" | "withdrawal", None) => {}
+        ("correction", Some(interests)) => drop(super::validate_interests(&interests)?),
+        ("correction", None) => return Err(refuse("interests", "is missing; {} removes all")),
+        ("objection" | "withdrawal", _) => {
+            return Err(refuse("interests", "is only for a correction"));
+        }
+        _ => return Err(refuse("kind", "must be objection, withdrawal or correction")),
+    }
+    let named = v1::DeskRequest { user, home, issuer, received, reference, ..Default::default() };
+    validate_desk_request(&named).map(|_| named)
+}
+
 /// Checks a request that is to stay open.
 ///
 /// # Errors
 /// [`Failure`].
 pub fn validate_open_request(request: &v1::OpenCaseRequest) -> ValidationResult<RequestIntake> {
-    if !["access", "erasure"].contains(&request.kind.as_str()) {
-        return Err(refuse("kind", "must be access or erasure"));
+    let kinds = ["access", "erasure", "objection", "withdrawal", "correction"];
+    if !kinds.contains(&request.kind.as_str()) {
+        return Err(refuse(
+            "kind",
+            "must be access or erasure, or else objection, withdrawal or correction",
+        ));
     }
     if !trim_pasted_text(request.note()).is_empty() {
         check_free_text("note", request.note())?;

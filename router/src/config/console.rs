@@ -67,6 +67,8 @@ pub struct ConsoleConfig {
     pub(crate) comment_url: Option<String>,
     /// The address of `bailiwick dev`, which asks for one-time links and signs its people's browser keys.
     pub(crate) dev_site: Option<String>,
+    /// The folder in which the console keeps its secret and its last address. Without one, both end with the process.
+    pub(crate) state_dir: Option<PathBuf>,
 }
 
 impl std::fmt::Debug for ConsoleConfig {
@@ -93,6 +95,14 @@ fn parse_origin(key: &str, text: &str) -> Result<String, ConfigFault> {
     origin.ok_or_else(|| {
         make_fault(key, "write https://host without a path, or http:// for localhost")
     })
+}
+
+/// Parses the console's `url`.
+///
+/// # Errors
+/// The form that the address must have.
+pub fn parse_console_url(text: &str) -> Result<String, String> {
+    parse_origin("url", text).map_err(|fault| fault.problem)
 }
 
 impl TryFrom<&RawConsole> for ConsoleConfig {
@@ -139,6 +149,7 @@ impl TryFrom<&RawConsole> for ConsoleConfig {
             has_public_page: raw.public_page,
             comment_url: raw.comment_url.clone(),
             dev_site,
+            state_dir: None,
         })
     }
 }

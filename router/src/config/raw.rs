@@ -73,6 +73,10 @@ pub struct RawTls {
     /// The private key as PEM.
     #[schemars(example = &"/etc/bailiwick/public.key")]
     pub key: PathBuf,
+    /// A private root as PEM. Without it, a chain that leads to no root of the system causes a warning.
+    #[schemars(example = &"/etc/bailiwick/company-root.pem")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub root: Option<PathBuf>,
 }
 
 /// A seed node. Its certificate must prove the same name, domain and region.

@@ -34,8 +34,18 @@ pub(super) enum ConsoleError {
         "This browser already has the key of {0}, and one key can't stand for two people. Open the link in your own browser."
     )]
     SharedBrowser(String),
-    #[error("The key of this browser was revoked.")]
+    #[error("The key of this browser was revoked. Ask your operator for a new invitation.")]
     RevokedKey,
+    #[error(
+        "This browser can't log you in. That ends after 90 days, with a newer invitation, or when you are revoked. Ask your operator for a new invitation."
+    )]
+    EndedEnrollment,
+    #[error("The login was used before, came too late, or is another key's. Try again.")]
+    WrongAnswer,
+    #[error("The draft can't be used: {0}.")]
+    UnusableDraft(String),
+    #[error("This is a {0}, which signs no certificate. The real cluster still has the person.")]
+    NotTheOriginal(String),
     #[error("The cluster says: {1}.")]
     Api(StatusCode, String),
     #[error(
@@ -71,6 +81,9 @@ impl IntoResponse for ConsoleError {
             }
             Self::NotFound(_) | Self::EndedInvitation => StatusCode::NOT_FOUND,
             Self::RevokedKey => StatusCode::GONE,
+            Self::EndedEnrollment | Self::WrongAnswer => StatusCode::UNAUTHORIZED,
+            Self::UnusableDraft(_) => StatusCode::BAD_REQUEST,
+            Self::NotTheOriginal(_) => StatusCode::FORBIDDEN,
             Self::LargeUpload(_) | Self::ForeignUpload(_) => StatusCode::BAD_REQUEST,
             Self::OtherUpload | Self::EndedUpload | Self::SharedBrowser(_) => StatusCode::CONFLICT,
             Self::NoLease => StatusCode::SERVICE_UNAVAILABLE,

@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use axum::response::{Html, Response};
+use axum::response::{AppendHeaders, Html, IntoResponse};
+use bailiwick_auth::STAFF_KEY_PREFIX;
 use bailiwick_ledger::{PublicKey, StaffRole, sha256_hex};
 use bailiwick_pages::console::render_invitation;
 use bailiwick_proto::v1;
 use http::HeaderMap;
+use http::header::SET_COOKIE;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -23,8 +25,6 @@ use super::{ConsoleError, PageResult, SharedConsole};
 
 /// The time within which a link works, and for which its key then waits.
 pub const INVITATION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// The server key `staff-ada` invites the handle `ada`. Only an operator can make a key of such a name.
-pub const STAFF_KEY_PREFIX: &str = "staff-";
 
 /// The message of `bailiwick staff invite`. The command repeats it until the person has joined.
 #[derive(Serialize, Deserialize)]
@@ -152,8 +152,10 @@ pub(super) async fn show_invitation(
     State(console): SharedConsole,
     Path(code): Path<String>,
 ) -> PageResult {
-    let (person, _) = console.invitations.find_open(&code)?;
-    Ok(Html(render_invitation(&person, console.router.local_domain.as_str())))
+    let (person, token) = console.invitations.find_open(&code)?;
+    let login = console.create_session(token.clone(), None).await?.login;
+    let status: v1::LawStatus = StaffCaller { console, login, token }.fetch("status").await?;
+    Ok(Html(render_invitation(&person, &status)))
 }
 
 pub(super) async fn accept_invitation(
@@ -161,7 +163,7 @@ pub(super) async fn accept_invitation(
     headers: HeaderMap,
     Path(code): Path<String>,
     Json(key): Json<PublicKey>,
-) -> Result<Response, ConsoleError> {
+) -> Result<impl IntoResponse, ConsoleError> {
     let (person, token) = console.invitations.find_open(&code)?;
     let session = console.create_session(token.clone(), None).await?;
     let caller = StaffCaller { console: Arc::clone(&console), login: session.login.clone(), token };
@@ -173,7 +175,8 @@ pub(super) async fn accept_invitation(
         Some(entered) if entered.revoked => return Err(ConsoleError::RevokedKey),
         _ => console.invitations.accept_key(&code, key)?,
     }
-    Ok(console.enter_console(Arc::new(session), &headers, ""))
+    let enrollment = console.enroll_browser(caller.token, key).map(|cookie| (SET_COOKIE, cookie));
+    Ok((AppendHeaders(enrollment), console.enter_console(Arc::new(session), &headers, "")))
 }
 
 #[cfg(test)]

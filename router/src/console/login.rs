@@ -90,13 +90,17 @@ impl Console {
             self.config.login.iter().map(|_| (format!("/console/login?next={next}"), "Log in"));
         let dev =
             self.config.dev_site.iter().map(|site| (format!("{site}/staff"), "Choose a person"));
-        let hint =
-            if self.config.has_links { " `bailiwick console` prints a new link." } else { "" };
+        let hint = if self.config.has_links {
+            " Staff get a link from their operator, for whom `bailiwick console` prints a new link."
+        } else {
+            ""
+        };
         (
             StatusCode::UNAUTHORIZED,
             Html(render_login(
                 &format!("{message}{hint}"),
                 &provider.chain(dev).collect::<Vec<_>>(),
+                self.config.enrolls_browsers(),
             )),
         )
             .into_response()
@@ -159,6 +163,7 @@ impl Console {
             account: sha256_hex(format!("{}\n{name}", issuer.as_str()).as_bytes()),
             csrf_token: generate_secret(),
             dev_site: None,
+            scopes: token.scopes.clone(),
         };
         Ok(StaffSession { login, tokens: SessionTokens { access, expires, refresh }.into() })
     }

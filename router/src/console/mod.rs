@@ -5,6 +5,7 @@
 
 mod api;
 mod dev;
+mod enrollment;
 mod error;
 mod guard;
 pub(crate) mod invitations;
@@ -51,6 +52,7 @@ struct Console {
     /// The sessions that wait behind a one-time link.
     links: SessionStore,
     invitations: invitations::InvitationStore,
+    browsers: enrollment::EnrolledBrowsers,
     staff_renderer: PageRenderer,
     /// The public has its own, so that it can't keep staff waiting.
     public_renderer: PageRenderer,
@@ -78,7 +80,9 @@ pub(crate) fn build_routes(
     own_url: String,
     importer: Option<upload::FileImporter>,
 ) -> Router {
+    enrollment::check_address(&config);
     let console = Arc::new(Console {
+        browsers: enrollment::EnrolledBrowsers::open(&config),
         config,
         router: Arc::clone(router),
         own_url,
@@ -112,6 +116,11 @@ pub(crate) fn build_routes(
                 "/console/invitations/{code}",
                 get(invitations::show_invitation).post(invitations::accept_invitation),
             );
+    }
+    if console.config.enrolls_browsers() {
+        entrance = entrance
+            .route("/console/challenges", post(enrollment::issue_challenge))
+            .route("/console/sessions", post(enrollment::log_in));
     }
     let mut routes = private
         .route_layer(from_fn_with_state(Arc::clone(&console), guard::require_login))

@@ -30,6 +30,7 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/open-requests", get(count_open_cases))
         .route("/console/requests/{id}", post(answer_case))
         .route("/console/users/{action}", post(act_on_user))
+        .route("/console/user-changes", post(change_user))
         .route("/console/audit", get(show_audit).post(sign_report))
 }
 
@@ -53,6 +54,14 @@ async fn open_case(
         .open_call(Request::post("/v1/requests"), json!(request).to_string().into())
         .await
         .map(drop)
+}
+
+async fn change_user(
+    caller: LoggedIn,
+    Json(request): Json<v1::DeskChangeRequest>,
+) -> Result<(), ConsoleError> {
+    let body = json!(request).to_string().into();
+    caller.open_call(Request::post("/v1/users/change"), body).await.map(drop)
 }
 
 async fn answer_case(
@@ -112,6 +121,9 @@ async fn act_on_user(
         }
         "certificate" => {
             let summary: v1::UserSummary = caller.call(builder("find"), body()).await?;
+            if let Some(kind) = summary.copy {
+                return Err(ConsoleError::NotTheOriginal(kind));
+            }
             let head =
                 fetch_letter_head(&caller, &request, language, find_stored_home(&summary)).await?;
             Html(render_certificate(&head, &summary).ok_or(ConsoleError::NotFound("erasure"))?)

@@ -36,6 +36,8 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/cluster", get(show_cluster))
         .route("/console/report", get(show_report))
         .route("/console/check", post(check_source))
+        .route("/console/outline", post(show_outline))
+        .route("/console/edit", post(edit_source))
         .route("/console/rule", post(write_rule))
         .route("/console/statements", post(forward_statement))
 }
@@ -161,6 +163,22 @@ async fn check_source(caller: LoggedIn, Json(source): Json<String>) -> PageResul
     caller.render(move || pages::render_check(&law, &source)).await
 }
 
+async fn show_outline(caller: LoggedIn, Json(source): Json<String>) -> PageResult {
+    caller.render(move || pages::render_outline(&source)).await
+}
+
+#[derive(serde::Deserialize)]
+struct SourceEdit {
+    source: String,
+    change: PageQuery,
+}
+
+async fn edit_source(Json(edit): Json<SourceEdit>) -> Result<String, ConsoleError> {
+    let editing = tokio::task::spawn_blocking(move || pages::edit_pack(&edit.source, &edit.change));
+    let edited = editing.await.map_err(|_| ConsoleError::Broken)?;
+    edited.map_err(|problem| ConsoleError::UnusableDraft(problem.to_owned()))
+}
+
 async fn write_rule(caller: LoggedIn, Json(fields): Json<PageQuery>) -> PageResult {
     caller.render(move || pages::render_new_rule(&fields)).await
 }
@@ -172,10 +190,18 @@ async fn forward_statement(
 ) -> Result<String, ConsoleError> {
     let action = StaffStatement::parse(&signed.statement).map_err(Failure::from)?.action;
     action.draft_id().map(check_draft_id).transpose()?;
+    if let Some(file) = signed.source.as_deref().and_then(|source| PackFile::parse(source).ok())
+        && let Some(problem) = pages::find_entry_problem(&caller.console.read_law()?, &file)
+    {
+        return Err(ConsoleError::UnusableDraft(problem));
+    }
     let answer = caller.send_statement(&action.http_path(), &signed).await?;
     Ok(match action {
         StaffAction::Suspend { .. } => "/console/suspensions".to_owned(),
-        StaffAction::AddKey(_) | StaffAction::RevokeKey { .. } => "/console/keys".to_owned(),
+        StaffAction::AddKey(_)
+        | StaffAction::RevokeKey { .. }
+        | StaffAction::SetRecoveryKey { .. }
+        | StaffAction::RecoverKey { .. } => "/console/keys".to_owned(),
         _ => format!(
             "/console/drafts/{}",
             answer.get("id").and_then(|id| id.as_str()).unwrap_or_default()

@@ -215,6 +215,7 @@ pub(super) fn good_body(operation: Operation) -> &'static str {
         Operation::Complain => r#"{"text": "Why?"}"#,
         Operation::AnswerCase => r#"{"answer": "So."}"#,
         Operation::OpenCase => r#"{"kind": "access", "home": "DE", "reference": "T-1"}"#,
+        Operation::ChangeUser => r#"{"kind": "objection", "user": "ann", "home": "DE"}"#,
         Operation::GetLetterFacts => r#"{"home": "DE"}"#,
         Operation::FindUser | Operation::ExportUser | Operation::EraseUser => {
             r#"{"user": "ann", "home": "DE"}"#

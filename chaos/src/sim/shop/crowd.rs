@@ -15,7 +15,7 @@ const EVENT_KINDS: [&str; 9] =
     ["view", "cart", "like", "dislike", "purchase", "play", "follow", "block", "unblock"];
 
 /// The route that a step of the crowd is about.
-const STEPS: [Route; 13] = [
+const STEPS: [Route; 14] = [
     Route::ExportEvents,
     Route::ImportEvents,
     Route::PutConsent,
@@ -29,6 +29,7 @@ const STEPS: [Route; 13] = [
     Route::MoveHome,
     Route::Erase,
     Route::EraseUser,
+    Route::ChangeUser,
 ];
 
 fn pick_from(words: &[&'static str], dice: &mut ChaCha8Rng) -> &'static str {
@@ -96,6 +97,13 @@ impl<H: ShopHost> Shop<H> {
             Route::MoveHome => json!({"erase_rest": dice.random::<bool>()}),
             Route::Recommend => return self.react_to_list(&user, dice).await,
             Route::Complain => return self.settle_complaint(&user, home).await,
+            Route::ChangeUser => {
+                let kind = pick_from(&["objection", "withdrawal", "correction"], dice);
+                let interests = (kind == "correction").then(|| json!({"categories": ["tea"]}));
+                let body =
+                    json!({"kind": kind, "user": name, "home": home.place, "interests": interests});
+                return self.offer(&self.staff(home), route, "", body).await;
+            }
             Route::EraseUser => {
                 let staff = self.staff(home);
                 let intake = json!({"kind": "erasure", "home": home.place, "reference": "T-1", "note": name});

@@ -13,7 +13,7 @@ pub(super) struct FieldException {
 const RESULTS: &[Route] = &[Recommend, RecommendBatch];
 const EXPORTS: &[Route] = &[Export, ExportLocal, ExportUser, ExportEvents];
 const ERASURES: &[Route] = &[Erase, EraseUser, GetErasure, FindUser];
-const CASES: &[Route] = &[Complain, OpenCase, AnswerCase, ListCases, FindUser];
+const CASES: &[Route] = &[Complain, ChangeUser, OpenCase, AnswerCase, ListCases, FindUser];
 const DRAFTS: &[Route] = &[
     CreateDraft,
     GetDraft,

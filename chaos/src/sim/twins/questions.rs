@@ -30,7 +30,8 @@ pub(super) fn list_open_routes(scopes: &str) -> Vec<Route> {
 pub(super) fn is_shared_write(route: Route) -> bool {
     route.effect() == CallEffect::Write
         && route.route_class() == RouteClass::Shared
-        && ![Route::EraseUser, Route::OpenCase, Route::AnswerCase].contains(&route)
+        && ![Route::EraseUser, Route::ChangeUser, Route::OpenCase, Route::AnswerCase]
+            .contains(&route)
 }
 
 /// Returns the requests for each row that reads other people's data.
@@ -161,6 +162,10 @@ impl ObserverClues {
             Route::FindUser | Route::ExportUser | Route::EraseUser => {
                 json!({"user": PERSON_ID, "home": place, "reference": SCRATCH_NAME})
             }
+            Route::ChangeUser => json!({
+                "kind": "correction", "user": PERSON_ID, "home": place, "reference": SCRATCH_NAME,
+                "interests": {"categories": ["tea"]},
+            }),
             Route::OpenCase => json!({"kind": "erasure", "home": place, "reference": SCRATCH_NAME}),
             Route::GetLetterFacts => json!({"home": other_place, "items": SECRET_ITEMS}),
             Route::AnswerCase => json!({"answer": "It is popular."}),

@@ -1,27 +1,23 @@
 //! `bailiwick status`: the cluster in words.
 
-mod causes;
 mod overview;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
 
 use bailiwick_core::time::DAY_SECONDS;
+pub(super) use bailiwick_pages::console::diagnosis::find_working_router;
+use bailiwick_pages::console::diagnosis::{
+    self, ClusterFault, ROUTER_SILENCE_S_MAX, describe_copy, find_backup_age, format_domain_flag,
+    is_healthy, is_silent, is_stalled, lacks_quorum, list_routers, name_groups,
+};
 use bailiwick_pages::console::{RegionSummary, reveal_controls, review_layout};
 use bailiwick_proto::v1;
 
-use self::causes::{
-    format_domain_flag, is_silent, is_stalled, lacks_quorum, list_faults, name_groups,
-};
 use self::overview::{ClusterOverview, fetch_overview};
 use super::args::AccessArgs;
 use crate::setup::{OperationError, print_line};
-
-/// A router renews its lease each second.
-const ROUTER_SILENCE_S_MAX: u64 = 5;
-/// A note tells of an issuing key with fewer days left.
-const ISSUER_DAYS_MIN: i64 = 120;
 
 fn describe_node(node: &v1::NodeStatus) -> String {
     let state = match (node.reachable, node.ready, node.draining) {
@@ -40,35 +36,6 @@ fn describe_node(node: &v1::NodeStatus) -> String {
     ];
     let facts = facts.into_iter().flatten().collect::<Vec<_>>().join(", ");
     format!("  {:<18} {:<12} {state:<10} {facts}", node.node, node.region).trim_end().to_owned()
-}
-
-/// Returns the seconds since each router of a domain last called any of its nodes.
-fn list_routers(domain: &v1::DomainStatus) -> BTreeMap<&str, u64> {
-    let mut routers = BTreeMap::new();
-    for (name, &silence) in domain.nodes.iter().flat_map(|node| &node.routers) {
-        let least = routers.entry(name.as_str()).or_insert(silence);
-        *least = silence.min(*least);
-    }
-    routers
-}
-
-/// Returns a router that has just called a node of its domain.
-pub(super) fn find_working_router(domain: &v1::DomainStatus) -> Option<&str> {
-    let mut routers = list_routers(domain).into_iter();
-    routers.find(|(_, silence)| *silence <= ROUTER_SILENCE_S_MAX).map(|(name, _)| name)
-}
-
-fn find_backup_age(domain: &v1::DomainStatus) -> Option<i64> {
-    domain.nodes.iter().filter_map(|node| node.backup_age_seconds).max()
-}
-
-fn describe_missing_backup(domain: &v1::DomainStatus) -> Option<String> {
-    let state = if domain.nodes.iter().any(|node| node.makes_backup) {
-        "has yet to finish a backup; `bailiwick backup now` tries at once"
-    } else {
-        "has no backup; `backup` in its nodes' table `[storage]` names the place of one"
-    };
-    find_backup_age(domain).is_none().then(|| format!("domain {} {state}", domain.domain))
 }
 
 fn describe_group(status: &v1::ClusterStatus, group: &v1::GroupStatus) -> String {
@@ -119,39 +86,27 @@ fn describe_regions(regions: &[RegionSummary]) -> Vec<String> {
     lines
 }
 
-/// Returns what is worth knowing, although nothing is broken.
+fn list_faults(overview: &ClusterOverview) -> Vec<ClusterFault> {
+    let status = &overview.survey.status;
+    let mut faults = diagnosis::list_faults(status, &overview.domain, &overview.direct);
+    for (domain, source) in &overview.outsiders {
+        faults.push(ClusterFault::new(if status.domains.is_empty() {
+            format!("{source} has not joined a cluster yet: wait, check that the UDP ports (7000) of all nodes are open, or read its log")
+        } else {
+            format!("domain {domain} is closed, or has yet to join: `bailiwick doctor` on {source} tells which")
+        }));
+    }
+    faults
+}
+
 fn list_notes(overview: &ClusterOverview) -> Vec<String> {
     let status = &overview.survey.status;
-    let mut notes = status.warnings.clone();
+    let mut notes = diagnosis::list_notes(status);
     for domain in &overview.with_former_issuers {
         notes.push(format!(
             "former issuing keys still count: `bailiwick cluster revoke --former-issuers{}`",
             format_domain_flag(status, domain)
         ));
-    }
-    for domain in &status.domains {
-        if domain.nodes.len() < 3 {
-            notes.push(format!(
-                "domain {} has fewer than three nodes, so the loss of one can stop it",
-                domain.domain
-            ));
-        }
-        if domain.nodes.iter().all(|node| !node.reachable) {
-            continue;
-        }
-        notes.extend(describe_missing_backup(domain));
-        let issuer_days =
-            domain.nodes.iter().filter_map(|node| Some(node.issuer_seconds_left? / DAY_SECONDS));
-        if let Some(days) = issuer_days.max().filter(|days| *days < ISSUER_DAYS_MIN) {
-            notes.push(format!("the issuing key ends in {days} days: `bailiwick cluster issuer` makes one for three years, with --domain {}", domain.domain));
-        }
-        if list_routers(domain).is_empty() {
-            notes
-                .push(format!("no router of {} has called, so apps can't reach it", domain.domain));
-        }
-        if domain.nodes.iter().any(|node| node.holds_upgrade) {
-            notes.push(format!("domain {} keeps the former release's rules until `bailiwick cluster finalize-upgrade`", domain.domain));
-        }
     }
     notes
 }
@@ -163,7 +118,12 @@ fn add_section(lines: &mut Vec<String>, title: &str, texts: &[String]) {
     }
 }
 
-fn describe_cluster(overview: &ClusterOverview, faults: &[String]) -> Vec<String> {
+/// With `folds_groups`, the healthy groups share one line.
+fn describe_cluster(
+    overview: &ClusterOverview,
+    faults: &[ClusterFault],
+    folds_groups: bool,
+) -> Vec<String> {
     let status = &overview.survey.status;
     let nodes = || status.domains.iter().flat_map(|domain| &domain.nodes);
     let ready = nodes().filter(|node| node.ready).count();
@@ -171,7 +131,13 @@ fn describe_cluster(overview: &ClusterOverview, faults: &[String]) -> Vec<String
     let verdict = if faults.is_empty() { "is well" } else { "needs attention" };
     let mut lines =
         vec![format!("Cluster {} {verdict}: {ready} of {all} nodes are ready.", status.cluster)];
-    add_section(&mut lines, "To mend", faults);
+    lines.extend(nodes().find_map(|node| node.copy.as_deref()).map(describe_copy));
+    let mut to_mend = Vec::new();
+    for fault in faults {
+        to_mend.push(fault.text.clone());
+        to_mend.extend(fault.describe_effect().map(|effect| format!("  {effect}")));
+    }
+    add_section(&mut lines, "To mend", &to_mend);
     for domain in &status.domains {
         lines.extend([String::new(), format!("Domain {}", domain.domain)]);
         lines.extend(domain.nodes.iter().map(describe_node));
@@ -196,16 +162,21 @@ fn describe_cluster(overview: &ClusterOverview, faults: &[String]) -> Vec<String
         }
         return lines;
     }
-    lines.extend(working.iter().map(|group| describe_group(status, group)));
+    let (folded, listed): (Vec<_>, Vec<_>) =
+        working.into_iter().partition(|group| folds_groups && is_healthy(status, group));
+    if !folded.is_empty() {
+        let names = name_groups(&folded);
+        lines.push(format!("  Healthy: {names}. `bailiwick status | cat` lists each."));
+    }
+    lines.extend(listed.iter().map(|group| describe_group(status, group)));
     if status.placement_violations.is_empty() {
         lines.push(
             "  Every member of a users group stands in that group's domain, by its certificate."
                 .into(),
         );
     }
-    let layout = review_layout(status);
-    add_section(&mut lines, "Regions", &describe_regions(&layout.regions));
-    add_section(&mut lines, "Notes", &[layout.notes, list_notes(overview)].concat());
+    add_section(&mut lines, "Regions", &describe_regions(&review_layout(status).regions));
+    add_section(&mut lines, "Notes", &list_notes(overview));
     lines
 }
 
@@ -216,7 +187,7 @@ pub(super) async fn show_status(access: AccessArgs, is_json: bool) -> Result<(),
         print_line(serde_json::json!(overview.survey.status))
     } else {
         // Nodes of other domains have written some of the texts.
-        for line in &describe_cluster(&overview, &faults) {
+        for line in &describe_cluster(&overview, &faults, std::io::stdout().is_terminal()) {
             print_line(reveal_controls(line));
         }
     }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_pages::console::diagnosis::{DirectAnswers, is_group_of};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::KnownNode;
 use bailiwick_proto::v1;
 use futures::future::join_all;
 
-use super::causes::is_group_of;
 use crate::cluster::OperatorSession;
 use crate::cluster::args::AccessArgs;
 use crate::cluster::survey::ClusterSurvey;
@@ -18,10 +18,7 @@ pub(super) struct ClusterOverview {
     /// The domain that gave the fullest answer.
     pub(super) domain: String,
     pub(super) survey: ClusterSurvey,
-    /// The reasons why nodes can't start, by domain and node.
-    pub(super) start_failures: BTreeMap<(String, String), String>,
-    /// The domains that answer their operator, but not the nodes of `domain`.
-    pub(super) cut_off: Vec<String>,
+    pub(super) direct: DirectAnswers,
     /// The domains that answer but are no part of the cluster, each with the node that has answered.
     pub(super) outsiders: Vec<(String, HostAddress)>,
     /// The domains whose former issuing keys still count.
@@ -128,10 +125,12 @@ impl ClusterOverview {
     pub(super) fn new(domain: &str, survey: ClusterSurvey) -> Self {
         let is_outsider = survey.statuses_in(domain).next().is_none();
         let has_former_issuers = !survey.report.former_issuer_keys.is_empty();
+        let issuer = survey.report.issuer.as_ref().map(|issuer| &issuer.address);
+        let holder = survey.report.nodes.iter().find(|node| Some(&node.edge_address) == issuer);
+        let issuer_holder = holder.map(|node| (node.domain.clone(), node.name.clone()));
         Self {
             domain: domain.to_owned(),
-            start_failures: BTreeMap::new(),
-            cut_off: Vec::new(),
+            direct: DirectAnswers { issuer_holder, ..DirectAnswers::default() },
             outsiders: Vec::from_iter(is_outsider.then(|| (domain.into(), survey.source.clone()))),
             with_former_issuers: Vec::from_iter(has_former_issuers.then(|| domain.into())),
             survey,
@@ -154,7 +153,7 @@ impl ClusterOverview {
             return;
         };
         if count_reachable(known) == 0 {
-            self.cut_off.push(domain.to_owned());
+            self.direct.cut_off.push(domain.to_owned());
         }
         *known = own;
         status.groups.retain(|group| !is_group_of(group, domain));
@@ -183,12 +182,8 @@ impl ClusterOverview {
             {
                 let why = format!("it can't start: {why}");
                 node.pending = vec![why.clone()];
-                self.start_failures.insert((domain.to_owned(), node.node.clone()), why);
+                self.direct.start_failures.insert((domain.to_owned(), node.node.clone()), why);
             }
         }
-    }
-
-    pub(super) fn has_start_failure(&self, domain: &str, node: &v1::NodeStatus) -> bool {
-        self.start_failures.contains_key(&(domain.to_owned(), node.node.clone()))
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::cluster::survey::ClusterSurvey;
 
 fn describe_overview(overview: &ClusterOverview) -> String {
-    describe_cluster(overview, &list_faults(overview)).join("\n")
+    describe_cluster(overview, &list_faults(overview), false).join("\n")
 }
 
 /// Node `c` leads all groups, and has the issuing key.
@@ -60,11 +60,18 @@ fn a_lost_quorum_is_told_once_with_the_way_back_and_hides_only_its_symptoms() {
 
 #[test]
 fn with_a_quorum_the_silent_node_comes_first_and_equal_problems_share_a_line() {
-    let text =
-        describe_nodes([new_troubled_node("a"), new_troubled_node("b"), json!({"node": "c"})]);
+    let text = describe_nodes([
+        new_troubled_node("a"),
+        new_troubled_node("b"),
+        json!({"node": "c", "silent_seconds": 200}),
+    ]);
     let lines: Vec<_> = text.lines().collect();
     assert!(lines[3].contains("cluster replace c`; it has the issuing key"), "{text}");
-    assert_eq!(lines[4..6], ["  a, b: a low disk", "  a, b: no lease"]);
+    assert_eq!(
+        lines[4],
+        "    The users of eu are still served, with fewer replicas. It began 3 min ago."
+    );
+    assert_eq!(lines[5..7], ["  a, b: a low disk", "  a, b: no lease"]);
     assert!(text.contains("has yet to finish a backup") && !text.contains("led by"), "{text}");
 }
 
@@ -119,5 +126,6 @@ fn a_domain_that_is_only_cut_off_is_not_given_up() {
 fn a_full_disk_in_another_domain_is_named_and_no_restore_is_offered() {
     let mut overview = ClusterOverview::new("eu", survey_domains(&["eu", "jp"]));
     overview.add_start_failures("us", &[("us:7100".into(), "make room".into())].into());
-    assert_eq!(list_faults(&overview), ["us: it can't start: make room"]);
+    let faults: Vec<_> = list_faults(&overview).into_iter().map(|fault| fault.text).collect();
+    assert_eq!(faults, ["us: it can't start: make room"]);
 }

@@ -130,6 +130,16 @@ pub enum KeyCommand {
         /// The key, as `key list` prints it.
         public_key: PublicKey,
     },
+    /// Name the key that may replace your own if you lose it. Make it with `key new`, and keep its file elsewhere.
+    SetRecovery {
+        /// The public half of the recovery key.
+        public_key: PublicKey,
+    },
+    /// Replace your lost key by a new one. Give the file of your recovery key as --key.
+    Recover {
+        /// The new key.
+        public_key: PublicKey,
+    },
     /// List the keys of your domain.
     List,
 }

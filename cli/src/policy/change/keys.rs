@@ -28,6 +28,8 @@ pub(super) async fn execute(
         }
         KeyCommand::Add { public_key, holder } => StaffAction::AddKey(holder.to_grant(*public_key)),
         KeyCommand::Revoke { public_key } => StaffAction::RevokeKey { key: *public_key },
+        KeyCommand::SetRecovery { public_key } => StaffAction::SetRecoveryKey { key: *public_key },
+        KeyCommand::Recover { public_key } => StaffAction::RecoverKey { key: *public_key },
     };
     let key: v1::PolicyKey = LawClient::connect(cluster).await?.sign_and_send(action, None).await?;
     let next = if key.revoked {
@@ -64,7 +66,8 @@ fn create_key(file: &Path, domain: &str, holder: &KeyHolder) -> Result<CommandRe
 fn describe_key(key: &v1::PolicyKey) -> String {
     let rights = if key.revoked { "revoked".to_owned() } else { key.roles.join(",") };
     let origin = key.added_by.as_deref().unwrap_or("owners.toml");
-    format!("{:<12} {}  {rights:<21} added by {origin}", key.person, key.key)
+    let recovery = if key.recovery_key.is_some() { ", has a recovery key" } else { "" };
+    format!("{:<12} {}  {rights:<21} added by {origin}{recovery}", key.person, key.key)
 }
 
 #[cfg(test)]

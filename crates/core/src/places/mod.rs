@@ -120,6 +120,18 @@ pub fn name_place_code(code: &str) -> Option<String> {
     state.or_else(|| Some(format!("{}, {part}", name_country(country)?)))
 }
 
+/// Returns whether a code can name a place. Only the US and Canada have a list of their parts; elsewhere any part but the
+/// placeholder `XX` passes.
+pub fn is_known_place(code: &str) -> bool {
+    let in_union = code.strip_prefix("EU-");
+    let mut parts = in_union.unwrap_or(code).split('-');
+    let country = parts.next().unwrap_or_default();
+    let states = list_states(country);
+    let is_part =
+        |part| part != "XX" && (states.is_empty() || states.iter().any(|it| it.1 == part));
+    name_country(country).is_some() && parts.next().is_none_or(is_part)
+}
+
 /// Returns the codes of the members of `EU`, of the states of `US` or of the provinces of `CA`.
 pub fn list_parts(whole: &str) -> BTreeSet<String> {
     let members: &[&str] = if whole == "EU" { &EU_MEMBERS } else { &[] };

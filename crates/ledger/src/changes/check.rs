@@ -95,6 +95,10 @@ impl Ledger {
                 }
                 staff.check_revocation(key)?;
             }
+            StaffAction::SetRecoveryKey { key } => staff.check_recovery_key(key)?,
+            StaffAction::RecoverKey { key } => {
+                staff.check_new_key(&KeyGrant { key: *key, ..signer.clone() })?;
+            }
         }
         Ok(StatementVerdict::Accepted)
     }
@@ -111,7 +115,11 @@ impl Ledger {
         let message =
             format!("it is meant for another domain or cluster; the audience here is {audience}");
         require(statement.audience == audience, LedgerRefusal::invalid("statement", message))?;
-        let signer = self.require_staff(&origin.domain)?.find_signer(&key)?;
+        let staff = self.require_staff(&origin.domain)?;
+        let signer = match statement.action {
+            StaffAction::RecoverKey { .. } => staff.find_recoverable(&key)?,
+            _ => staff.find_signer(&key)?,
+        };
         let id = StaffStatement::derive_id(&signed.statement, &key);
         require(!self.staff_statement_ids.contains(&id), LedgerRefusal::Replayed)?;
         let at = statement.at.parse().map(|at: jiff::Timestamp| at.as_millisecond());

@@ -12,7 +12,7 @@ use crate::draft::{
 };
 use crate::ledger::StatementOrigin;
 use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack};
-use crate::{Ledger, PublicKey, StaffAction, StaffStatement};
+use crate::{KeyGrant, Ledger, PublicKey, StaffAction, StaffStatement};
 
 impl Ledger {
     pub(crate) fn record_staff_statement(
@@ -24,10 +24,16 @@ impl Ledger {
         let domain = origin.domain.clone();
         let key = signed.key.parse().ok()?;
         let id = StaffStatement::derive_id(&signed.statement, &key);
-        let person = self.staff.get(&domain)?.keys.get(&key)?.grant.person.clone();
+        let action = StaffStatement::parse(&signed.statement).ok()?.action;
+        let staff = self.staff.get(&domain)?;
+        let signer = match action {
+            StaffAction::RecoverKey { .. } => staff.find_recoverable(&key).ok()?.clone(),
+            _ => staff.keys.get(&key)?.grant.clone(),
+        };
+        let person = signer.person.clone();
         let step = SignedStep { person, key, at: origin.at, position: self.position() + 1 };
         self.staff_statement_ids.insert(id.clone());
-        match StaffStatement::parse(&signed.statement).ok()?.action {
+        match action {
             StaffAction::Draft { change, reason, citation } => {
                 let change = LawChange::from_statement(&change, signed.source.as_deref()).ok()?;
                 let draft = DraftRecord {
@@ -66,6 +72,15 @@ impl Ledger {
                 self.staff.get_mut(&domain)?.add_key(grant, Some(step.person))
             }
             StaffAction::RevokeKey { key } => self.revoke_key(&domain, &key)?,
+            StaffAction::SetRecoveryKey { key: recovery } => {
+                self.staff.get_mut(&domain)?.keys.get_mut(&key)?.recovery_key = Some(recovery);
+            }
+            StaffAction::RecoverKey { key: new } => {
+                self.revoke_key(&domain, &signer.key)?;
+                let staff = self.staff.get_mut(&domain)?;
+                staff.add_key(KeyGrant { key: new, ..signer }, Some(step.person));
+                staff.keys.get_mut(&new)?.recovery_key = Some(key);
+            }
         }
         Some(())
     }

@@ -64,8 +64,12 @@ impl Ledger {
             }
             Content::Staff(signed) => {
                 let summary = self.summarize_action(&origin.domain, &signed)?;
-                report.person =
-                    Some(self.report_key(&origin.domain, &signed.key.parse().ok()?)?.person);
+                // A recovery key has no handle, but the key that it brings has its holder's.
+                let own_key = match StaffStatement::parse(&signed.statement).ok()?.action {
+                    StaffAction::RecoverKey { key } => key,
+                    _ => signed.key.parse().ok()?,
+                };
+                report.person = Some(self.report_key(&origin.domain, &own_key)?.person);
                 report.statement = Some(signed.statement);
                 report.key = Some(signed.key);
                 report.signature = Some(signed.signature);
@@ -87,6 +91,8 @@ impl Ledger {
                 format!("suspended {}: {reason}", self.name_suspension(&id))
             }
             StaffAction::AddKey(grant) => format!("added a key of {}", grant.person),
+            StaffAction::SetRecoveryKey { .. } => "named a recovery key".to_owned(),
+            StaffAction::RecoverKey { .. } => "replaced a lost key, by the recovery key".to_owned(),
             StaffAction::RevokeKey { key } => {
                 format!("revoked a key of {}", self.report_key(domain, &key)?.person)
             }

@@ -29,6 +29,7 @@ impl Ledger {
         let summarize =
             |draft| v1::PolicyDraft { source: None, ..self.describe_draft(draft, today) };
         v1::LawStatus {
+            copy: None,
             domain: domain.to_string(),
             audience: self.audience(domain),
             position: self.position(),
@@ -53,6 +54,10 @@ impl Ledger {
                 "domain {domain} is on trial: a loosening waits {} s instead of 24 hours",
                 staff.wait_seconds
             )),
+            Some(staff) if !staff.has_recoverable_manager() => Some(format!(
+                "domain {domain} has no holder of the role `keys` with a recovery key, so lost keys could end its right to \
+                 change the law; each makes one on the console's page Keys, or with `bailiwick policy key set-recovery`"
+            )),
             Some(_) => None,
         });
         let unsigned = self.packs.iter().filter(|stored| {
@@ -68,6 +73,15 @@ impl Ledger {
         let faults = self.packs.newest().faults.iter();
         let faults = faults.map(|fault| format!("a stored pack does not count: {fault}"));
         domains.chain(unsigned).chain(late).chain(faults).collect()
+    }
+
+    /// Returns the key that a recovery key may replace.
+    pub fn find_recoverable_key(
+        &self,
+        domain: &DomainId,
+        recovery: &PublicKey,
+    ) -> Option<PublicKey> {
+        Some(self.staff.get(domain)?.find_recoverable(recovery).ok()?.key)
     }
 
     /// Returns the number of a domain's tightenings whose second review is overdue.
@@ -244,6 +258,7 @@ fn describe_key(key: &StaffKey) -> v1::PolicyKey {
         roles: key.grant.roles.iter().map(|role| role.as_str().to_owned()).collect(),
         added_by: key.added_by.clone(),
         revoked: key.is_revoked,
+        recovery_key: key.recovery_key.map(String::from),
     }
 }
 

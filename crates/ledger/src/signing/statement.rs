@@ -56,6 +56,10 @@ pub enum StaffAction {
     AddKey(KeyGrant),
     /// Takes a key back, with its approvals of drafts that have not started.
     RevokeKey { key: PublicKey },
+    /// Names the key that may replace the signer's. An earlier one no longer may.
+    SetRecoveryKey { key: PublicKey },
+    /// Replaces a lost key by this one, with the same handle and roles. Only its recovery key signs this, and nothing else.
+    RecoverKey { key: PublicKey },
 }
 
 /// The change that a draft proposes.
@@ -142,7 +146,10 @@ impl StaffAction {
             Self::Activate { draft } => format!("drafts/{draft}/activate"),
             Self::Discard { draft } => format!("drafts/{draft}/discard"),
             Self::Suspend { .. } => "suspend".to_owned(),
-            Self::AddKey(_) | Self::RevokeKey { .. } => "keys".to_owned(),
+            Self::AddKey(_)
+            | Self::RevokeKey { .. }
+            | Self::SetRecoveryKey { .. }
+            | Self::RecoverKey { .. } => "keys".to_owned(),
         };
         format!("/v1/policies/{rest}")
     }

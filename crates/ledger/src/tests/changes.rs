@@ -134,6 +134,37 @@ fn a_revoked_key_signs_nothing_and_loses_its_open_approvals() {
 }
 
 #[test]
+fn a_recovery_key_only_replaces_its_own_key_and_ends_with_a_revocation() {
+    let mut cluster = TestCluster::new();
+    let key = |name| key_of(name).public_key();
+    let is_warned = |cluster: &TestCluster| !cluster.ledger.staff[&eu()].has_recoverable_manager();
+    cluster.act("ben", StaffAction::SetRecoveryKey { key: key("ben's file") }).unwrap();
+    assert!(is_warned(&cluster), "ben can't add keys");
+    let taken = StaffAction::SetRecoveryKey { key: key("ben's file") };
+    assert_refused(cluster.act("ada", taken), "added before");
+    cluster.act("ada", StaffAction::SetRecoveryKey { key: key("ada's file") }).unwrap();
+    assert!(!is_warned(&cluster));
+
+    cluster.act("ada's file", suspension(None)).unwrap_err();
+    assert_refused(cluster.act("ada", StaffAction::RecoverKey { key: key("new") }), "no recovery");
+    assert_refused(
+        cluster.act("ada's file", StaffAction::RecoverKey { key: key("ben") }),
+        "before",
+    );
+    for new in ["second", "third"] {
+        cluster.act("ada's file", StaffAction::RecoverKey { key: key(new) }).unwrap();
+    }
+    for former in ["ada", "second"] {
+        assert_refused(cluster.act(former, suspension(None)), "revoked");
+    }
+    let log = cluster.ledger.report_log(0).entries;
+    assert!(log.iter().any(|entry| entry.person() == "ada" && entry.summary.contains("lost key")));
+
+    cluster.act("third", StaffAction::RevokeKey { key: key("ben") }).unwrap();
+    assert_refused(cluster.act("ben's file", StaffAction::RecoverKey { key: key("x") }), "revoked");
+}
+
+#[test]
 fn a_second_key_is_not_a_second_person() {
     let mut cluster = TestCluster::new();
     let laptop = |person: &str| {

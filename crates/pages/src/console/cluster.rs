@@ -1,13 +1,32 @@
 //! The cluster: where each node stands, which groups it holds, who leads, and how far each replica is behind.
 
+use bailiwick_core::ids::GroupId;
 use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
 use super::StaffView;
-use super::parts::{render_intro, render_panel, render_table};
+use super::diagnosis::{
+    ClusterFault, DirectAnswers, ROUTER_SILENCE_S_MAX, find_backup_age, format_age, is_healthy,
+    is_silent, list_faults, list_notes, list_routers, name_groups,
+};
+use super::parts::{render_intro, render_panel, render_state, render_table};
 use super::regions::{RegionSummary, review_layout};
 use super::text::{capitalize, reveal_controls};
+
+/// Renders a finding. Its commands stand between backticks.
+fn render_finding(text: &str) -> Markup {
+    html! { @for (index, part) in reveal_controls(text).split('`').enumerate() {
+        @if index % 2 == 1 { code { (part) } } @else { (part) }
+    } }
+}
+
+pub(super) fn render_faults(faults: &[ClusterFault]) -> Markup {
+    html! { @for fault in faults { .alert.failure {
+        @if let Some(effect) = fault.describe_effect() { p { b { (effect) } } }
+        p { b { "To mend: " } (render_finding(&fault.text)) }
+    } } }
+}
 
 fn render_node(node: &v1::NodeStatus) -> Markup {
     let state = match (node.reachable, node.ready, node.draining) {
@@ -32,6 +51,21 @@ fn render_domain(domain: &v1::DomainStatus) -> Markup {
         html! { @for region in regions {
             h3.label { (region) }
             ul.machines { @for node in domain.nodes.iter().filter(|node| node.region == *region) { (render_node(node)) } }
+        }
+        h3.label { "Routers, addresses and backup" }
+        ul.machines {
+            @for (name, silence) in list_routers(domain) { li {
+                b { (reveal_controls(name)) } " " (render_state(if silence <= ROUTER_SILENCE_S_MAX { "ready" } else { "no answer" }))
+            } }
+            @for edge in &domain.edges { li {
+                (reveal_controls(&edge.url)) " " (render_state(if edge.is_down { "no answer" } else { "ready" }))
+            } }
+            li { @match find_backup_age(domain) {
+                // Rounded, so that the page does not change each second.
+                Some(..120) => { "The last good backup is under 2 min old." }
+                Some(age) => { "The last good backup is " (format_age(age.unsigned_abs())) " old." }
+                None => { "No backup is known." }
+            } }
         } },
     )
 }
@@ -54,13 +88,18 @@ fn render_regions(regions: &[RegionSummary]) -> Markup {
     )
 }
 
-fn render_group(group: &v1::GroupStatus, nodes: &[(&str, &str)]) -> Markup {
+fn render_group(
+    status: &v1::ClusterStatus,
+    group: &v1::GroupStatus,
+    nodes: &[(&str, &str)],
+) -> Markup {
     let newest = group.members.iter().filter_map(|member| member.applied).max().unwrap_or_default();
     html! { tr {
         th scope="row" { (group.group) small { @if group.leader.is_some() { "term " (group.term) } @else { "no leader" } } }
         @for (domain, node) in nodes { td {
             @match group.members.iter().find(|member| member.node == *node && member.domain() == *domain) {
                 None => { span.muted { "—" } }
+                Some(member) if is_silent(status, member) => { (render_state("no answer")) }
                 Some(member) => {
                     @let role = if member.leads { "leader" } else { &member.role };
                     span.state data-state=(role) { (role) }
@@ -103,25 +142,36 @@ pub fn render_cluster(
         located().map(|(domain, node)| (domain.domain.as_str(), node.node.as_str())).collect();
     let columns: Vec<_> =
         ["Group"].into_iter().chain(nodes.iter().map(|(_, node)| *node)).collect();
-    let rows = html! { @for group in &status.groups { (render_group(group, &nodes)) } };
-    let layout = review_layout(status);
+    let mut groups: Vec<_> = status.groups.iter().collect();
+    groups.sort_by_key(|group| group.group.parse::<GroupId>().ok());
+    let (healthy, troubled): (Vec<_>, Vec<_>) =
+        groups.into_iter().partition(|it| is_healthy(status, it));
+    let render_groups = |label, groups: &[&v1::GroupStatus]| {
+        render_table(
+            label,
+            &columns,
+            html! { @for group in groups { (render_group(status, group, &nodes)) } },
+        )
+    };
+    let faults = list_faults(status, &view.status.domain, &DirectAnswers::default());
+    let regions = review_layout(status).regions;
+    let notes = list_notes(status);
     view.render_page("Cluster", "Cluster", &html! {
-        (render_intro(
-            html! { "Where the data are, " em { "right now." } },
-            "Each node's certificate says where it stands. A group of users has members only inside its domain.",
-        ))
+        (render_intro("Cluster", "The machines of each domain, and what needs mending. The page keeps itself current."))
         #cluster {
-            @for violation in &status.placement_violations { p.alert { (reveal_controls(violation)) } }
-            @if status.placement_violations.is_empty() { p.alert.calm { "No group of users has a member outside its domain." } }
-            @for (_, node) in located() { @for text in node.pending.iter().chain(&node.warnings) {
-                p.alert { b { (node.node) ": " } (reveal_controls(text)) }
-            } }
-            @for fault in &layout.faults { p.alert { b { "To mend: " } (reveal_controls(fault)) } }
-            @for note in &layout.notes { p { b { "Note: " } (reveal_controls(note)) } }
+            (render_faults(&faults))
+            @if faults.is_empty() { p.alert.calm { "The cluster is well. No group of users has a member outside its domain." } }
             .thirds { @for domain in &status.domains { (render_domain(domain)) } }
-            @if !layout.regions.is_empty() { (render_regions(&layout.regions)) }
+            @if !regions.is_empty() { (render_regions(&regions)) }
             (render_flows(flows))
-            (render_panel("Groups", render_table("The members of each group", &columns, rows)))
+            (render_panel("Groups", html! {
+                @if !troubled.is_empty() { (render_groups("The groups that need attention", &troubled)) }
+                details {
+                    summary { "Healthy: " @if healthy.is_empty() { "none" } @else { (name_groups(&healthy)) } }
+                    (render_groups("The healthy groups", &healthy))
+                }
+            }))
+            @if !notes.is_empty() { (render_panel("Notes", html! { ul.rows { @for note in &notes { li { p { (render_finding(note)) } } } } })) }
         }
     })
 }

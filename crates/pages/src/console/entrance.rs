@@ -1,31 +1,47 @@
 //! The pages before the login.
 
+use bailiwick_proto::v1;
 use maud::html;
 
+use super::change::keys::name_recovery_file;
 use super::parts::{render_intro, render_panel};
 use super::text::capitalize;
 use crate::assets::JOIN_SCRIPT;
 use crate::layout::{PageFrame, SiteKind};
 
-/// Renders the ways to log in, each as an address and a label.
-pub fn render_login(message: &str, ways: &[(String, &str)]) -> String {
+/// Renders the ways to log in, each as an address and a label. The script offers a browser's own login, if it has a key.
+pub fn render_login(message: &str, ways: &[(String, &str)], takes_browser_keys: bool) -> String {
     let content = html! {
         .console.entrance {
-            (render_intro(html! { "The console " em { "for staff." } }, html! { span #problem { (message) } }))
+            (render_intro("Log in to the console", html! { span #problem { (message) } }))
             @for (address, label) in ways { a.button.primary href=(address) { (label) } }
+            @if takes_browser_keys { form #login hidden { button.button.primary { "Log in with this browser" } output {} } }
         }
     };
-    PageFrame { site: SiteKind::Entrance, title: "Log in", script: None, footnotes: &[] }
+    let script = takes_browser_keys.then_some(JOIN_SCRIPT);
+    PageFrame { site: SiteKind::Entrance, title: "Log in", script, footnotes: &[] }
         .render_around(&content)
 }
 
 /// Renders the page behind the link of an invitation.
-pub fn render_invitation(person: &str, domain: &str) -> String {
+pub fn render_invitation(person: &str, status: &v1::LawStatus) -> String {
+    let domain = &status.domain;
+    let mut own_keys = status.keys.iter().filter(|key| key.person == person && !key.revoked);
+    let has_recovery_key = own_keys.any(|key| key.recovery_key.is_some());
     let lead = "This browser makes your key, and no server gets it. With it you sign drafts and approvals. \
         So join on your own computer, and not in a private window.";
     let content = html! { .console.entrance {
         (render_intro(html! { "Join domain " (domain) " " em { "as " (person) "." } }, lead))
-        form #join { button.button.primary disabled { "Make my key and join" } output {} }
+        form #join data-file=[(!has_recovery_key).then(|| name_recovery_file(domain))] {
+            button.button.primary disabled { "Make my key and join" } output {}
+        }
+        #joined hidden {
+            p {
+                "Your browser has downloaded your recovery key. If this browser ever loses its key, that file gives you a "
+                "new one. Keep it in your password manager, and give it to nobody, not even your operator."
+            }
+            a.button.primary href="/console" { "Open the console" }
+        }
     } };
     PageFrame {
         site: SiteKind::Entrance,

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use super::StaffView;
+use super::diagnosis::describe_copy;
 use super::tabs::render_tabs;
 use super::view::adapt_label;
 use crate::assets::CONSOLE_SCRIPT;
@@ -39,11 +40,15 @@ impl StaffView {
             noscript {
                 p.alert { "You can read without JavaScript. Signing needs it, since your key stays in your browser." }
             }
+            @if let Some(kind) = &status.copy { p.alert #copy { (describe_copy(kind)) } }
             .console { (content) }
             p #notice role="status" {}
         };
         let title = adapt_label(title, self.is_feed);
         PageFrame { site: SiteKind::Console, title, script: Some(CONSOLE_SCRIPT), footnotes: &[] }
-            .render_with_links(&render_tabs(section, waiting.len(), self.is_feed), &content)
+            .render_with_links(
+                &render_tabs(section, waiting.len(), self.is_feed, &login.scopes),
+                &content,
+            )
     }
 }

@@ -6,13 +6,14 @@ use bailiwick_proto::v1;
 use maud::{Markup, html};
 
 use super::StaffView;
+use super::cluster::render_faults;
+use super::diagnosis::{ClusterFault, DirectAnswers, format_age, list_faults};
 use super::law::places::render_alerts;
 use super::parts::{render_intro, render_panel, render_state};
-use super::regions::review_layout;
 use super::report::numbers::format_count;
 use super::report::plots::{PlotColumn, render_scaled_columns};
 use super::report::weeks::render_weeks;
-use super::text::{capitalize, reveal_controls};
+use super::text::capitalize;
 
 /// The upper bounds of the times by which a router counts its lists.
 pub const LIST_TIME_BOUNDS_MS: [u64; 11] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000];
@@ -68,14 +69,6 @@ impl ListTraffic {
     }
 }
 
-fn format_uptime(uptime: Duration) -> String {
-    match uptime.as_secs() / 60 {
-        minutes @ ..120 => format!("{minutes} min"),
-        minutes @ ..2880 => format!("{} hours", minutes / 60),
-        minutes => format!("{} days", minutes / 1440),
-    }
-}
-
 fn render_traffic(traffic: &ListTraffic) -> Markup {
     let lists: u64 = traffic.answered.iter().sum();
     let mut columns = Vec::new();
@@ -88,7 +81,7 @@ fn render_traffic(traffic: &ListTraffic) -> Markup {
         });
     }
     let content = html! {
-        p.muted { "At this router, since it started " (format_uptime(traffic.uptime)) " ago." }
+        p.muted { "At this router, since it started " (format_age(traffic.uptime.as_secs())) " ago." }
         @if lists + traffic.failed == 0 { p { "No app has asked for a list yet." } } @else {
             .figures {
                 p { strong { (format_count(lists)) } "answered" }
@@ -106,35 +99,27 @@ fn render_traffic(traffic: &ListTraffic) -> Markup {
 }
 
 /// Returns what is wrong with the machines, as far as the reader may know.
-fn list_problems(view: &StaffView, cluster: &OverviewPart<v1::ClusterStatus>) -> Vec<String> {
-    let silent = view.status.nodes.iter().filter(|node| node.position.is_none());
-    let mut problems: Vec<_> =
-        silent.map(|node| format!("{} does not answer", node.node)).collect();
-    match cluster {
-        OverviewPart::Shown(status) => {
-            for node in status.domains.iter().flat_map(|domain| &domain.nodes) {
-                if node.reachable && !node.ready {
-                    problems.push(format!("{} is not ready", node.node));
-                }
-                problems.extend(node.warnings.iter().map(|text| format!("{}: {text}", node.node)));
-            }
-            let leaderless = status.groups.iter().filter(|group| group.leader.is_none());
-            problems.extend(leaderless.map(|group| format!("{} has no leader", group.group)));
-            problems.extend(status.placement_violations.iter().cloned());
-            problems.extend(review_layout(status).faults);
-        }
-        OverviewPart::Failed(problem) => problems.push(problem.clone()),
-        OverviewPart::Barred => {}
+fn list_problems(view: &StaffView, cluster: &OverviewPart<v1::ClusterStatus>) -> Vec<ClusterFault> {
+    if let OverviewPart::Shown(status) = cluster {
+        return list_faults(status, &view.status.domain, &DirectAnswers::default());
+    }
+    let mut problems = Vec::new();
+    for node in view.status.nodes.iter().filter(|node| node.position.is_none()) {
+        let text =
+            format!("{} of domain {} does not answer: tell your operator", node.node, node.domain);
+        problems.push(ClusterFault::new(text));
+    }
+    if let OverviewPart::Failed(problem) = cluster {
+        problems.push(ClusterFault::new(problem.clone()));
     }
     problems
 }
 
-fn render_health(view: &StaffView, parts: &OverviewParts, problems: &[String]) -> Markup {
+fn render_health(view: &StaffView, parts: &OverviewParts) -> Markup {
     let nodes = &view.status.nodes;
     let answering = nodes.iter().filter(|node| node.position.is_some()).count();
     let content = html! {
         .figures { p { strong { (answering) " of " (nodes.len()) } "nodes answer" } }
-        ul.rows { @for problem in problems { li { (reveal_controls(problem)) } } }
         @if !matches!(parts.cluster, OverviewPart::Barred) { a href="/console/cluster" { "See the nodes" } }
     };
     render_panel("Health", content)
@@ -169,7 +154,10 @@ fn list_tasks(view: &StaffView, cases: &OverviewPart<v1::DeskCases>) -> Vec<Mark
         OverviewPart::Failed(problem) => tasks.push(html! { "The requests can't be read. " (problem) }),
         OverviewPart::Shown(_) | OverviewPart::Barred => {}
     }
-    tasks.extend(view.status.warnings.iter().map(|warning| html! { (capitalize(warning)) "." }));
+    let own = format!("domain {} ", view.status.domain);
+    let warnings = view.status.warnings.iter();
+    let warnings = warnings.filter(|text| !text.starts_with("domain ") || text.starts_with(&own));
+    tasks.extend(warnings.map(|warning| html! { (capitalize(warning)) "." }));
     tasks
 }
 
@@ -178,15 +166,13 @@ pub fn render_overview(view: &StaffView, parts: &OverviewParts) -> String {
     let problems = list_problems(view, &parts.cluster);
     let tasks = list_tasks(view, &parts.cases);
     let verdict = match (&parts.cluster, problems.is_empty()) {
-        (_, false) => "needs a look.",
-        (OverviewPart::Barred, true) => "answers.",
-        (_, true) => "is well.",
+        (_, false) => "The cluster needs attention.",
+        (OverviewPart::Barred, true) => "All nodes answer.",
+        (_, true) => "The cluster is well.",
     };
     view.render_page("Overview", "Overview", &html! {
-        (render_intro(
-            html! { "Domain " (view.status.domain) " " em { (verdict) } },
-            "This page has the parts that your login may see.",
-        ))
+        (render_intro("Overview", verdict))
+        (render_faults(&problems))
         (render_alerts(&view.law))
         #overview .stack {
             .thirds {
@@ -195,7 +181,7 @@ pub fn render_overview(view: &StaffView, parts: &OverviewParts) -> String {
                     ul.rows { @for task in &tasks { li { (task) } } }
                     a href="/console/drafts" { "Write a rule" }
                 }))
-                (render_health(view, parts, &problems))
+                (render_health(view, parts))
                 @if matches!(parts.cluster, OverviewPart::Shown(_)) { (render_traffic(&parts.traffic)) }
             }
             @match &parts.report {

@@ -28,7 +28,7 @@ pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) 
     let lead =
         "Find an item, see its rows with their reasons, and change them. A change holds at once.";
     let content = html! {
-        (render_intro(html! { (adapt_label("Products", view.is_feed)) " " em { "and their rows." } }, lead))
+        (render_intro(adapt_label("Products", view.is_feed), lead))
         p.alert #refusal role="alert" hidden {}
         p.alert.calm #no-products hidden { (adapt_label("There are no products yet. ", view.is_feed)) a href="/console/upload" { "Upload your export" } }
         #products .columns.mirrored aria-busy="true" {

@@ -55,9 +55,15 @@ impl LayoutReview {
         let down: Vec<_> =
             status.edges.iter().filter(|edge| edge.is_down).map(|edge| edge.url.as_str()).collect();
         if down.len() < status.edges.len() {
-            self.notes.extend(down.iter().map(|url| {
-                format!("no router serves {url}, so apps use another address of {domain}")
-            }));
+            for url in down {
+                let text =
+                    format!("no router serves {url}, so apps use another address of {domain}");
+                if status.edge.as_deref() == Some(url) {
+                    self.faults.push(format!("{text}, if they know one. It is the domain's own address: start a router there"));
+                } else {
+                    self.notes.push(text);
+                }
+            }
         } else if is_needed && !down.is_empty() {
             self.faults.push(format!(
                 "domain {domain} has no usable address, since no router serves {}: start one there, or join one with --edge URL",
@@ -302,6 +308,9 @@ mod tests {
         assert_eq!(notes, ["no router serves https://b.test, so apps use another address of eu"]);
         assert!(faults[0].starts_with("domain jp has no usable address"), "{faults:?}");
         assert!(faults[1].starts_with("domain us names no edge"), "{faults:?}");
+
+        status.domains[0].edge = Some("https://b.test".into());
+        assert!(review_layout(&status).faults[0].contains("the domain's own address"));
 
         status.domains.drain(..2);
         assert!(review_layout(&status).faults.is_empty(), "one domain needs no address");

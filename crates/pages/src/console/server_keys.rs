@@ -53,7 +53,7 @@ pub fn render_server_keys(view: &StaffView) -> String {
         output {}
     } };
     let content = html! {
-        (render_intro(html! { "Keys " em { "for your servers." } }, lead))
+        (render_intro("Server keys", lead))
         p.alert #refusal role="alert" hidden {}
         #server-keys .columns.mirrored aria-busy="true" {
             div { (render_panel("New key", form)) }

@@ -89,7 +89,7 @@ pub fn render_shop_form(view: &StaffView, shop: &v1::Shop, query: &PageQuery) ->
         name_domain(&view.status.domain)
     );
     let content = html! {
-        (render_intro(html! { "Your shop, " em { "as people see it." } }, &lead))
+        (render_intro(super::view::adapt_label("Shop", view.is_feed), &lead))
         form #shop-form method="post" data-language=(language.tag()) {
             .columns.mirrored {
                 div {

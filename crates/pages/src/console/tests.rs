@@ -43,6 +43,42 @@ fn build_view() -> StaffView {
     }
 }
 
+/// Checks a file at a time when its start has not passed.
+fn check_in_2019(source: &str) -> String {
+    let today = jiff::civil::date(2019, 1, 1);
+    render_check(&LawView { today, ..build_view().law }, source)
+}
+
+#[test]
+fn the_check_refuses_a_past_start_and_a_code_that_names_no_place() {
+    assert!(
+        render_check(&build_view().law, &write_pack(4, "all")).contains("2020-01-01 has passed")
+    );
+    for (code, is_place) in [
+        ("US-XX", false),
+        ("US-DL", false),
+        ("EU-XX", false),
+        ("IN-XX", false),
+        ("US-DE", true),
+        ("CA-ON", true),
+        ("EU-DE-BY", true),
+        ("UK", true),
+    ] {
+        let part = check_in_2019(&write_pack(1, "all").replace("MX", code));
+        assert_eq!(!part.contains("names no place"), is_place, "{code}: {part}");
+    }
+}
+
+#[test]
+fn a_login_sees_only_the_tabs_that_it_can_use_and_a_trial_says_so() {
+    let mut view = build_view();
+    view.login.scopes = [bailiwick_proto::token_scope::TokenScope::AuditRead].into();
+    view.status.copy = Some("trial".into());
+    let page = render_drafts(&view);
+    assert!(page.contains("/console/audit") && page.contains("This is a trial"), "{page}");
+    assert!(!page.contains("/console/cluster") && !page.contains("Selling"), "{page}");
+}
+
 #[test]
 fn the_text_of_staff_stays_text() {
     let view = build_view();
@@ -55,7 +91,8 @@ fn the_text_of_staff_stays_text() {
         render_draft(&view, &view.status.drafts[0], file, None),
         render_suspensions(&view, &query),
         render_trial(&view, &query),
-        render_check(&view.law, &write_pack(4, "all")),
+        check_in_2019(&write_pack(4, "all")),
+        render_outline(&write_pack(4, "all")),
     ] {
         assert!(!page.contains("<marquee") && page.contains("&lt;marquee"), "{page}");
     }
@@ -84,7 +121,7 @@ fn the_check_tells_the_kind_of_change_or_the_line() {
         (4, "everything", "Line 10"),
         (1, "all", "be used yet"),
     ] {
-        let part = render_check(&build_view().law, &write_pack(version, at_most));
+        let part = check_in_2019(&write_pack(version, at_most));
         assert!(part.contains(message), "{part}");
     }
 }
@@ -102,7 +139,7 @@ fn withdrawn_and_later_versions_use_up_a_number_but_are_no_base() {
 #[test]
 fn the_check_names_a_version_that_would_end_the_change() {
     let earlier = write_pack(4, "following").replace("2020", "2019");
-    assert!(render_check(&build_view().law, &earlier).contains("Version 1 replaces this one"));
+    assert!(check_in_2019(&earlier).contains("Version 1 replaces this one"));
 }
 
 #[test]

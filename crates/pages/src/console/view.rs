@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{PackFile, PackSet};
+use bailiwick_proto::token_scope::TokenScope;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
 
@@ -32,6 +33,8 @@ pub struct StaffLogin {
     pub csrf_token: String,
     /// The address of `bailiwick dev`, for one of its made-up people.
     pub dev_site: Option<String>,
+    /// The scopes of the login. A page offers only what they allow.
+    pub scopes: BTreeSet<TokenScope>,
 }
 
 /// The common content of all pages behind the login.

@@ -181,6 +181,8 @@ impl LogVersion {
     pub const FEEDBACK: Self = Self(16);
     /// An item has former ids.
     pub const FORMER_IDS: Self = Self(16);
+    /// Staff name recovery keys, and replace lost keys with them.
+    pub const RECOVERY_KEYS: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

@@ -143,19 +143,20 @@ pub(super) fn find_later_version(
             return Some((LogVersion::HOSTS_WITHOUT_STAFF, "hosted places without policy keys"));
         }
         Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
-        Content::Staff(signed)
-            if StaffStatement::parse(&signed.statement).is_ok_and(is_hosting) =>
-        {
-            return Some(hosts);
+        Content::Staff(signed) => {
+            match StaffStatement::parse(&signed.statement).map(|it| it.action) {
+                Ok(StaffAction::Draft { change: DraftChange::Host { .. }, .. }) => {
+                    return Some(hosts);
+                }
+                Ok(StaffAction::SetRecoveryKey { .. } | StaffAction::RecoverKey { .. }) => {
+                    return Some((LogVersion::RECOVERY_KEYS, "recovery keys"));
+                }
+                _ => signed.source?,
+            }
         }
-        Content::Staff(signed) => signed.source?,
         _ => return None,
     };
     find_pack_version(&PackFile::parse(&source).ok()?)
-}
-
-fn is_hosting(statement: StaffStatement) -> bool {
-    matches!(statement.action, StaffAction::Draft { change: DraftChange::Host { .. }, .. })
 }
 
 /// Returns the log version that added a limit of the pack, with a name for it.

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::{DomainId, Jurisdiction, NodeId};
 use bailiwick_net::rpc;
 use bailiwick_proto::caller::write_caller;
@@ -102,7 +101,6 @@ impl AuditService {
         if nodes.is_empty() {
             return Err(CheckError::Empty("The cluster has no node outside this domain."));
         }
-        auditor.require_scope(TokenScope::ClusterAdmin)?;
         let probe = self.make_up_person(auditor.home())?;
         let person = self.context.caller_from_token(&probe.token)?;
         let token = person.require_token()?;

@@ -2,6 +2,8 @@
 //!
 //! No result has a number of records. That number minus the report's lists would be the withheld cells.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
 use futures::FutureExt as _;
@@ -42,7 +44,23 @@ impl CheckError {
     }
 }
 
-/// Judges one page of the log. `command` is the subcommand of `audit` that lists the findings.
+/// Names each lost node with its first and last day of lost records.
+fn describe_losses(losses: &[v1::LogLoss]) -> String {
+    let mut days_by_node = BTreeMap::<_, BTreeSet<_>>::new();
+    for loss in losses {
+        days_by_node.entry(&loss.node).or_default().insert(loss.day.as_str());
+    }
+    let sentences = days_by_node.into_iter().map(|(node, days)| {
+        let when = match (days.first(), days.last()) {
+            (Some(first), Some(last)) if first != last => format!("{first} to {last}"),
+            (only, _) => only.copied().unwrap_or_default().to_owned(),
+        };
+        format!("The machine of {node} was lost, with records of {when} that no backup has.")
+    });
+    sentences.collect::<Vec<_>>().join(" ")
+}
+
+/// Judges the log. `command` is the subcommand of `audit` that lists the findings.
 fn judge_page(page: &v1::LogAudit, command: &str) -> Result<(), CheckError> {
     if !page.findings.is_empty() {
         Err(CheckError::Failed(format!(
@@ -50,6 +68,8 @@ fn judge_page(page: &v1::LogAudit, command: &str) -> Result<(), CheckError> {
         )))
     } else if !page.missing_nodes.is_empty() {
         Err(CheckError::from_missing_nodes(&page.missing_nodes))
+    } else if !page.losses.is_empty() {
+        Err(CheckError::Incomplete(describe_losses(&page.losses)))
     } else if page.lost_bytes > 0 {
         Err(CheckError::Incomplete("A restore from a backup has lost some records.".into()))
     } else if page.skipped > 0 {
@@ -99,7 +119,8 @@ impl AuditService {
     ) -> Result<(), CheckError> {
         self.require_operation(report)?;
         let from = Some(report.from.clone());
-        let mut has_records = false;
+        // A gap on an early page must not hide a fault on a later one.
+        let mut whole = v1::LogAudit::default();
         let mut request =
             v1::LogAuditRequest { from, to: Some(report.to.clone()), after_file: None };
         loop {
@@ -109,15 +130,26 @@ impl AuditService {
                 return Err(CheckError::from_timeout());
             };
             let page = page?;
-            judge_page(&page, if is_replay { "replay" } else { "verify" })?;
-            has_records |= page.records > 0;
+            whole.findings.extend(page.findings);
+            whole.missing_nodes.extend(page.missing_nodes);
+            whole.losses.extend(page.losses);
+            whole.lost_bytes += page.lost_bytes;
+            whole.skipped += page.skipped;
+            whole.records += page.records;
             request.after_file = page.next;
-            if request.after_file.is_none() {
+            if request.after_file.is_none() || !whole.findings.is_empty() {
                 break;
             }
         }
+        whole.missing_nodes.sort();
+        whole.missing_nodes.dedup();
+        judge_page(&whole, if is_replay { "replay" } else { "verify" })?;
         self.require_logged_period(report)?;
-        if has_records { Ok(()) } else { Err(CheckError::Empty("The period has no decision.")) }
+        if whole.records > 0 {
+            Ok(())
+        } else {
+            Err(CheckError::Empty("The period has no decision."))
+        }
     }
 
     /// Refuses a period in which the domain did not work.
@@ -158,6 +190,7 @@ mod tests {
         judge_page(&clean, "replay").unwrap();
         for page in [
             v1::LogAudit { lost_bytes: 1, ..clean.clone() },
+            v1::LogAudit { losses: vec![Default::default()], ..clean.clone() },
             v1::LogAudit { skipped: 1, ..clean.clone() },
             v1::LogAudit { missing_nodes: vec!["eu-west-1".into()], ..clean },
         ] {

@@ -3,21 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeId;
+use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::decision_log::folder::LogFileName;
+use bailiwick_node_users::decision_log::folder::{LogFileName, MEMBERS_FILE};
 use bailiwick_node_users::decision_log::{check_file, count_sealed};
 use bailiwick_node_users::read::read_log_heads;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LogHeadRow;
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
+use futures::FutureExt as _;
 use tokio::time::Instant;
 
 use super::AuditService;
 use super::replay::DecisionReplayer;
+use crate::backup::BackupError;
 use crate::join::join_all;
-use crate::service::export::{PART_BYTES, describe_head};
+use crate::service::export::{PART_BYTES, RECOVERED_FILE, describe_head, parse_recovered};
 
 /// An answer begins no further file after this time.
 const PAGE_TIME: Duration = Duration::from_secs(10);
@@ -38,6 +40,10 @@ impl AuditedFile {
         Some(Self { log, name, path: path.to_owned() })
     }
 
+    fn writer(&self) -> &str {
+        self.log.rsplit_once('.').map_or("", |(node, _)| node)
+    }
+
     fn has_series_of(&self, other: &Self) -> bool {
         (&self.log, self.name.log_days) == (&other.log, other.name.log_days)
     }
@@ -49,10 +55,29 @@ struct LogPage {
     heads: BTreeMap<String, LogHeadRow>,
     /// The nodes that answer, each with the lengths of its files.
     holders: Vec<(NodeId, BTreeMap<String, u64>)>,
+    /// The logs of lost nodes, each with the lengths of the files that the backup had.
+    lost_logs: BTreeMap<String, BTreeMap<String, u64>>,
     replayer: Option<DecisionReplayer>,
 }
 
 impl LogPage {
+    fn has_file(&self, path: &str) -> bool {
+        self.holders.iter().any(|(_, lengths)| lengths.contains_key(path))
+    }
+
+    /// Notes a loss, if the end of a lost node's file explains why it has only `length` of its sealed bytes.
+    fn note_loss(&mut self, file: &AuditedFile, length: u64, sealed: u64) -> bool {
+        let name = file.path.rsplit('/').next().unwrap_or_default();
+        let saved = self.lost_logs.get(&file.log).map(|files| files.get(name).copied());
+        let is_lost = length < sealed && saved.is_some_and(|saved| length >= saved.unwrap_or(0));
+        let day = file.name.began.utc_date().unwrap_or_default().to_string();
+        let loss = v1::LogLoss { node: file.writer().to_owned(), day };
+        if is_lost && !self.audit.losses.contains(&loss) {
+            self.audit.losses.push(loss);
+        }
+        is_lost
+    }
+
     fn add_finding(&mut self, file: &str, problem: impl Into<String>) {
         self.audit.findings.push(v1::LogFinding { file: file.to_owned(), problem: problem.into() });
     }
@@ -113,6 +138,7 @@ impl AuditService {
     /// Each node seals its files when it lists them. The heads are read after that, and the files after the heads.
     async fn open_page(&self, replayer: Option<DecisionReplayer>) -> Result<LogPage, Failure> {
         self.context.require_policy_lease()?;
+        let recovery = self.users.decisions.recover_logs().boxed().await;
         let nodes = self.list_nodes();
         let shard = self.parts.users.shards.first();
         let lists = nodes.iter().map(|node| self.users.decisions.fetch_lengths(node));
@@ -123,12 +149,22 @@ impl AuditService {
         let domain = self.context.domain().to_string();
         let checked_by = self.context.identity.name.to_string();
         let audit = v1::LogAudit { domain, checked_by, ..Default::default() };
-        let mut page = LogPage { audit, heads, holders: Vec::new(), replayer };
+        let mut page =
+            LogPage { audit, heads, holders: Vec::new(), lost_logs: BTreeMap::new(), replayer };
         for (node, list) in nodes.into_iter().zip(lists) {
             match list {
                 Ok(lengths) => page.holders.push((node, lengths)),
                 Err(_) => page.audit.missing_nodes.push(node.name.to_string()),
             }
+        }
+        self.find_lost_logs(&mut page).await;
+        match recovery {
+            Err(BackupError::Damaged { name, what }) => page.add_finding(
+                &name,
+                format!("its copy in the backup {what}: put the original object back"),
+            ),
+            Err(error) => tracing::warn!(%error, "the audit can't read the backup"),
+            Ok(()) => {}
         }
         let expired_ms = page.heads.get("").map_or(0, |row| row.expires_ms);
         if expired_ms > self.context.now().0 + DAY_MS {
@@ -138,6 +174,19 @@ impl AuditService {
             );
         }
         Ok(page)
+    }
+
+    /// Finds the former members whose log is on no node, or has come from the backup.
+    async fn find_lost_logs(&self, page: &mut LogPage) {
+        for log in self.users.decisions.list_retired_logs(UnixMillis(0)) {
+            let recovered = format!("{log}/{RECOVERED_FILE}");
+            if page.has_file(&recovered) {
+                let lines = self.fetch_file(page, &recovered).await.unwrap_or_default();
+                page.lost_logs.insert(log, parse_recovered(&lines));
+            } else if !page.has_file(&format!("{log}/{MEMBERS_FILE}")) {
+                page.lost_logs.insert(log, BTreeMap::new());
+            }
+        }
     }
 
     /// Fetches the longest copy of a file.
@@ -158,24 +207,34 @@ impl AuditService {
         None
     }
 
-    /// Returns the first hash of an intact file, and its last one unless a restore has lost the end.
+    /// Returns the first hash of an intact file, and its last one unless its end is lost.
     async fn audit_file(
         &self,
         page: &mut LogPage,
-        AuditedFile { log, path, .. }: &AuditedFile,
+        file: &AuditedFile,
     ) -> Result<Option<(Vec<u8>, Option<Vec<u8>>)>, Failure> {
-        let heads = page.heads.remove(path).unwrap_or_default();
-        let is_cut = heads.lost_bytes > 0;
+        let path = &file.path;
+        let mut heads = page.heads.remove(path).unwrap_or_default();
+        let sealed = count_sealed(&heads);
+        let mut is_cut = heads.lost_bytes > 0;
         page.audit.lost_bytes += heads.lost_bytes;
         let Some(bytes) = self.fetch_file(page, path).await else {
-            let writer = log.rsplit_once('.').map_or("", |(node, _)| node);
             let is_lost = is_cut && heads.lengths.is_empty();
-            if !is_lost && !page.audit.missing_nodes.iter().any(|node| node == writer) {
+            let silent = &page.audit.missing_nodes;
+            // Any node may have taken a former member's log over.
+            let is_on_silent_node = silent.iter().any(|node| node == file.writer())
+                || !silent.is_empty() && page.lost_logs.contains_key(&file.log);
+            if !is_lost && !is_on_silent_node && !page.note_loss(file, 0, sealed) {
                 page.add_finding(path, "no node hands out this file");
             }
             return Ok(None);
         };
         page.audit.files += 1;
+        if page.note_loss(file, bytes.len() as u64, sealed) {
+            // The digest covers bytes that are gone. The chain and the backup's key vouch for the rest.
+            heads = LogHeadRow::default();
+            is_cut = true;
+        }
         self.check_signature(page, path, &heads);
         let mut replayer = page.replayer.take();
         let check = move || {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
@@ -24,6 +25,12 @@ impl AuditService {
         auditor: &VerifiedCaller,
         request: &v1::AuditReportRequest,
     ) -> Result<v1::SignedReport, Failure> {
+        if let Some(kind) = self.context.find_copy_kind() {
+            let message = format!(
+                "this is a {kind}, which signs no report. Use the real cluster, or see docs/staging.md"
+            );
+            return Err(Failure::new(ErrorKind::Refused, message));
+        }
         let deadline = Instant::now() + CHECK_TIME;
         let mut report = self.build_report(request).boxed().await?;
         report.author = name_staff(auditor);

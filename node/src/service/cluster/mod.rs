@@ -221,6 +221,8 @@ impl ClusterService {
             makes_backup: machine.config.storage.backup.is_some(),
             symptoms: select(NodeProblem::is_symptom),
             round_trips_ms: self.list_round_trips(),
+            silent_seconds: None,
+            copy: self.context.find_copy_kind(),
         }
     }
 
@@ -253,6 +255,7 @@ impl ClusterService {
         warnings.extend(self.machine.config.tokens.list_warnings());
         warnings.extend(self.machine.config.tokens.find_guest_advice());
         warnings.extend(self.machine.upkeep.describe_versions());
+        warnings.extend(self.machine.upkeep.describe_conditions());
         let mut whole =
             v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.values().cloned()) };
         for group in &mut whole.groups {
@@ -296,7 +299,9 @@ impl ClusterService {
                 self.is_reachable(name),
                 answers.get(name),
             );
-            v1::NodeStatus { draining: view.ledger.is_draining(name), ..told }
+            let heard = self.mesh.last_heard(name).filter(|_| !told.reachable);
+            let silent_seconds = heard.map(|at| at.elapsed().as_secs());
+            v1::NodeStatus { draining: view.ledger.is_draining(name), silent_seconds, ..told }
         };
         v1::DomainStatus {
             domain: domain.to_string(),

@@ -35,9 +35,18 @@ pub(in crate::service) enum CaseKind {
     /// An erasure that found no data. It has met no request.
     Tombstone,
     Complaint,
+    Objection,
+    Withdrawal,
+    Correction,
 }
 
 impl CaseKind {
+    /// Returns the kind of a request that has passed its check.
+    pub(super) fn from_request(kind: &str) -> Self {
+        let kinds = [Self::Erasure, Self::Objection, Self::Withdrawal, Self::Correction];
+        kinds.into_iter().find(|known| known.as_str() == kind).unwrap_or(Self::Access)
+    }
+
     pub(in crate::service) fn as_str(self) -> &'static str {
         match self {
             Self::Lookup => "lookup",
@@ -45,6 +54,9 @@ impl CaseKind {
             Self::Erasure => "erasure",
             Self::Tombstone => "tombstone",
             Self::Complaint => "complaint",
+            Self::Objection => "objection",
+            Self::Withdrawal => "withdrawal",
+            Self::Correction => "correction",
         }
     }
 }

@@ -1,9 +1,10 @@
-//! The desk: staff find, export and erase a named user.
+//! The desk: staff find, export, change and erase a named user.
 //!
 //! The desk acts as that user, with a token that the domain mints. So it reaches what the user's own request reaches,
 //! other domains included.
 
 mod cases;
+mod changes;
 mod complaint_reasons;
 mod letter_facts;
 mod requests;
@@ -57,6 +58,11 @@ grpc_service!(
         async fn erase(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ErasureReceipt> {
             let call = self.open_call("Desk/Erase", request).await?;
             Ok(Response::new(self.erase_named_user(&call).await?))
+        }
+
+        async fn change(&self, request: Request<v1::DeskChangeRequest>) -> RpcResult<v1::DeskCase> {
+            let (staff, request) = self.context.accept(request)?;
+            Ok(Response::new(Box::pin(self.change_named_user(staff, request)).await?))
         }
 
         async fn list(&self, request: Request<v1::ListCasesRequest>) -> RpcResult<v1::DeskCases> {
@@ -264,6 +270,8 @@ impl UserService {
             has_more: export.next_page.is_some() || export.decisions_since.is_some(),
             consent: if export.found() { export.consent.clone() } else { None },
             facts: export.facts,
+            declared_interests: export.interests.map(|it| v1::Interests { revision: None, ..it }),
+            copy: self.context.find_copy_kind(),
             visitor_slices: visitor_slices
                 .into_iter()
                 .collect::<BTreeSet<_>>()
@@ -291,7 +299,7 @@ impl UserService {
         if export.next_page.is_some() {
             self.store_request(&mut request).await
         } else {
-            self.complete_request(request).await
+            self.complete_request(request).await.map(drop)
         }
     }
 
@@ -311,7 +319,7 @@ impl UserService {
         if self.is_known(&call.subject, &user).await? {
             self.store_request(&mut request).await?;
             let receipt = self.erasures.erase_user(&call.subject, true, due_ms).await?;
-            return self.complete_request(request).await.map(|()| receipt);
+            return self.complete_request(request).await.map(|_| receipt);
         }
         let case = self.describe_case(call, &user, CaseKind::Tombstone, false);
         self.answer_case(&call.staff, case).await?;

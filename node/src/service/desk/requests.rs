@@ -1,4 +1,4 @@
-//! Requests for access and erasure. One stays open until an export or erasure meets it, or staff close it with a reason.
+//! People's requests. One stays open until an export, an erasure or a change meets it, or staff close it with a reason.
 //!
 //! While its user is unknown, a request stands under a keyed hash of its reference. Then it moves to the user's key.
 
@@ -72,11 +72,7 @@ impl UserService {
             validate::validate_open_request(&request)?;
         self.check_arrival(received)?;
         self.check_home(staff, &home)?;
-        let kind = if request.kind == CaseKind::Erasure.as_str() {
-            CaseKind::Erasure
-        } else {
-            CaseKind::Access
-        };
+        let kind = CaseKind::from_request(&request.kind);
         let mut earlier = self.read_own_cases(staff).await?;
         earlier.retain(|case| {
             case.row.kind == request.kind && self.open_remarks(case).reference() == reference
@@ -178,10 +174,10 @@ impl UserService {
     pub(super) async fn complete_request(
         &self,
         mut request: MatchedRequest,
-    ) -> Result<(), Failure> {
+    ) -> Result<StoredCase, Failure> {
         let remarks = CaseRemarks { note: None, ..self.open_remarks(&request.case) };
         request.case.row.remarks = self.seal_remarks(&remarks)?;
         request.case.row.answered_ms = Some(self.context.now().0);
-        self.store_request(&mut request).await
+        self.store_request(&mut request).await.map(|()| request.case)
     }
 }

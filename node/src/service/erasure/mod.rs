@@ -162,6 +162,8 @@ impl ErasureService {
         };
         let signature =
             self.context.keys.receipt_signer().sign_erasure(&receipt, self.context.now());
+        // The real cluster still has the user.
+        let signature = signature.filter(|_| self.context.find_copy_kind().is_none());
         Ok(v1::ErasureReceipt {
             signature,
             revision: self.revisions.mint(group, log_index),
@@ -299,10 +301,10 @@ impl ErasureService {
             signature: None,
             found,
         };
-        Ok(v1::Erasure {
-            signature: self.context.keys.receipt_signer().sign_erasure(&report, self.context.now()),
-            ..report
-        })
+        let signature =
+            self.context.keys.receipt_signer().sign_erasure(&report, self.context.now());
+        let signature = signature.filter(|_| self.context.find_copy_kind().is_none());
+        Ok(v1::Erasure { signature, ..report })
     }
 
     /// Reports the last erasure that a user asked for. It stands for the earlier ones, whose open parts it has taken over.

@@ -21,6 +21,7 @@ use bailiwick_proto::v1;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;
+use crate::backup::BackupStore;
 use crate::join::join_all;
 use crate::keys::ClusterKeyRing;
 use crate::service::UserAccess;
@@ -41,6 +42,9 @@ pub(crate) struct DecisionFinder {
     pub(crate) scans: ScanQueue,
     /// The length that each file had when it was last sealed.
     pub(crate) sealed_lengths: tokio::sync::Mutex<BTreeMap<String, u64>>,
+    pub(crate) backup: Option<BackupStore>,
+    /// The logs of former members that need no further search in the backup.
+    pub(crate) settled_logs: tokio::sync::Mutex<BTreeSet<String>>,
 }
 
 impl DecisionFinder {

@@ -5,6 +5,7 @@ mod decisions;
 mod guests;
 mod indexing;
 mod log_copy;
+mod log_recovery;
 mod scan_queue;
 mod sealing;
 
@@ -17,6 +18,7 @@ use prost::Message as _;
 
 pub(crate) use self::decisions::DecisionFinder;
 pub(super) use self::log_copy::PART_BYTES;
+pub(super) use self::log_recovery::{RECOVERED_FILE, parse_recovered};
 pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
 use bailiwick_node_users::read::{EventReader, TimePosition, has_rows};

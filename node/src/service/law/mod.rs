@@ -58,7 +58,11 @@ grpc_service!(
                 position,
             });
             let status = ledger.report_status(self.context.domain(), self.context.now());
-            Ok(Response::new(v1::LawStatus { nodes: nodes.collect(), ..status }))
+            Ok(Response::new(v1::LawStatus {
+                nodes: nodes.collect(),
+                copy: self.context.find_copy_kind(),
+                ..status
+            }))
         }
 
         async fn log(&self, request: Request<v1::LawLogRequest>) -> RpcResult<v1::LawLog> {
@@ -111,7 +115,10 @@ grpc_service!(
         async fn change_key(&self, request: SignedCall) -> RpcResult<v1::PolicyKey> {
             let key = match self.commit_signed("Law/ChangeKey", request).await? {
                 (_, StaffAction::AddKey(grant)) => Some(grant.key),
-                (_, StaffAction::RevokeKey { key }) => Some(key),
+                (_, StaffAction::RevokeKey { key } | StaffAction::RecoverKey { key }) => Some(key),
+                (_, StaffAction::SetRecoveryKey { key }) => {
+                    self.rollout.ledger().find_recoverable_key(self.context.domain(), &key)
+                }
                 _ => None,
             };
             let report =
@@ -214,7 +221,10 @@ fn method_of(action: &StaffAction) -> &'static str {
         StaffAction::Activate { .. } => "Law/Activate",
         StaffAction::Discard { .. } => "Law/Discard",
         StaffAction::Suspend { .. } => "Law/Suspend",
-        StaffAction::AddKey(_) | StaffAction::RevokeKey { .. } => "Law/ChangeKey",
+        StaffAction::AddKey(_)
+        | StaffAction::RevokeKey { .. }
+        | StaffAction::SetRecoveryKey { .. }
+        | StaffAction::RecoverKey { .. } => "Law/ChangeKey",
     }
 }
 

@@ -13,7 +13,8 @@ use jiff::civil::Date;
 
 /// The folder's name in the data directory.
 pub const DECISIONS_DIR: &str = "decisions";
-const MEMBERS_FILE: &str = "members";
+/// The file that names the members who have written a log.
+pub const MEMBERS_FILE: &str = "members";
 const ENDING: &str = "batches";
 pub(super) const INDEX_EXTENSION: &str = "index";
 

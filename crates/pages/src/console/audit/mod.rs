@@ -47,7 +47,7 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
     };
     let this = link(&report.from, &report.to);
     view.render_page("Regulator", "Regulator", &html! {
-        (render_intro(html! { "What a regulator " em { "would ask." } }, "The download runs all checks, and is signed. That can take half a minute."))
+        (render_intro("Regulator", "The download runs all checks, and is signed. That can take half a minute."))
         #report {
             form {
                 label { "Place " select name="place" {

@@ -55,7 +55,7 @@ pub fn render_draft(
                 }))
             }
             div {
-                (render_panel("Progress", html! { (render_progress(view, draft)) (render_next_step(draft)) }))
+                (render_panel("Progress", html! { (render_progress(view, draft, file)) (render_next_step(draft)) (render_objection(draft)) }))
                 (render_panel("Other steps", render_other_steps(draft, is_open)))
             }
         }
@@ -70,7 +70,7 @@ pub(in crate::console) fn render_stated_grounds(draft: &v1::PolicyDraft) -> Mark
     }
 }
 
-fn render_progress(view: &StaffView, draft: &v1::PolicyDraft) -> Markup {
+fn render_progress(view: &StaffView, draft: &v1::PolicyDraft, file: Option<&PackFile>) -> Markup {
     let steps_done = match draft.state.as_str() {
         "draft" | "discarded" => 1,
         "submitted" => 2,
@@ -78,7 +78,19 @@ fn render_progress(view: &StaffView, draft: &v1::PolicyDraft) -> Markup {
         "scheduled" | "spreading" | "lapsed" => 4,
         _ => 5,
     };
+    let first_day = file.filter(|_| draft.kind == "pack").map(PackFile::effective_from);
     let start = match &draft.starts_at {
+        _ if let Some(day) = first_day.filter(|day| *day > view.law.today) => {
+            let wait = if draft.tightening {
+                String::new()
+            } else {
+                format!(" It also waits {} after this step.", format_wait(view.status.wait_seconds))
+            };
+            format!(
+                "It starts on {}. On the day before, it holds together with the former law.{wait}",
+                day.strftime("%-d %B %Y")
+            )
+        }
         Some(at) => format!("Start: {}", format_time(at)),
         None if draft.tightening => "It then starts at once".to_owned(),
         None => format!("It then waits {}", format_wait(view.status.wait_seconds)),
@@ -135,6 +147,24 @@ fn render_next_step(draft: &v1::PolicyDraft) -> Markup {
         ),
         _ => html! {},
     }
+}
+
+/// Renders the reviewer's other choice: the draft of the withdrawal, filled in.
+fn render_objection(draft: &v1::PolicyDraft) -> Markup {
+    let (Some(version), Some(_)) = (draft.version, &draft.review_due) else { return html! {} };
+    let withdrawal = SigningForm {
+        action: "withdraw",
+        button: "Draft the withdrawal",
+        hidden_fields: &[("pack", draft.pack()), ("version", &version.to_string())],
+        role: Some("author"),
+        ..SigningForm::default()
+    };
+    let citation = format!("Review of draft {}", shorten_id(&draft.id));
+    html! { details { summary { "Object" } (withdrawal.render_around(html! {
+        p { "The change holds until it is withdrawn. That is a loosening, so it needs two approvers, and then waits." }
+        label { "Reason" input name="reason" maxlength="1000" required value="The reviewer objects to this version."; }
+        label { "Citation" input name="citation" maxlength="300" required value=(citation); }
+    })) } }
 }
 
 fn render_other_steps(draft: &v1::PolicyDraft, is_open: bool) -> Markup {

@@ -44,7 +44,7 @@ pub fn render_drafts(view: &StaffView) -> String {
         } }
     };
     view.render_page("Drafts", "Drafts", &html! {
-        (render_intro(html! { "Nobody changes the law " em { "alone." } }, lead))
+        (render_intro("Drafts", lead))
         .columns {
             div {
                 (render_panel("Under way", render_draft_list(&open))) (render_panel("Finished", render_draft_list(&closed)))

@@ -1,9 +1,11 @@
 //! The editor of a pack file, and the checks that run while a person types.
 
 use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::places::is_known_place;
 use bailiwick_core::policy::{FieldChange, PACK_FIELDS, PackFile, StrictnessChange};
 use maud::{Markup, html};
 
+use super::outline::render_head_form;
 use super::rule_form::render_rule_form;
 use crate::console::law::diff::{
     VersionPreview, preview_version, render_changed_sentences, render_successor,
@@ -106,6 +108,7 @@ fn render_source_form(
         .columns.editor {
             div {
                 @if let Some(place) = place { (render_ownership(view, place)) }
+                (render_panel("This version", html! { (render_head_form(&view.law)) #outline {} }))
                 (render_panel("Add a rule", render_rule_form()))
                 (render_panel("Checks", html! { #check aria-live="polite" {} }))
             }
@@ -127,9 +130,8 @@ fn render_source_form(
 fn outline_pack(law: &LawView) -> String {
     let parent = law.location.prefixes().min_by_key(|code| code.len()).unwrap_or_default();
     format!(
-        "schema = 2\npack = \"{parent}-XX\"\nversion = 1\ntitle = \"\"\ninherits = \"{parent}\"\n\
-         effective_from = {}\n\n\
-         [[rules]]\nbelow = 18\nat_most = \"contextual\"\ncite = \"\"\nstatus = \"firm\"\n",
+        "schema = 2\npack = \"\"\nversion = 1\ntitle = \"\"\ninherits = \"{parent}\"\n\
+         effective_from = {}\n",
         law.today
     )
 }
@@ -146,6 +148,23 @@ fn write_next_version(view: &StaffView, file: &PackFile) -> String {
         _ => format!("{line}\n"),
     };
     file.text().trim_start_matches('\u{feff}').lines().map(rewrite).collect()
+}
+
+/// Returns a slip that the console refuses in a new draft, although the ledger takes such a pack.
+pub fn find_entry_problem(law: &LawView, file: &PackFile) -> Option<String> {
+    let code = file.pack().as_str();
+    if law.find_current(code).is_none() && !is_known_place(code) {
+        return Some(format!(
+            "pack: {code} names no place, so its rules would hold for nobody; choose the place from the list under Drafts"
+        ));
+    }
+    let first_day = file.effective_from();
+    (first_day < law.today).then(|| {
+        format!(
+            "effective_from: {first_day} has passed; choose today, {}, or a later start",
+            law.today
+        )
+    })
 }
 
 /// A fault in words, with its line if it stands in the edited file.
@@ -165,6 +184,9 @@ fn check_source(
             })
             .collect::<Vec<_>>()
     })?;
+    if let Some(problem) = find_entry_problem(law, &file) {
+        return Err(vec![(None, problem)]);
+    }
     let preview = preview_version(law, &file).map_err(|faults| {
         faults
             .iter()

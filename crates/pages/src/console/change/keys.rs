@@ -6,6 +6,10 @@ use maud::{Markup, html};
 use crate::console::StaffView;
 use crate::console::parts::{SigningForm, render_intro, render_panel, render_state, render_table};
 
+pub(in crate::console) fn name_recovery_file(domain: &str) -> String {
+    format!("bailiwick-recovery-{domain}.key")
+}
+
 /// Renders the keys. The script fills in the browser's own one.
 pub fn render_keys(view: &StaffView) -> String {
     let mut keys: Vec<_> = view.status.keys.iter().collect();
@@ -16,9 +20,14 @@ pub fn render_keys(view: &StaffView) -> String {
         role: Some("keys"),
         ..SigningForm::default()
     };
+    let recovery = SigningForm {
+        action: "recoverKey",
+        button: "Replace my lost key",
+        ..SigningForm::default()
+    };
     view.render_page("Keys", "Keys", &html! {
         (render_intro(
-            html! { "Who may " em { "sign." } },
+            "Keys",
             "A login lets you read. A change also needs your key, which no server holds.",
         ))
         .columns {
@@ -39,7 +48,14 @@ pub fn render_keys(view: &StaffView) -> String {
                 (render_panel("This browser", html! {
                     p #key-advice {}
                     pre #own-key {}
-                    .buttons { button.button #renew-key hidden { "Make a new key" } }
+                    p #recovery-advice {}
+                    .buttons {
+                        button.button #renew-key hidden { "Make a new key" }
+                        button.button #new-recovery hidden data-file=(name_recovery_file(&view.status.domain)) { "Download a new recovery key" }
+                    }
+                    #recover hidden { (recovery.render_around(html! {
+                        label { "Your recovery key, if you had a key before" input type="file" name="file" required; }
+                    })) }
                 }))
                 (render_panel("Add a colleague's key", form.render_around(html! {
                     label { "Handle" input name="person" maxlength="64" autocapitalize="off" required; }
@@ -86,7 +102,7 @@ fn render_key(key: &v1::PolicyKey) -> Markup {
     };
     html! { tr {
         th scope="row" { b { (key.person) } small { code { (key.key) } } }
-        td { (key.roles.join(", ")) }
+        td { (key.roles.join(", ")) @if !key.revoked && key.recovery_key.is_none() { small { "no recovery key" } } }
         td { (key.added_by.as_deref().unwrap_or("owners.toml")) }
         td { @if key.revoked { (render_state("revoked")) } @else { (form.render_around("")) } }
     } }

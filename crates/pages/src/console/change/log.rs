@@ -21,7 +21,7 @@ pub fn render_log(view: &StaffView, entries: &[v1::LawLogEntry], older: Option<u
     } } };
     view.render_page("Log", "Log", &html! {
         (render_intro(
-            html! { "Who changed what, " em { "and when." } },
+            "Log",
             "The statements of all domains. Open one to see the text that was signed.",
         ))
         .panel {

@@ -6,5 +6,6 @@ pub(super) mod editor;
 pub(super) mod effect;
 pub(super) mod keys;
 pub(super) mod log;
+pub(super) mod outline;
 pub(super) mod rule_form;
 pub(super) mod suspensions;

@@ -3,8 +3,8 @@
 //! It reads the rule back from the text that it has written, so the sentence is true.
 
 use bailiwick_core::policy::{
-    AgeAssurance, AlgorithmVariant, ClosedEnum, LegalStatus, ListPurpose, PACK_FIELDS, PackFile,
-    ProcessingBasis, Service, describe_variant,
+    AgeAssurance, AgeBound, AlgorithmVariant, ClosedEnum, LegalStatus, ListPurpose, PACK_FIELDS,
+    PackFile, PackRule, ProcessingBasis, Service, describe_variant,
 };
 use maud::{Markup, html};
 use toml::Value;
@@ -97,11 +97,7 @@ fn name_word(word: &str) -> String {
 }
 
 fn render_field(RuleField { key, label, control }: &RuleField) -> Markup {
-    let preset = match *key {
-        "at_most" => "contextual",
-        "status" => "firm",
-        _ => "",
-    };
+    let preset = if *key == "status" { "firm" } else { "" };
     html! { @match control {
         FieldControl::AnyOf(words) => { fieldset.buttons.wide { legend { (label) }
             @for word in words { label { input type="checkbox" name={ (key) "." (word) }; (name_word(word)) } }
@@ -187,6 +183,49 @@ fn write_rule(inputs: &PageQuery) -> String {
     rule
 }
 
+/// Returns the inputs that give a rule.
+fn rule_to_inputs(PackRule { conditions, terms, source }: &PackRule) -> PageQuery {
+    let below = conditions.below.map(|bound| match bound {
+        AgeBound::Years(years) => years.to_string(),
+        AgeBound::ConsentAge => "consent_age".to_owned(),
+    });
+    let share = terms.local_share.0.iter().next();
+    let single = [
+        ("below", below),
+        ("proof_needed", conditions.proof_needed.map(|it| it.to_string())),
+        ("hours.from", conditions.hours.map(|it| it.from.to_string())),
+        ("hours.before", conditions.hours.map(|it| it.before.to_string())),
+        ("basis", terms.basis.map(|it| it.to_string())),
+        ("without", terms.without.map(|it| it.to_string())),
+        ("at_most", terms.at_most.map(|it| it.to_string())),
+        ("diversity_floor", terms.diversity_floor.map(|it| it.to_string())),
+        ("local_share.origin", share.map(|(origin, _)| origin.to_string())),
+        ("local_share.share", share.map(|(_, share)| share.to_string())),
+        ("duties", Some(terms.duties.join("\n")).filter(|lines| !lines.is_empty())),
+        ("cite", Some(source.cite.clone())),
+        ("status", Some(source.status.to_string())),
+    ];
+    let mut inputs: PageQuery =
+        single.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?))).collect();
+    for service in conditions.service.iter().flat_map(|set| set.iter()) {
+        inputs.insert(format!("service.{service}"), "on".into());
+    }
+    for purpose in conditions.purpose.iter().flat_map(|set| set.iter()) {
+        inputs.insert(format!("purpose.{purpose}"), "on".into());
+    }
+    inputs
+}
+
+/// Does the same, unless the form can't hold all of the rule.
+pub(super) fn find_inputs(rule: &PackRule) -> Option<PageQuery> {
+    let inputs = rule_to_inputs(rule);
+    let file = PackFile::parse(&format!("{HEAD}{}", write_rule(&inputs))).ok()?;
+    let written = file.rules().first()?;
+    let has_choice = inputs.get("below").is_none_or(|age| list_ages().contains(age));
+    (has_choice && written.conditions == rule.conditions && written.terms == rule.terms)
+        .then_some(inputs)
+}
+
 /// Renders the sentence of the form's rule with the rule's text, or what is wrong with it.
 pub fn render_new_rule(inputs: &PageQuery) -> String {
     let rule = write_rule(inputs);
@@ -204,7 +243,6 @@ pub fn render_new_rule(inputs: &PageQuery) -> String {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::policy::{AgeBound, PackRule};
     use bailiwick_testseed::properties::*;
 
     use super::*;
@@ -263,39 +301,6 @@ mod tests {
             });
         }
         fields.prop_map(|fields| fields.concat().into_iter().collect())
-    }
-
-    /// Returns the inputs that give a rule.
-    fn rule_to_inputs(PackRule { conditions, terms, source }: &PackRule) -> PageQuery {
-        let below = conditions.below.map(|bound| match bound {
-            AgeBound::Years(years) => years.to_string(),
-            AgeBound::ConsentAge => "consent_age".to_owned(),
-        });
-        let share = terms.local_share.0.iter().next();
-        let single = [
-            ("below", below),
-            ("proof_needed", conditions.proof_needed.map(|it| it.to_string())),
-            ("hours.from", conditions.hours.map(|it| it.from.to_string())),
-            ("hours.before", conditions.hours.map(|it| it.before.to_string())),
-            ("basis", terms.basis.map(|it| it.to_string())),
-            ("without", terms.without.map(|it| it.to_string())),
-            ("at_most", terms.at_most.map(|it| it.to_string())),
-            ("diversity_floor", terms.diversity_floor.map(|it| it.to_string())),
-            ("local_share.origin", share.map(|(origin, _)| origin.to_string())),
-            ("local_share.share", share.map(|(_, share)| share.to_string())),
-            ("duties", Some(terms.duties.join("\n")).filter(|lines| !lines.is_empty())),
-            ("cite", Some(source.cite.clone())),
-            ("status", Some(source.status.to_string())),
-        ];
-        let mut inputs: PageQuery =
-            single.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?))).collect();
-        for service in conditions.service.iter().flat_map(|set| set.iter()) {
-            inputs.insert(format!("service.{service}"), "on".into());
-        }
-        for purpose in conditions.purpose.iter().flat_map(|set| set.iter()) {
-            inputs.insert(format!("purpose.{purpose}"), "on".into());
-        }
-        inputs
     }
 
     /// Returns true for the inputs that the form must refuse.

@@ -30,7 +30,7 @@ pub fn render_suspensions(view: &StaffView, query: &PageQuery) -> String {
         .iter()
         .filter(|variant| variant.as_str().parse::<SuspensionTarget>().is_ok());
     view.render_page("Suspensions", "Suspensions", &html! {
-        (render_intro(html! { "Stop a ranking " em { "right now." } }, lead))
+        (render_intro("Suspensions", lead))
         .columns.mirrored {
             (render_panel("Suspend", form.render_around(html! {
                 label { "What" select name="target" {

@@ -5,11 +5,13 @@ mod requests;
 
 use bailiwick_core::places::name_domain;
 use bailiwick_languages::Language;
+use bailiwick_proto::token_scope::TokenScope;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::trim_pasted_text;
 use maud::{Markup, html};
 
 use super::StaffView;
+use super::diagnosis::describe_copy;
 use super::parts::{render_home_options, render_intro, render_panel, render_state, render_table};
 use super::text::{capitalize, format_time, name_age, name_code, reveal_controls};
 
@@ -95,6 +97,7 @@ pub fn describe_user(summary: &v1::UserSummary) -> Vec<String> {
             "No such person in {home}. Check the home, and use the app's id, not an e-mail address."
         ),
     }];
+    lines.extend(summary.copy.as_deref().map(describe_copy));
     lines.extend(summary.facts.iter().map(|it| {
         format!(
             "The app says: the home is {}, and the age is {}.",
@@ -169,8 +172,9 @@ pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> Stri
             } @else if !has_certificate {
                 button.button.primary data-action="keep" { "Keep the request open" }
             }
-            @if has_certificate { button.button.primary data-action="certificate" { "Download the certificate" } }
+            @if has_certificate && summary.copy.is_none() { button.button.primary data-action="certificate" { "Download the certificate" } }
         }
+        @if summary.found { (requests::render_changes(summary)) }
         details { summary { "This person's cases" } (render_case_table("This person's cases", &summary.cases)) }
     };
     part.into_string()
@@ -210,12 +214,16 @@ pub fn render_desk(view: &StaffView, cases: &v1::DeskCases, shop: Option<&v1::Sh
     };
     view.render_page("Requests", "Requests", &html! {
         (render_intro(
-            html! { "Somebody asks " em { "about their data." } },
+            "Requests",
             "Check who asks before you act. Each look and each step is recorded with your name.",
         ))
         .stack {
             @if shop.is_some_and(|shop| shop.name.is_empty()) {
-                p.alert { "Letters and certificates have no sender yet. " a href="/console/shop" { "Enter the shop's name" } "." }
+                p.alert {
+                    "Letters and certificates have no sender yet. "
+                    @if view.login.scopes.contains(&TokenScope::ItemsWrite) { a href="/console/shop" { "Enter the shop's name" } "." }
+                    @else { "Ask your operator to enter the shop's name." }
+                }
             }
             (render_panel("Find a person", html! {
                 form #find-user method="post" {

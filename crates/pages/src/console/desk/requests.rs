@@ -8,7 +8,9 @@ pub(super) fn render_intake(arrival_fields: &Markup) -> Markup {
     html! { details {
         summary { "Record a request whose person is not found yet" }
         form #new-request method="post" {
-            label { "The person asks for" select name="kind" { option value="access" { "Access" } option value="erasure" { "Erasure" } } }
+            label { "The person asks for" select name="kind" { option value="access" { "Access" } option value="erasure" { "Erasure" }
+                option value="objection" { "An end of profiling" } option value="withdrawal" { "Withdrawal of consent" }
+                option value="correction" { "Correction" } } }
             (arrival_fields)
             label { "Reference, such as a ticket" input name="reference" maxlength="100" autocomplete="off" required; }
             label.whole { "Note" textarea name="note" rows="2" maxlength="2000" {} }
@@ -16,6 +18,27 @@ pub(super) fn render_intake(arrival_fields: &Markup) -> Markup {
             button.button.primary { "Record the request" }
         }
     } }
+}
+
+/// Renders the choices that staff can record for a user.
+pub(super) fn render_changes(summary: &v1::UserSummary) -> Markup {
+    let v1::Interests { categories, creators, languages, .. } =
+        summary.declared_interests.clone().unwrap_or_default();
+    let lists = [
+        ("categories", "Categories", categories),
+        ("creators", "Creators", creators),
+        ("languages", "Languages", languages),
+    ];
+    html! {
+        .buttons {
+            button.button data-action="objection" data-question="Stop profiling this person? Only they can start it again." { "Record an objection" }
+            button.button data-action="withdrawal" data-question="Withdraw this person's consent? Only they can give it again." { "Record a withdrawal" }
+        }
+        details { summary { "Correct the interests" } form #interests {
+            @for (name, label, values) in lists { label { (label) ", one a line" textarea name=(name) rows="3" { (values.join("\n")) } } }
+            button.button type="button" data-action="correction" { "Save the correction" }
+        } }
+    }
 }
 
 pub(super) fn render_open_request(case: &v1::DeskCase) -> Markup {

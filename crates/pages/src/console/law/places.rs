@@ -30,7 +30,7 @@ pub fn render_places(view: &StaffView, query: &PageQuery) -> String {
         own.len()
     );
     view.render_page("Places", "Places", &html! {
-        (render_intro(html! { "The law in force, " em { "place by place." } }, lead))
+        (render_intro("Places", lead))
         (render_alerts(law))
         .columns {
             div {

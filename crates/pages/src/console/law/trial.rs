@@ -68,7 +68,7 @@ pub fn render_trial(view: &StaffView, query: &PageQuery) -> String {
         "Try it",
         &html! {
             (render_intro(
-                html! { "Make up a person, " em { "and follow the decision." } },
+                "Try it",
                 "The page decides as the nodes do. It stores nothing.",
             ))
             (render_alerts(&view.law))

@@ -191,7 +191,7 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
     let shown = ShownResults::from_report(report, view.is_feed);
     view.render_page("Report", "Report", &html! {
         (render_intro(
-            html! { "Do the lists " em { @if shown.has_sales { "pay?" } @else { "get played?" } } },
+            "Report",
             html! { "Domain " (report.domain) ", " (report.from) " to " (report.until) ". Groups of fewer than "
                 (report.k_min) " people are joined as (other)." },
         ))

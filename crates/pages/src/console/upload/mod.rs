@@ -48,7 +48,7 @@ pub fn render_upload(view: &StaffView, domain: &str) -> String {
         .buttons { a.button.primary href="/console/products" { "See your rows" } }
     };
     let content = html! {
-        (render_intro(html! { "From your export " em { "to your page." } }, lead))
+        (render_intro("Upload", lead))
         #upload {
             p.alert.calm #destination {
                 "A file that you choose is read in the domain " b { (domain) } ", by a server in " (view.law.location)
