@@ -127,7 +127,7 @@ impl<H: ShopHost> Shop<H> {
         if !is_revoked || self.host.revoke_key(&key_name).await {
             self.note_write(&key_name, AcknowledgedWrite::ServerKey { key, is_revoked });
         }
-        self.revoke_key_as_staff(&format!("staff-key-{round}")).await;
+        self.revoke_key_as_staff(&format!("key-of-staff-{round}")).await;
         Some(())
     }
 

@@ -87,6 +87,8 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     FieldException { routes: &LOG_AUDITS, fields: &["checked_by"] },
     // The moment at which a router hears a far domain again, which lost packets decide, and the seconds since its last call.
     FieldException { routes: &[ListEdges, ClusterStatus], fields: &["is_down", "routers"] },
+    // They also decide which heartbeat of a silent node was its last.
+    FieldException { routes: &[ClusterStatus], fields: &["silent_seconds"] },
     // Lost packets also decide whether a far leader confirms a read of the catalog in time.
     FieldException {
         routes: &[GetItem, ListItems, GetRow, ListRows, GetShop],
