@@ -226,7 +226,7 @@ def test_one_unknown_outcome_makes_the_call_uncertain():
         (fail(400, "invalid"), bailiwick.InvalidError),
         (fail(404, "not_found"), bailiwick.NotFoundError),
         (fail(429, "overloaded", retry_after_ms=90_000), bailiwick.OverloadedError),
-        (httpx.Response(500, text="<html>"), bailiwick.BailiwickError),
+        (httpx.Response(403, text="<html>"), bailiwick.BailiwickError),
     ],
 )
 def test_a_final_failure_of_a_generated_route_is_raised_at_once(answer, kind):
