@@ -6,14 +6,14 @@ use std::ffi::{c_int, c_long};
 use mimalloc::MiMalloc;
 
 /// The system's allocator unmaps the large blocks of every training round, which stops all threads each time.
-/// mimalloc keeps them for the next round. `docs/learning-design.md` has the measurements.
+/// mimalloc keeps them for the next round. `docs/design/learning.md` has the measurements.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// The number of `mi_option_purge_delay` in mimalloc's header. The crate does not name it.
 const PURGE_DELAY_OPTION: c_int = 15;
 /// The milliseconds after which mimalloc returns free memory to the system. Its default of one second holds much more
-/// memory while a large catalog is trained, and saves little time. `docs/learning-design.md` has the figures.
+/// memory while a large catalog is trained, and saves little time. `docs/design/learning.md` has the figures.
 const PURGE_DELAY_MS: c_long = 10;
 
 /// Returns free memory to the system early. `MIMALLOC_PURGE_DELAY` overrides the delay.

@@ -138,7 +138,7 @@ def check_disk_growth(controllers: Process) -> None:
         return {p["uid"] for p in pods if "ownerReferences" in p and "deletionTimestamp" not in p}
 
     pods = identify_owned_pods()
-    manual = (DEPLOY.parent / "docs/deploy.md").read_text()
+    manual = (DEPLOY.parent / "docs/guides/deploy.md").read_text()
     [steps] = re.findall(r"### Grow a disk\n.*?```sh\n(.*?)```", manual, re.DOTALL)
     write_values([WEST, NORTH], "50Gi")
     run(steps)

@@ -54,7 +54,7 @@ class NotifySocket:
 
 @contextmanager
 def run_unit(program: str, role: str, invitation: Path, scratch: Path) -> Iterator[Process]:
-    """Enrols as docs/deploy.md says, then runs ExecStart with its paths moved to `scratch`."""
+    """Enrols as docs/guides/deploy.md says, then runs ExecStart with its paths moved to `scratch`."""
     unit = (DEPLOY / f"systemd/bailiwick-{role}.service").read_text()
     settings = dict(re.findall(r"^(\w+)=(.*)$", unit, re.MULTILINE))
     folder = Path(f"{scratch}{settings['ReadWritePaths']}")
@@ -80,7 +80,7 @@ def run_unit(program: str, role: str, invitation: Path, scratch: Path) -> Iterat
 
 
 def check_serve_unit(program: str, scratch: Path) -> None:
-    """Sets the folder up as docs/one-machine.md says, then runs ExecStart without pki/."""
+    """Sets the folder up as docs/guides/one-machine.md says, then runs ExecStart without pki/."""
     unit = (DEPLOY / "systemd/bailiwick-serve.service").read_text()
     unit = unit.replace("/var/lib/", f"{scratch}/var/lib/")
     settings = dict(re.findall(r"^(\w+)=-?(.*)$", unit, re.MULTILINE))

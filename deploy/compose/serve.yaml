@@ -1,4 +1,4 @@
-# A real domain on one machine. docs/one-machine.md has the steps.
+# A real domain on one machine. docs/guides/one-machine.md has the steps.
 # It can't grow: the node names itself 127.0.0.1, and publishes no port for other nodes.
 name: bailiwick-serve
 

@@ -1,4 +1,4 @@
-# One release runs one domain. docs/deploy.md has the steps.
+# One release runs one domain. docs/guides/deploy.md has the steps.
 domain: eu
 
 # Each region gets a StatefulSet of nodes (eu-west-0, ...) and one of routers (eu-west-router-0, ...).
@@ -30,11 +30,11 @@ identity: {size: 1Gi, storageClass: ""}
 node:
   # Each node of the domain needs a machine of its own. Set this only for trials: one machine may then hold a quorum.
   shareMachines: false
-  # To change a size later, follow "Grow a disk" in docs/deploy.md.
+  # To change a size later, follow "Grow a disk" in docs/guides/deploy.md.
   data: {size: 20Gi, storageClass: ""}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
-  # See docs/backup.md. The bucket must lie where the domain's data may.
+  # See docs/guides/backup.md. The bucket must lie where the domain's data may.
   backup:
     # Example: s3://shop-backups-eu/bailiwick
     place: ""

@@ -80,7 +80,7 @@ impl NodeConnector for MutualTlsConnector {
 fn refuse_file(path: &Path, error: &pem::Error) -> StartError {
     let reason = match error {
         pem::Error::Io(cause) if cause.kind() == ErrorKind::PermissionDenied => format!(
-            "{cause}; copy both files for the user of this process, as the renewal hook in docs/one-machine.md does"
+            "{cause}; copy both files for the user of this process, as the renewal hook in docs/guides/one-machine.md does"
         ),
         pem::Error::Io(cause) => format!("{cause}; correct the path"),
         _ => format!("{error}; {PEM_REMEDY}"),

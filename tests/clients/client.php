@@ -1,5 +1,5 @@
 <?php
-// Calls a `dev` cluster through the client that OpenAPI Generator has written, as docs/other-languages.md describes.
+// Calls a `dev` cluster through the client that OpenAPI Generator has written, as docs/guides/other-languages.md describes.
 // Usage: php client.php CLIENT_FOLDER, with the variables EU_EDGE, US_EDGE and API_KEY.
 
 declare(strict_types=1);

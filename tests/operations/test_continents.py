@@ -1,4 +1,4 @@
-"""Three regions at real distances. The lines of docs/regions.md build the cluster."""
+"""Three regions at real distances. The lines of docs/guides/regions.md build the cluster."""
 
 import json
 import os
@@ -36,7 +36,7 @@ from harness import (
 )
 from machines import Continents
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/regions.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/guides/regions.md"
 ROUND_TRIPS = {("eu", "us"): 0.09, ("us", "jp"): 0.16, ("eu", "jp"): 0.25}
 HOMES = {"eu": "EU-DE", "us": "US-CA", "jp": "JP"}
 EDGES = {domain: f"http://{domain}:8080" for domain in HOMES}

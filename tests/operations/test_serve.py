@@ -1,4 +1,4 @@
-"""`bailiwick serve`, as docs/one-machine.md tells it. FirstDay needs no root."""
+"""`bailiwick serve`, as docs/guides/one-machine.md tells it. FirstDay needs no root."""
 
 import json
 import os
@@ -30,7 +30,7 @@ from harness import (
 )
 from machines import Network
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs/guides"
 PRODUCTS = "id,title,editorial_rank\n" + "".join(f"i{n},Item {n},{n + 1}\n" for n in range(20))
 
 

@@ -1,4 +1,4 @@
-"""A backup has one writer, as docs/staging.md tells it. These stories need no root."""
+"""A backup has one writer, as docs/guides/staging.md tells it. These stories need no root."""
 
 import shutil
 import threading

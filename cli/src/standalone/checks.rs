@@ -142,7 +142,7 @@ impl ServePlan {
             && i64::from(asked) != founded
         {
             return refuse(format!(
-                "this domain has {founded} groups: leave --groups out, or see `More groups` in docs/backup.md"
+                "this domain has {founded} groups: leave --groups out, or see `More groups` in docs/guides/backup.md"
             ));
         }
         let (settings, trust) = if self.has_data() && self.folder.node_config().exists() {
@@ -155,13 +155,13 @@ impl ServePlan {
         let issuer = self.args.issuer.as_deref();
         if issuer.is_some() && issuer != settings.find_text("tokens.issuer") {
             return refuse(
-                "--issuer counts only at the first start: leave it out, and see `A provider, later` in docs/one-machine.md",
+                "--issuer counts only at the first start: leave it out, and see `A provider, later` in docs/guides/one-machine.md",
             );
         }
         let owners = read_owners(&trust)?.domains.remove(&self.domain).unwrap_or_default();
         match self.hosted.iter().find(|pack| !owners.hosts.contains(pack)) {
             Some(pack) => refuse(format!(
-                "--host-places counts only at the first start: leave {pack} out, and see `Host a place` in docs/changing-the-law.md"
+                "--host-places counts only at the first start: leave {pack} out, and see `Host a place` in docs/guides/changing-the-law.md"
             )),
             None => Ok(()),
         }

@@ -3,7 +3,7 @@
 The queue is a file with one entry of `POST /v1/events/batch` on each line. The committed offset is
 in a file beside it. To read from Kafka or another broker, replace `FileQueue`.
 
-docs/backend.md says how to start a cluster and make the key. Then run:
+docs/guides/backend.md says how to start a cluster and make the key. Then run:
 
     BAILIWICK_KEY=bwk_eu_... python clients/examples/backend/consumer.py events.jsonl
 """

@@ -1,6 +1,6 @@
 """A shop's backend with one server key. `main` plays one customer's visit.
 
-docs/backend.md says how to start a cluster and make the key. Then run:
+docs/guides/backend.md says how to start a cluster and make the key. Then run:
 
     BAILIWICK_KEY=bwk_eu_... python clients/examples/backend/shop.py
 """

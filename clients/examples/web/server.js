@@ -1,4 +1,4 @@
-// A shop's backend: it serves the pages, and mints a token for its customer. docs/web.md says how to run it.
+// A shop's backend: it serves the pages, and mints a token for its customer. docs/guides/web.md says how to run it.
 
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";

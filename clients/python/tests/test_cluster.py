@@ -71,7 +71,7 @@ def run_python(cluster, key, *words):
 
 def test_the_manual_runs(cluster, key, monkeypatch):
     monkeypatch.setenv("BAILIWICK_KEY_US", cluster.create_key("manual", "--domain", "us"))
-    manual = (REPOSITORY / "docs/backend.md").read_text()
+    manual = (REPOSITORY / "docs/guides/backend.md").read_text()
     code = "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL))
     code += 'print("served by", find_user(7, "US-CA").recommend().served_by.domain)'
     output = run_python(cluster, key, "-c", code.replace("http://127.0.0.1:8080", cluster.eu))

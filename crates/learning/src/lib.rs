@@ -3,7 +3,7 @@
 //! In each round every domain computes a [`DomainUpdate`] from its own [`InteractionMatrix`]. [`TrainingRun`] sees
 //! only the sum of these updates. Pooled data would give the same sum.
 //!
-//! A contrastive loss trains the vectors. docs/learning-design.md describes it.
+//! A contrastive loss trains the vectors. docs/design/learning.md describes it.
 //!
 //! | module | job |
 //! |---|---|

@@ -368,7 +368,7 @@ impl NodeRestore {
         }
         Err(BackupError::other(format!(
             "this copy of pki/ is older than the backup, and lacks the trust in {}: restore with a copy from after \
-             the last `cluster init`, or see `Copies of pki/` in docs/regions.md",
+             the last `cluster init`, or see `Copies of pki/` in docs/guides/regions.md",
             unknown.join(", ")
         )))
     }

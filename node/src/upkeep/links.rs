@@ -40,7 +40,7 @@ impl Upkeep {
         }
         Ok(vec![format!(
             "An import of release 0.6 had linked {} users with other people. They are separate again, and their \
-             permissions count as withdrawn until they answer again. See `From 0.6` in docs/upgrades.md.",
+             permissions count as withdrawn until they answer again. See `From 0.6` in docs/guides/upgrades.md.",
             concerned.len()
         )])
     }

@@ -73,7 +73,7 @@ pub(super) fn check_address(config: &ConsoleConfig) {
     if let Some(former) = former {
         tracing::warn!(
             "the console has moved from {former} to {}, and browsers keep their keys for the former address. \
-             Staff must bring their recovery keys: see `Move the console` in docs/changing-the-law.md",
+             Staff must bring their recovery keys: see `Move the console` in docs/guides/changing-the-law.md",
             config.origin
         );
     }

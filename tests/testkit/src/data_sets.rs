@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 
-/// The variable that names the folder of the data sets. `docs/quality.md` says where to get them.
+/// The variable that names the folder of the data sets. `docs/reference/quality.md` says where to get them.
 const DATA_SETS_VARIABLE: &str = "BAILIWICK_DATA_SETS";
 
 /// Returns the folder of the data sets. Without one, says on standard error that `test` is skipped.

@@ -1,11 +1,11 @@
-//! Tokens in the shape of each provider, read with the settings that `docs/login.md` gives for it.
+//! Tokens in the shape of each provider, read with the settings that `docs/guides/login.md` gives for it.
 
 use serde_json::{Value, json};
 
 use super::{NOW, sign_with_curve};
 use crate::*;
 
-const GUIDE: &str = include_str!("../../../../docs/login.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/login.md");
 
 /// Returns the settings in a provider's row of the guide.
 fn read_guide(provider: &str) -> String {

@@ -10,7 +10,7 @@ use bailiwick_core::simd::{SimdKernel, dispatch};
 
 use crate::EmbeddingModel;
 
-/// Weight of the nearest history item. The whole history counts 1. docs/learning-design.md gives the reason.
+/// Weight of the nearest history item. The whole history counts 1. docs/design/learning.md gives the reason.
 const NEAREST_WEIGHT: f32 = 0.3;
 /// Turns the sum of both similarities into a score of at most 1.
 pub(super) const SCORE_FACTOR: f32 = 1.0 / (1.0 + NEAREST_WEIGHT);

@@ -6,7 +6,7 @@ use crate::{
 };
 
 /// The options of a training. The defaults serve every catalog. They were chosen on held-out training items of four
-/// public data sets. docs/learning-design.md gives the reasons.
+/// public data sets. docs/design/learning.md gives the reasons.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TrainingOptions {
     /// Number of dimensions of a vector, best a multiple of 16.

@@ -27,7 +27,7 @@ impl AuditService {
     ) -> Result<v1::SignedReport, Failure> {
         if let Some(kind) = self.context.find_copy_kind() {
             let message = format!(
-                "this is a {kind}, which signs no report. Use the real cluster, or see docs/staging.md"
+                "this is a {kind}, which signs no report. Use the real cluster, or see docs/guides/staging.md"
             );
             return Err(Failure::new(ErrorKind::Refused, message));
         }
