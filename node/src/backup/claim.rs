@@ -33,18 +33,20 @@ fn read_birth_ns(dir: &Path) -> Option<u64> {
 
 fn read_local(data_dir: &Path) -> Result<Option<LocalClaim>, BackupError> {
     let path = data_dir.join(CLAIM_FILE);
-    let unreadable = |error| BackupError::other(format!("{}: {error}", path.display()));
     match fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(unreadable(error)),
-        Ok(bytes) => LocalClaim::decode(&bytes[..]).map(Some).map_err(|it| unreadable(it.into())),
+        Err(error) => Err(BackupError::io("read", &path)(error)),
+        Ok(bytes) => {
+            LocalClaim::decode(&bytes[..]).map(Some).map_err(BackupError::io("decode", &path))
+        }
     }
 }
 
 pub(super) fn write_local(data_dir: &Path, claim: LocalClaim) -> Result<(), BackupError> {
     let bytes = LocalClaim { dir_birth_ns: read_birth_ns(data_dir), ..claim }.encode_to_vec();
-    durable::replace_file(&data_dir.join(CLAIM_FILE), FileAccess::Private, &bytes)
-        .map_err(BackupError::other)
+    let path = data_dir.join(CLAIM_FILE);
+    durable::replace_file(&path, FileAccess::Private, &bytes)
+        .map_err(BackupError::io("write", &path))
 }
 
 /// Returns whether a data directory is a copy that has not noted this yet.
@@ -83,7 +85,7 @@ pub fn is_trial(data_dir: &Path) -> bool {
 }
 
 impl BackupStore {
-    async fn read_claim(&self, name: &str) -> Result<BackupClaim, BackupError> {
+    pub(super) async fn read_claim(&self, name: &str) -> Result<BackupClaim, BackupError> {
         let bytes = self.find(name).await?.unwrap_or_default();
         BackupClaim::decode(&bytes[..]).map_err(|_| BackupError::damaged(name, "is no claim"))
     }
@@ -91,10 +93,10 @@ impl BackupStore {
     /// Returns the warning for the new writer while the former one lives.
     pub(super) async fn find_conflict(
         &self,
+        claim: &BackupClaim,
         now: UnixMillis,
         interval: Duration,
     ) -> Result<Option<String>, BackupError> {
-        let claim = self.read_claim(CLAIM_OBJECT).await?;
         if claim.former_id.is_none() {
             return Ok(None);
         }
@@ -102,7 +104,7 @@ impl BackupStore {
         let is_recent =
             Duration::from_millis(now.0.abs_diff(protest.at_ms)) < interval * PROTEST_ROUNDS;
         Ok((is_recent && Some(protest.id) == claim.former_id)
-            .then(|| describe_conflict(&claim, &protest)))
+            .then(|| describe_conflict(claim, &protest)))
     }
 }
 
@@ -146,11 +148,19 @@ impl BackupWriter {
         write_local(self.data_dir(), own).map(|()| own)
     }
 
-    async fn assert_claim(&self, id: u64, former_id: Option<u64>) -> Result<(), BackupError> {
-        let claim = self.build_claim(id, former_id).encode_to_vec();
-        let Err(error) = self.store.put(CLAIM_OBJECT, claim).await else { return Ok(()) };
+    async fn assert_claim(
+        &self,
+        id: u64,
+        former_id: Option<u64>,
+    ) -> Result<BackupClaim, BackupError> {
+        let claim = self.build_claim(id, former_id);
+        let Err(error) = self.store.put(CLAIM_OBJECT, claim.encode_to_vec()).await else {
+            return Ok(claim);
+        };
+
         // Another round or node of this domain may have been faster.
-        if self.store.read_claim(CLAIM_OBJECT).await?.id == id { Ok(()) } else { Err(error) }
+        let in_force = self.store.read_claim(CLAIM_OBJECT).await?;
+        if in_force.id == id { Ok(in_force) } else { Err(error) }
     }
 
     /// Describes the backup's writer if that is another one. The second result tells whether it has just written.
@@ -159,8 +169,8 @@ impl BackupWriter {
         if self.open_local_claim(&claim)?.id == claim.id {
             return Ok(None);
         }
-        let control = self.store.find_either_manifest(&GroupId::Control.to_string()).await?;
-        let written_ms = control.map_or(0, |manifest| manifest.at_ms).max(claim.at_ms);
+        let last_write = self.store.read_last_write().await?;
+        let written_ms = last_write.map_or(0, |at| at.0).max(claim.at_ms);
         if written_ms == 0 {
             return Ok(None);
         }
@@ -183,11 +193,14 @@ impl BackupWriter {
         }
     }
 
-    /// Returns the id of the claim under which this node may write.
+    /// Returns the claim under which this node may write.
     ///
     /// # Errors
     /// [`BackupError::NotWriter`] if the backup is another's.
-    pub(super) async fn require_claim(&self, round: BackupRound) -> Result<u64, BackupError> {
+    pub(super) async fn require_claim(
+        &self,
+        round: BackupRound,
+    ) -> Result<BackupClaim, BackupError> {
         let claim = match self.store.read_claim(CLAIM_OBJECT).await {
             Err(error @ BackupError::Damaged { .. }) => {
                 return Err(BackupError::other(format!(
@@ -201,12 +214,12 @@ impl BackupWriter {
             if own.takes_over {
                 self.store_claim(own)?;
             }
-            return Ok(own.id);
+            return Ok(claim);
         }
         if own.takes_over {
-            self.assert_claim(own.id, Some(claim.id)).await?;
+            let claim = self.assert_claim(own.id, Some(claim.id)).await?;
             self.store_claim(own)?;
-            return Ok(own.id);
+            return Ok(claim);
         }
         if claim.former_id == Some(own.id) {
             let protest = self.build_claim(own.id, None);
@@ -217,7 +230,7 @@ impl BackupWriter {
         if claim.at_ms == 0 && folders.iter().all(|name| name.parse::<GroupId>().is_err()) {
             // This fails for a backup that has only vanished.
             self.open_manifest(&GroupId::Control, round).await?;
-            return self.assert_claim(own.id, None).await.map(|()| own.id);
+            return self.assert_claim(own.id, None).await;
         }
         let holder = if claim.holder.is_empty() { "the original" } else { &claim.holder };
         Err(BackupError::NotWriter(format!(

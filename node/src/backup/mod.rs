@@ -7,27 +7,30 @@
 //! <domain>/models/manifest, <file>/<part>
 //! <domain>/decisions/<log>/manifest, <file>/<part>
 //! <domain>/writer/claim, protest                      after a restore or a takeover
+//! <domain>/heartbeats/<node>                          in a bucket, while groups are idle
 //! ```
-//! Each object is sealed under a key of the domain, and bound to its name. A manifest is written after what it names.
+//! Each object is encrypted under a key of the domain, and bound to its name. A manifest is written after what it names.
 //! No chain is ever rewritten: an erased user leaves the backup when the chains before the erasure expire.
 
 mod bucket_state;
 mod chains;
 mod claim;
 mod files;
+mod heartbeat;
 mod place;
 mod reader;
 mod recovery_point;
 mod restore;
 mod s3;
-mod shard_split;
 mod store;
 mod writer;
 
-use std::path::PathBuf;
+use std::error::Error;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use bailiwick_core::ids::GroupId;
 use bailiwick_proto::failure::Failure;
 
 pub(crate) use self::claim::mark_as_original;
@@ -106,7 +109,27 @@ pub enum BackupError {
     /// A restore would overwrite data, or found a second domain beside the first.
     #[error("{0}")]
     Living(String),
-    /// The settings or the node's own files don't fit.
+    /// A file or a folder of the node can't be used.
+    #[error("could not {action} {path}: {source}")]
+    Io {
+        /// The action that failed.
+        action: &'static str,
+        /// The file or the folder.
+        path: PathBuf,
+        /// The cause.
+        source: Box<dyn Error + Send + Sync>,
+    },
+    /// The node's replica of a group can't be read or changed.
+    #[error("could not {action} {group}: {source}")]
+    Group {
+        /// The action that failed.
+        action: &'static str,
+        /// The group.
+        group: GroupId,
+        /// The cause.
+        source: Box<dyn Error + Send + Sync>,
+    },
+    /// The settings or the keys don't match the backup.
     #[error("{0}")]
     Other(String),
 }
@@ -123,9 +146,9 @@ fn advise_on_refusal(causes: &str) -> &'static str {
 
 impl BackupError {
     /// Names all causes. The outer errors of a failed call say only that it failed.
-    fn refused(error: impl std::error::Error) -> Self {
+    fn refused(error: impl Error) -> Self {
         let mut message = error.to_string();
-        for cause in std::iter::successors(error.source(), |cause| cause.source()) {
+        for cause in std::iter::successors(error.source(), |&cause| cause.source()) {
             let cause = cause.to_string();
             if !message.contains(&cause) {
                 message = format!("{message}: {cause}");
@@ -136,6 +159,22 @@ impl BackupError {
 
     pub(crate) fn other(error: impl std::fmt::Display) -> Self {
         Self::Other(error.to_string())
+    }
+
+    /// Returns the argument of `map_err` for an action on a file or a folder.
+    fn io<E>(action: &'static str, path: &Path) -> impl FnOnce(E) -> Self
+    where
+        E: Error + Send + Sync + 'static,
+    {
+        move |source| Self::Io { action, path: path.to_owned(), source: Box::new(source) }
+    }
+
+    /// Returns the argument of `map_err` for an action on a replica.
+    fn in_group<E>(action: &'static str, group: &GroupId) -> impl FnOnce(E) -> Self
+    where
+        E: Error + Send + Sync + 'static,
+    {
+        move |source| Self::Group { action, group: group.clone(), source: Box::new(source) }
     }
 
     fn damaged(name: &str, what: &'static str) -> Self {

@@ -1,4 +1,4 @@
-//! Tells the operator which wishes a restore has brought back. The later ones must be sent again.
+//! Tells the operator up to which time a restore has brought back users' privacy choices. Later ones must be sent again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(super) struct GroupReach {
 }
 
 impl GroupReach {
-    /// It is unknown whether the wishes that an earlier restore lost were sent again. So its mark stays with its chain.
+    /// Nobody knows whether the choices that an earlier restore lost were sent again, so its mark still counts.
     pub(super) fn new(manifest: &BackupManifest, end: UnixMillis) -> Self {
         let marks = manifest.chains.iter().filter_map(|chain| chain.restored_until_ms);
         Self { whole_until: UnixMillis(marks.fold(end.0, i64::min)), end }
@@ -52,20 +52,24 @@ impl RecoveryPoint {
     pub(super) fn save_marks(&self, data_dir: &Path) -> io::Result<()> {
         let dir = data_dir.join(MARKS_DIR);
         durable::create_private_dir(&dir)?;
-        self.groups.iter().try_for_each(|(group, reach)| {
-            let text = reach.end.0.to_string();
-            durable::replace_file(
-                &dir.join(group.to_string()),
-                FileAccess::Private,
-                text.as_bytes(),
-            )
-        })
+
+        for (group, reach) in &self.groups {
+            let path = dir.join(group.to_string());
+            durable::replace_file(&path, FileAccess::Private, reach.end.0.to_string().as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the lines that tell the operator what to repeat.
+    pub(super) fn describe(&self, domain: &DomainId, ledger: &Ledger) -> Vec<String> {
+        self.describe_users(domain).into_iter().chain(self.describe_ledger(ledger)).collect()
     }
 
     fn describe_users(&self, domain: &DomainId) -> Option<String> {
-        let users = self.groups.iter().filter(|(group, _)| group.pinned_to().is_some());
-        let whole_until = users.clone().map(|(_, reach)| reach.whole_until).min()?;
-        let end = users.map(|(_, reach)| reach.end).min()?;
+        let shards = self.groups.iter().filter(|(group, _)| group.pinned_to().is_some());
+        let whole_until = shards.clone().map(|(_, reach)| reach.whole_until).min()?;
+        let end = shards.map(|(_, reach)| reach.end).min()?;
+
         let mut line = format!(
             "In {domain}, erasures, withdrawals and blocks are back up to {}. Send the later ones again.",
             format_time(whole_until)
@@ -79,21 +83,22 @@ impl RecoveryPoint {
         Some(line)
     }
 
-    pub(super) fn describe(&self, domain: &DomainId, ledger: &Ledger) -> Vec<String> {
-        let mut lines: Vec<_> = self.describe_users(domain).into_iter().collect();
-        if let Some(at) = self.groups.get(&GroupId::Control).map(|reach| reach.whole_until) {
-            let keys = ledger.domains().keys().flat_map(|domain| ledger.list_server_keys(domain));
-            let keys = keys
-                .filter(|key| !key.is_revoked)
-                .map(|key| format!("{} of {}", key.name, key.domain));
-            let keys = Some(keys.collect::<Vec<_>>().join(", ")).filter(|keys| !keys.is_empty());
-            lines.push(format!(
-                "Revocations, suspensions and the law are back up to {}. Repeat the later ones. Server keys in force: {}.",
-                format_time(at),
-                keys.as_deref().unwrap_or("none")
-            ));
-        }
-        lines
+    fn describe_ledger(&self, ledger: &Ledger) -> Option<String> {
+        let reach = self.groups.get(&GroupId::Control)?;
+
+        let keys: Vec<_> = ledger
+            .domains()
+            .keys()
+            .flat_map(|domain| ledger.list_server_keys(domain))
+            .filter(|key| !key.is_revoked)
+            .map(|key| format!("{} of {}", key.name, key.domain))
+            .collect();
+        let keys = if keys.is_empty() { "none".to_owned() } else { keys.join(", ") };
+
+        Some(format!(
+            "Revocations, suspensions and policies are back up to {}. Repeat the later ones. API keys in force: {keys}.",
+            format_time(reach.whole_until)
+        ))
     }
 }
 

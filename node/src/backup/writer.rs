@@ -19,6 +19,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::Mutex;
 
 use super::chains::continues_chain;
+use super::heartbeat::IdleGroup;
 use super::store::run_blocking;
 use super::{BackupError, BackupReader, BackupSettings, BackupStore};
 use crate::components::NodeComponents;
@@ -71,6 +72,7 @@ pub(crate) struct BackupWriter {
     /// One round at a time for each part. Each holds the number of rounds that have failed in a row.
     rounds: BTreeMap<PartName, Mutex<u32>>,
     failures: parking_lot::Mutex<BTreeMap<PartName, String>>,
+    pub(super) idle_groups: parking_lot::Mutex<BTreeMap<GroupId, IdleGroup>>,
     /// Held while the file with this node's claim changes.
     pub(super) claim_file: parking_lot::Mutex<()>,
 }
@@ -92,6 +94,7 @@ impl BackupWriter {
             log,
             rounds,
             failures: Default::default(),
+            idle_groups: Default::default(),
             claim_file: Default::default(),
         }
     }
@@ -136,7 +139,9 @@ impl BackupWriter {
                 () = self.await_statement(&group, copied_position), if is_control => {}
             }
             copied_position = Some(self.parts.control.view().shared_ledger.position());
-            let _ = self.run_round(BackupPart::Group(&group), BackupRound::Timed).await;
+            if self.find_idle(&group).is_none() {
+                let _ = self.run_round(BackupPart::Group(&group), BackupRound::Timed).await;
+            }
             self.purge_log(&group).await;
         }
     }
@@ -247,11 +252,12 @@ impl BackupWriter {
     async fn copy_files(&self, round: BackupRound) -> Result<(), BackupError> {
         let claimed = self.require_claim(round).await;
         let mut conflict = None;
-        if claimed.is_ok() {
-            conflict = self.store.find_conflict(self.now(), self.settings.interval).await?;
+        if let Ok(claim) = &claimed {
+            conflict = self.store.find_conflict(claim, self.now(), self.settings.interval).await?;
         }
         self.parts.machine.report("backup writers", conflict);
-        claimed?;
+        self.write_heartbeat(claimed?.id).await?;
+
         let data_dir = &self.parts.machine.config.data_dir;
         self.store.copy_decisions(data_dir, self.now(), round).await?;
         match round {
@@ -311,7 +317,9 @@ impl BackupWriter {
         if cluster_id == 0 || group.reader().applied_state().last_applied.is_none() {
             return Ok(());
         }
-        let claim_id = self.require_claim(round).await?;
+        self.idle_groups.lock().remove(group.id());
+        let began_at = self.now();
+        let claim_id = self.require_claim(round).await?.id;
         let mut manifest = self.open_manifest(group.id(), round).await?;
         let is_new_writer = manifest.claim_id != claim_id && manifest.cluster_id == cluster_id;
         let peers = self.parts.peer_statuses.select_peers(|hello| Some(hello.raft_id)).into_iter();
@@ -350,12 +358,21 @@ impl BackupWriter {
         }
         let mut snapshots = self.list_snapshots(group.id(), &manifest).await?;
         snapshots.extend(self.list_inherited_snapshots(group).await?);
-        let state = BackupState {
-            written_at: manifest.chains.last().map(|_| UnixMillis(manifest.at_ms)),
-            last_index: manifest.chains.last().map_or(0, |chain| chain.last_index),
-            snapshots,
-        };
-        self.parts.machine.upkeep.backups.lock().insert(group.id().clone(), state);
+
+        let mut backups = self.parts.machine.upkeep.backups.lock();
+        let state = backups.entry(group.id().clone()).or_default();
+        let last_index = manifest.chains.last().map_or(0, |chain| chain.last_index);
+        let mut written_at = manifest.chains.last().map(|_| UnixMillis(manifest.at_ms));
+        // A heartbeat may have confirmed the same log since its manifest was written.
+        if state.last_index == last_index && self.skips_idle_rounds(group) {
+            written_at = written_at.max(state.written_at);
+        }
+        *state = BackupState { written_at, last_index, snapshots };
+        drop(backups);
+
+        if manifest.claim_id == claim_id {
+            self.note_if_idle(group, &manifest, began_at);
+        }
         Ok(())
     }
 

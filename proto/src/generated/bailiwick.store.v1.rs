@@ -3337,6 +3337,21 @@ pub struct BackupManifest {
     #[prost(fixed64, tag = "8")]
     pub claim_id: u64,
 }
+/// A node's note that its idle groups are completely in the backup.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupHeartbeat {
+    #[prost(int64, tag = "1")]
+    pub at_ms: i64,
+    /// The claim under which their last chains were written.
+    #[prost(fixed64, tag = "2")]
+    pub claim_id: u64,
+    /// The last index that each group had committed at that time.
+    #[prost(btree_map = "string, uint64", tag = "3")]
+    pub last_indexes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
 /// The right to write a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupClaim {

@@ -183,6 +183,8 @@ impl LogVersion {
     pub const FORMER_IDS: Self = Self(16);
     /// Staff name recovery keys, and replace lost keys with them.
     pub const RECOVERY_KEYS: Self = Self(16);
+    /// An idle group's manifest in a bucket keeps its time, and a heartbeat tells that it is current.
+    pub const BACKUP_HEARTBEATS: Self = Self(16);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(16);

@@ -13,7 +13,7 @@ use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::group::AppliedUpdate;
 use bailiwick_raft::store::machine::StateView;
 
-use super::BackupError;
+use crate::backup::BackupError;
 
 /// The number of users groups in a backup, and in the node that is restored from it.
 pub(super) struct GroupLayout {
@@ -58,7 +58,7 @@ impl GroupLayout {
     /// Checks that no folder is missing by the backup's own ledger, and that the wanted number can be made.
     pub(super) fn check_counts(&self, ledger: &Ledger) -> Result<(), BackupError> {
         let Self { stored, wanted, .. } = *self;
-        let stated = ledger.domains().get(&self.domain).map_or(0, |it| it.users_groups);
+        let stated = ledger.domains().get(&self.domain).map_or(0, |domain| domain.users_groups);
         // A divided domain may have been lost before the first backup of any users group.
         let former = ledger.list_former_groups(&self.domain);
         if stated > stored && former.iter().all(|former| former.count != stored) {
@@ -69,11 +69,18 @@ impl GroupLayout {
                 format!("the domain has {stated} users groups by now: add --groups {stated}");
             return Err(BackupError::other(message));
         }
-        let remedy = match (self.may_divide, wanted > 0 && wanted.is_multiple_of(stored)) {
-            (may_divide, true) if may_divide || stored == wanted => return Ok(()),
-            (true, _) => format!("--groups must be a multiple of {stored}"),
-            (false, true) => format!("set `users_groups` as it was, or add --groups {wanted}"),
-            (false, false) => "set `users_groups` as it was".to_owned(),
+
+        let is_multiple = wanted > 0 && wanted.is_multiple_of(stored);
+        if is_multiple && (self.may_divide || stored == wanted) {
+            return Ok(());
+        }
+
+        let remedy = if self.may_divide {
+            format!("--groups must be a multiple of {stored}")
+        } else if is_multiple {
+            format!("set `users_groups` as it was, or add --groups {wanted}")
+        } else {
+            "set `users_groups` as it was".to_owned()
         };
         Err(BackupError::other(format!(
             "the backup has {stored} users groups, not {wanted}: {remedy}"
@@ -87,13 +94,16 @@ impl GroupLayout {
         first: Option<&LineageRow>,
         own: Option<&LineageRow>,
     ) -> Result<(), BackupError> {
-        match [first, own].map(|lineage| lineage.map(|it| it.groups)) {
-            [first, own] if first != own => Err(BackupError::other(
+        let shards = first.map(|lineage| lineage.groups);
+        if shards != own.map(|lineage| lineage.groups) {
+            return Err(BackupError::other(
                 "the backup ended before it had all groups of a division: restore the copy from before --groups",
-            )),
-            [Some(count), _] if count != u32::from(self.stored) => Err(self.name_missing_group()),
-            _ => Ok(()),
+            ));
         }
+        if shards.is_some_and(|count| count != u32::from(self.stored)) {
+            return Err(self.name_missing_group());
+        }
+        Ok(())
     }
 
     fn name_missing_group(&self) -> BackupError {
@@ -107,7 +117,7 @@ impl GroupLayout {
         LineageRow { format: FORMAT, groups: self.wanted.into(), former_groups, first_index }
     }
 
-    /// Moves the rows of a restored group to its child shards, and returns these. Blocks on the disk.
+    /// Moves the records of a restored group to its child shards, and returns these. Blocks on the disk.
     pub(super) fn split_group(
         &self,
         store: &StateStore,
@@ -116,15 +126,16 @@ impl GroupLayout {
         parent: &GroupId,
         lineage: LineageRow,
     ) -> Result<Vec<GroupId>, BackupError> {
-        let open_cipher =
-            |group| RowCipher::new(group, Arc::clone(ring), secret).map_err(BackupError::other);
-        let cipher = open_cipher(parent.clone())?;
+        let cipher = RowCipher::new(parent.clone(), Arc::clone(ring), secret)
+            .map_err(BackupError::in_group("decrypt", parent))?;
         let mut shard_split = ShardSplit::new(&cipher, secret, lineage);
         while shard_split.is_unfinished() {
-            for (number, rows) in edit_rows(store, parent, |view| shard_split.take_page(view))? {
-                let child_shard = open_cipher(self.name_group(number))?;
-                edit_rows(store, child_shard.group(), |view| {
-                    shard_split.give_rows(rows, &child_shard, view)
+            for (number, rows) in edit_records(store, parent, |view| shard_split.take_page(view))? {
+                let child = self.name_group(number);
+                let child_cipher = RowCipher::new(child.clone(), Arc::clone(ring), secret)
+                    .map_err(BackupError::in_group("encrypt", &child))?;
+                edit_records(store, &child, |view| {
+                    shard_split.give_rows(rows, &child_cipher, view)
                 })?;
             }
         }
@@ -132,18 +143,21 @@ impl GroupLayout {
     }
 }
 
-/// Changes a group's rows without an entry of its log. The restore's snapshot makes that last.
-fn edit_rows<T: Default>(
+/// Changes a group's records without an entry in its log. The snapshot at the end of the restore makes that durable.
+fn edit_records<T: Default>(
     store: &StateStore,
     group: &GroupId,
     edit: impl FnOnce(&mut StateView<'_>) -> T,
 ) -> Result<T, BackupError> {
     let mut result = T::default();
-    let work = |view: &mut StateView<'_>| {
-        result = edit(view);
-        AppliedUpdate::default()
-    };
-    store.open_group(group).and_then(|rows| rows.apply(work)).map_err(BackupError::other)?;
+    let state = store.open_group(group).map_err(BackupError::in_group("open", group))?;
+    state
+        .apply(|view: &mut StateView<'_>| {
+            result = edit(view);
+            AppliedUpdate::default()
+        })
+        .map_err(BackupError::in_group("divide", group))?;
+
     Ok(result)
 }
 
