@@ -350,7 +350,12 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await see(ada, ".panel", "Events are kept at most");
   await follow(ada, "New version");
   await ada.getByLabel("For people below").selectOption("16");
-  await ada.getByLabel("A list may use at most").selectOption("contextual");
+  const atMost = ada.getByLabel("A list may use at most");
+  assert.equal(await atMost.inputValue(), "contextual");
+  await ada.getByLabel("A profile needs").selectOption("opt_in");
+  assert.equal(await atMost.inputValue(), "", "her own demand replaces the suggestion");
+  await ada.getByLabel("A profile needs").selectOption("");
+  await atMost.selectOption("contextual");
   await ada.getByLabel("The law behind it").fill('Order "16"');
   await see(ada, "#sentence", "For people below 16: a list may use the context only.");
   await press(ada, "Add the rule");
@@ -363,7 +368,7 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await tryChildIn("EU-FR");
 });
 
-test("the same in Austria, which has no pack, takes one approver and thirteen clicks, and no request is STRICT", async () => {
+test("the same in Austria, which has no pack, takes one approver and twelve clicks, and no request is STRICT", async () => {
   const child = runDev(folder, "token", "--sub", "toni", "--home", "AT", "--age", "15").stdout.trim();
   const decisions = [];
   const askAsChild = async () => decisions.push((await callAsUser("POST", "/v1/recommendations", {}, child)).decision);
@@ -378,7 +383,6 @@ test("the same in Austria, which has no pack, takes one approver and thirteen cl
     () => place.selectOption({ label: "Austria (EU-AT)" }),
     () => Promise.all([ada.waitForEvent("load"), press(ada, "Open the editor")]),
     () => ada.getByLabel("For people below").pressSequentially("16"),
-    () => ada.getByLabel("A list may use at most").pressSequentially("Context"),
     () => ada.getByLabel("The law behind it").fill('Order "16"'),
     () => press(ada, "Add the rule").then(() => see(ada, "#check", "one approver")),
     () => sign(ada, "Sign the draft", "draft"),
@@ -394,7 +398,7 @@ test("the same in Austria, which has no pack, takes one approver and thirteen cl
     await asking;
   }
   await askAsChild();
-  assert.ok(clicks.length <= 13);
+  assert.ok(clicks.length <= 12);
   assert.deepEqual(decisions.filter(({ variant }) => variant !== "contextual"), []);
   assert.ok(decisions[0].reason_codes.includes("PARENTAL_REQUIRED"));
   assert.ok(decisions.at(-1).reason_codes.includes("CONSENT_NO_EFFECT"));

@@ -3,6 +3,7 @@
 import { find } from "./elements.js";
 
 const TYPING_PAUSE_MS = 250;
+const DEMANDS = ["basis", "without", "at_most", "diversity_floor", "local_share.share", "duties"];
 
 function selectLine(source, number) {
   const lines = source.value.split("\n").slice(0, number);
@@ -26,6 +27,20 @@ function startRuleForm({ source, outline, editSource, loadSentence }) {
   // The position of the rule that the form replaces.
   let replaced;
 
+  // A rule for minors mostly bars profiling, so the form suggests that until the officer makes a demand of her own.
+  let isSuggested = false;
+
+  function suggestDemand({ name }) {
+    const hasDemand = DEMANDS.some((demand) => form.elements[demand].value);
+    if (name === "below" && !hasDemand) {
+      form.elements.at_most.value = "contextual";
+      isSuggested = true;
+    } else if (DEMANDS.includes(name)) {
+      if (isSuggested && name !== "at_most") form.elements.at_most.value = "";
+      isSuggested = false;
+    }
+  }
+
   function chooseReplaced(position) {
     replaced = position;
     form.querySelector("button").textContent = position === undefined ? "Add the rule" : "Save the rule";
@@ -39,19 +54,24 @@ function startRuleForm({ source, outline, editSource, loadSentence }) {
       editSource({ remove: position });
       return;
     }
+    isSuggested = false;
     fillForm(form, JSON.parse(inputs));
     form.querySelector("details").open = true;
     form.querySelector("select").focus();
     readBack();
   };
 
-  form.addEventListener("input", readBack);
+  form.addEventListener("input", ({ target }) => {
+    suggestDemand(target);
+    readBack();
+  });
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     await readBack();
     const rule = find("#sentence [data-rule]")?.dataset.rule;
     if (!rule || !(await editSource({ remove: replaced, add: rule }))) return;
     chooseReplaced();
+    isSuggested = false;
     form.reset();
     find("#sentence").replaceChildren("The rule is in the draft. Add another one, or sign the draft.");
   });
