@@ -38,6 +38,8 @@ pub(super) enum AcknowledgedWrite {
     ServerKey { key: String, is_revoked: bool },
     /// The ledger has the draft.
     Draft,
+    /// The ledger has the key, and has revoked the lost one that it replaces.
+    RecoveredKey { lost: String },
 }
 
 impl<H: ShopHost> Shop<H> {
@@ -113,6 +115,15 @@ impl<H: ShopHost> Shop<H> {
             }
             AcknowledgedWrite::Draft => {
                 self.read(&self.staff(GERMANY), Route::GetDraft, name).await.map(drop)
+            }
+            AcknowledgedWrite::RecoveredKey { lost } => {
+                let status = self.read(&self.staff(GERMANY), Route::LawStatus, "").await?;
+                let keys = list_at(&status, "/keys");
+                let has_new = keys.iter().any(|key| text_at(key, "/key") == name);
+                let is_revoked = keys.iter().any(|key| {
+                    text_at(key, "/key") == lost && key.get("revoked") == Some(&json!(true))
+                });
+                require(has_new && is_revoked, format!("the keys are {keys:?}"))
             }
         }
     }

@@ -100,10 +100,25 @@ impl<H: ShopHost> Shop<H> {
         )
         .await;
 
-        let key = SigningKey::from_seed(&[u8::try_from(100 + round).ok()?; 32]).public_key();
-        let grant =
-            KeyGrant { person: format!("trainee-{round}"), key, roles: [StaffRole::Author].into() };
+        // A trainee gets a key, loses it, recovers with a new one, and leaves.
+        let round = u8::try_from(round).ok()?;
+        let [lost, recovery, new] =
+            [100, 150, 200].map(|base| SigningKey::from_seed(&[base + round; 32]));
+        let grant = KeyGrant {
+            person: format!("trainee-{round}"),
+            key: lost.public_key(),
+            roles: [StaffRole::Author].into(),
+        };
         desk.sign(&keeper, Route::ChangeKey, StaffAction::AddKey(grant), None).await?;
+        let action = StaffAction::SetRecoveryKey { key: recovery.public_key() };
+        desk.sign(&lost, Route::ChangeKey, action, None).await?;
+
+        let key = new.public_key();
+        desk.sign(&recovery, Route::ChangeKey, StaffAction::RecoverKey { key }, None).await?;
+        self.note_write(
+            &key.to_string(),
+            AcknowledgedWrite::RecoveredKey { lost: lost.public_key().to_string() },
+        );
         desk.sign(&keeper, Route::ChangeKey, StaffAction::RevokeKey { key }, None).await.map(drop)
     }
 

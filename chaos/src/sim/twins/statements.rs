@@ -35,6 +35,13 @@ pub(super) async fn narrow_texan_pack(world: &TwinWorld) -> Result<(), SimError>
             draft = text_at(&answer, "/id").to_owned();
         }
     }
+
+    // The approver also names a recovery key, which later questions see in the list of keys.
+    let action = StaffAction::SetRecoveryKey { key: staff_key(FIRST_US_PERSON + 3).public_key() };
+    let signed = StaffStatement::new(audience, world.morning, action)
+        .sign(&staff_key(FIRST_US_PERSON + 1), None);
+    world.demand(&staff, Route::ChangeKey, json!(signed)).await?;
+
     world.wait_until_ready().await
 }
 
