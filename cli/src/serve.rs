@@ -15,7 +15,6 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
 
-use crate::setup::print_line;
 use crate::standalone::wait_until_ready;
 
 /// A process stops within this time.
@@ -125,7 +124,7 @@ async fn wait_for_shutdown(
     }
 }
 
-/// Prints a line once the node or router at each of these admin ports is ready.
+/// Logs a line once the node or router at each of these admin ports is ready.
 pub(crate) fn announce_readiness(tasks: &TaskSupervisor, ports: Vec<SocketAddr>) {
     tasks.spawn_cancellable("readiness", async move {
         for admin in ports {
@@ -133,7 +132,9 @@ pub(crate) fn announce_readiness(tasks: &TaskSupervisor, ports: Vec<SocketAddr>)
                 tracing::info!("not ready yet: `bailiwick doctor` on this machine tells why");
             }
         }
-        print_line("This machine has joined, and is ready. `bailiwick status` shows the cluster.");
+        tracing::info!(
+            "This machine has joined, and is ready. `bailiwick status` shows the cluster."
+        );
     });
 }
 

@@ -11,6 +11,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from datetime import UTC, datetime
 from http.client import IncompleteRead
 from pathlib import Path
 
@@ -133,6 +134,27 @@ def mint_with_key(edge, key, user, home="EU-DE", **options):
     """Returns the token of an adult, which a server key has asked for."""
     facts = {"x-user": user, "x-user-home": home, "x-user-age-band": "18+"}
     return require(f"{edge}/v1/tokens", "POST", {}, key, headers=facts, **options)["token"]
+
+
+def sign_report(edge, key):
+    """Returns the checks of today's report for a regulator, by name."""
+    today = datetime.now(UTC).date().isoformat()
+    signed = eventually(lambda: require(f"{edge}/v1/audit/reports", "POST", {"to": today}, key))
+    return {check["name"]: check for check in signed["report"]["checks"]}
+
+
+def check_report_after_repair(edge, folder):
+    """Signs a report with a new key from the operator's folder. A documented repair must not make any check fail."""
+    scope = "policy:read audit:read privacy:requests"
+    create = [PROGRAM, "key", "create", f"officer-{time.time_ns()}", "--domain", "eu"]
+    done = run_to_end([*create, "--scope", scope], cwd=folder)
+    assert done.returncode == 0, done.stderr
+    key = done.stdout.strip()
+    eventually(lambda: call(f"{edge}/v1/audit/verify", token=key)[0] != 401)
+
+    checks = sign_report(edge, key)
+    assert all(check["result"] != "failed" for check in checks.values()), checks
+    print(f"\n  report: log {checks['log']['result']}, replay {checks['replay']['result']}")
 
 
 def run_to_end(command, **options):

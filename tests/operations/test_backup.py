@@ -15,6 +15,7 @@ from harness import (
     StaffRecords,
     ask_list,
     call,
+    check_report_after_repair,
     erase_user,
     eventually,
     put_items,
@@ -332,6 +333,7 @@ class RestoreUnderStress(OperatedCluster):
         self.wait_for_status("is well: 3 of 3")
         wishes.check(EU)
         Load(EU, self.login.mint("bert"), "bert").finish()
+        check_report_after_repair(EU, self.folder)
 
 
 class Leaver(OperatedCluster):
@@ -358,6 +360,7 @@ class Leaver(OperatedCluster):
         found = export(EU, token)
         self.assertIn(log_id, [decision["log_id"] for decision in found["decisions"]])
         self.assertEqual((found["lost_logs"], found["missing_nodes"]), ([], []))
+        check_report_after_repair(EU, self.folder)
 
 
 class FullDisk(OperatedCluster):

@@ -19,6 +19,7 @@ from harness import (
     Process,
     ask_list,
     call,
+    check_report_after_repair,
     eventually,
     put_items,
     require,
@@ -150,6 +151,7 @@ class Region(unittest.TestCase):
         self.net.join("a", self.lines["a"])
         self.wait_until_well(3)
         self.assertEqual(call("http://a:7200/metrics")[1].count("catalogue_items 20"), 1)
+        check_report_after_repair(EDGE, self.folder)
 
     def test_05_a_node_burns_is_replaced_and_the_next_failure_is_survived(self):
         self.net.burn("a")
@@ -165,6 +167,7 @@ class Region(unittest.TestCase):
         self.load("carol").finish()
         self.net.join("b", self.lines["b"])
         self.wait_until_well(3)
+        check_report_after_repair(EDGE, self.folder)
 
     def test_06_certificates_change_and_only_the_revoked_process_fails(self):
         router = ["--role", "router", "--location", "EU-DE", "--name", "stolen"]
@@ -184,6 +187,7 @@ class Region(unittest.TestCase):
         url = f"{stolen}/v1/recommendations"
         eventually(lambda: require(url, "POST", {}, status=503, late=(200, *LATE_STATUSES)), 10)
         print(f"\n  revoked in {time.monotonic() - began:.1f} s", flush=True)
+        eventually(lambda: all("stolen" not in node["routers"] for node in self.nodes().values()))
         self.operate("revoke", "spare")
         eventually(lambda: not self.nodes()["spare"]["reachable"], seconds=15)
         self.operate("remove", "spare")
@@ -278,6 +282,7 @@ class Region(unittest.TestCase):
         self.add("g")
         self.wait_until_well(4)
         self.load("ida").finish()
+        check_report_after_repair(EDGE, self.folder)
 
     def test_11_a_full_disk_is_told(self):
         data = self.folder / "h/data"

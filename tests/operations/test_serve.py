@@ -23,10 +23,12 @@ from harness import (
     Process,
     ask_list,
     call,
+    check_report_after_repair,
     eventually,
     mint_with_key,
     require,
     run_to_end,
+    sign_report,
 )
 from machines import Network
 
@@ -341,7 +343,7 @@ class LaterDays(ServeStory):
         scope = "policy:read audit:read privacy:requests"
         staff = self.run_command("key", "create", "officer", "--scope", scope)
         self.edge = "http://b:8080"
-        self.assertEqual(self.sign_report(staff)["log"]["result"], "passed")
+        self.assertEqual(sign_report(self.edge, staff)["log"]["result"], "passed")
         if flags:
             self.run_command("backup", "now")
         serve.kill()
@@ -354,17 +356,11 @@ class LaterDays(ServeStory):
         told = self.run_command("cluster", "remove", "eu-de-1", "--first-machine")
         self.assertRegex(told, "(?s)eu-de-router-1 has so far are revoked.*operator is revoked")
 
-    def sign_report(self, staff):
-        today = datetime.now(UTC).date().isoformat()
-        url = f"{self.edge}/v1/audit/reports"
-        signed = eventually(lambda: require(url, "POST", {"to": today}, staff))
-        return {check["name"]: check for check in signed["report"]["checks"]}
-
     def test_without_a_backup_a_lost_machine_makes_the_report_incomplete(self):
         _, staff = self.lose_the_first_of_three()
         self.remove_the_first()
         for name in ("log", "replay"):
-            check = self.sign_report(staff)[name]
+            check = sign_report(self.edge, staff)[name]
             self.assertEqual(check["result"], "incomplete")
             self.assertRegex(check["detail"], r"eu-de-1 was lost, with records of \d{4}-")
 
@@ -374,12 +370,12 @@ class LaterDays(ServeStory):
         whole = part.read_bytes()
         part.write_bytes(whole[:-1] + bytes([whole[-1] ^ 1]))
         self.remove_the_first()
-        self.assertEqual(self.sign_report(staff)["log"]["result"], "failed")
+        self.assertEqual(sign_report(self.edge, staff)["log"]["result"], "failed")
         findings = require(f"{self.edge}/v1/audit/verify", token=staff)["findings"]
         self.assertIn("put the original object back", findings[0]["problem"])
 
         part.write_bytes(whole)
-        checks = self.sign_report(staff)
+        checks = sign_report(self.edge, staff)
         self.assertEqual([checks[name]["result"] for name in ("log", "replay")], ["passed"] * 2)
         found = require(f"{self.edge}/v1/me/export", token=self.mint_token("ann"))
         self.assertIn(log_id, [decision["log_id"] for decision in found["decisions"]])
@@ -387,7 +383,7 @@ class LaterDays(ServeStory):
         # A file that goes missing afterwards is no loss of the machine.
         for file in self.root.glob("[bc]/data/decisions/eu-de-1.*/*.batches"):
             file.unlink()
-        self.assertEqual(self.sign_report(staff)["log"]["result"], "failed")
+        self.assertEqual(sign_report(self.edge, staff)["log"]["result"], "failed")
 
     def test_an_empty_machine_restores_it_from_the_first_day_s_pki(self):
         serve = self.start_on("a", "--host-places", "UK", "--backup", "../backup")
@@ -419,6 +415,7 @@ class LaterDays(ServeStory):
         shutil.rmtree(self.shop / "data")
         self.start_serve("--restore", launch=self.net.command("b"))
         load.check_stored()
+        check_report_after_repair(self.edge, self.shop)
 
     def test_a_restore_names_the_domain_that_the_first_day_s_pki_lacks(self):
         serve = self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")

@@ -60,6 +60,7 @@ class MockCluster {
     if (url === "/v1/edges") return send(200, { edges: this.#listEdges(name) });
     if (!headers.authorization) return send(401, { home_edge: this.urls[name] });
     if (this.#faults[name] === "isolated") return send(503, { error: { kind: "unavailable", message: "no node" } });
+    if (typeof this.#faults[name] === "number") return response.writeHead(this.#faults[name]).end("<h1>The proxy failed</h1>");
     this.served.push(name);
     send(url === "/v1/recommendations" || name.startsWith("eu") ? 200 : 307, { items: [], errors: [] });
   }
@@ -71,7 +72,7 @@ class MockCluster {
   }
 }
 
-for (const fault of ["killed", "silent", "isolated"]) {
+for (const fault of ["killed", "silent", "isolated", 500, 521]) {
   test(`the other router stands in for one that is ${fault}, until that is back`, async (t) => {
     const cluster = await MockCluster.create(t);
     const client = cluster.connect(["eu-1"], { home: "eu-1" });

@@ -41,6 +41,9 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Bytes of an echo's answer.
 const ECHO_BYTES_MAX: usize = 1 << 20;
 
+/// A revoked router's calls may arrive for this long, until the revocation has reached each node.
+const REVOCATION_DELAY_MS: i64 = 5000;
+
 /// Reports the state of the cluster to operators and routers.
 pub struct ClusterService {
     pub(crate) context: Arc<ServiceContext>,
@@ -216,7 +219,7 @@ impl ClusterService {
             key_epoch: Some(machine.key_ring.current_epoch()),
             newest_key_epoch: Some(machine.key_ring.newest_epoch()),
             holds_upgrade: self.holds_upgrade(),
-            routers: machine.list_routers(),
+            routers: self.list_routers(),
             backup_age_seconds: self.backup_age_seconds(),
             makes_backup: machine.config.storage.backup.is_some(),
             symptoms: select(NodeProblem::is_symptom),
@@ -282,6 +285,22 @@ impl ClusterService {
         let request = StatusRequest { format: 1 };
         let status = self.mesh.call::<rpc::NodeStatus>(node, &request, within).await.ok()?;
         Some((node.clone(), drop_hearsay(node, status)))
+    }
+
+    /// Returns the seconds since each router's last call. A revoked router is left out until it has joined again.
+    fn list_routers(&self) -> BTreeMap<String, u64> {
+        let mut routers = self.machine.list_routers();
+        let now = self.context.now();
+
+        for revocation in self.control.view().ledger.revocations() {
+            if revocation.domain == self.context.domain().as_str()
+                && let Some(&silence_s) = routers.get(&revocation.name)
+                && now.0 - silence_s as i64 * 1000 <= revocation.at_ms + REVOCATION_DELAY_MS
+            {
+                routers.remove(&revocation.name);
+            }
+        }
+        routers
     }
 
     fn domain_status(
