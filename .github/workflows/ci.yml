@@ -29,6 +29,10 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
+      # .ci/setup gets mdBook and the link checker with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add rustfmt clippy
       - run: .ci/run
