@@ -32,7 +32,7 @@ enum CliCommand {
     Serve(Box<standalone::StandaloneArgs>),
     /// Print a link that opens the console once.
     ///
-    /// Outside the folder of `dev` or `serve`, give the console's address as --router, and a server key as the token.
+    /// Outside the folder of `dev` or `serve`, give the console's address as --router, and an API key as the token.
     Console(RouterArgs),
     /// Import events or items from the file of another program.
     #[command(subcommand)]
@@ -40,17 +40,17 @@ enum CliCommand {
     /// Export the catalog, or users' events and privacy choices, in a form that `import` reads.
     #[command(subcommand)]
     Export(export::ExportCommand),
-    /// Found a domain, invite machines, and manage its members, certificates and keys.
+    /// Create a data residency domain, invite machines, and manage its members, certificates and keys.
     Cluster(cluster::ClusterArgs),
-    /// Say in words how the cluster is. The same as `cluster status`.
+    /// Show the cluster's health. The same as `cluster status`.
     Status(cluster::StatusArgs),
-    /// Create, list and revoke the server keys of backends.
+    /// Create, list and revoke the API keys of backends.
     Key(cluster::KeyArgs),
-    /// Invite the people who write and approve the law.
+    /// Invite the people who write and approve policies.
     Staff(cluster::StaffArgs),
     /// Make, list and verify the backup of a domain.
     Backup(cluster::BackupArgs),
-    /// Fill an empty node from its domain's backup.
+    /// Restore an empty node from its domain's backup.
     Restore(cluster::RestoreArgs),
     /// Make this machine a node or a router, with the line of `cluster invite`, and serve.
     Join(machine::JoinArgs),
@@ -62,13 +62,13 @@ enum CliCommand {
     Node(serve::ServeArgs),
     /// Run one router.
     Router(serve::ServeArgs),
-    /// Check, explain and compare policy packs, and change the law of a cluster.
+    /// Check, explain and compare policy packs, and change the policies of a cluster.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
     /// Find, export and erase a named person.
     #[command(subcommand)]
     User(rights::UserCommand),
-    /// Verify and replay the decision log, report to a regulator, and check that data stay home.
+    /// Verify and replay the decision log, report to a regulator, and check data residency.
     #[command(subcommand)]
     Audit(rights::AuditCommand),
     /// Create CAs, keys and certificates.
@@ -76,9 +76,9 @@ enum CliCommand {
     Pki(pki::PkiCommand),
     /// Measure the speed of a running cluster or of the vector index.
     Bench(Box<bench::BenchCommand>),
-    /// Train a model in each circle of domains that may learn together, and serve it there.
+    /// Train and serve a model in each circle, a set of domains that may learn together (federated learning).
     Learn(Box<learn::LearnArgs>),
-    /// Measure how good the lists are, on your shop's orders or on a public data set.
+    /// Measure the quality of recommendations, on your shop's orders or on a public data set.
     Eval(eval::EvalArgs),
 }
 

@@ -21,7 +21,7 @@ def check_serve(program: str) -> None:
     folders = {f"{service['working_dir']}/{name}" for name in ("pki", "keys", "data")}
     assert folders <= {volume["target"] for volume in service["volumes"]}
     done = subprocess.run([program, *service["command"]], capture_output=True, text=True)
-    assert "no pack knows the place XX" in done.stderr, done.stderr
+    assert "no policy pack covers the jurisdiction XX" in done.stderr, done.stderr
 
 
 def main(program: str) -> None:

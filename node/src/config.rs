@@ -55,7 +55,7 @@ pub struct RawConfig {
     /// The folder with `trust.toml`, the CAs that it names, and `owners.toml`. New CAs count without a restart.
     #[schemars(example = &"/etc/bailiwick/trust")]
     pub trust_dir: PathBuf,
-    /// The folder with packs to propose at the start. A domain needs one node with it until it has policy keys.
+    /// The folder with policy packs to propose at the start. A domain needs one node with it until it has policy keys.
     #[schemars(example = &"/usr/share/bailiwick/policies")]
     pub policies_dir: Option<PathBuf>,
     /// The addresses to listen on.
@@ -91,12 +91,12 @@ pub struct RawConfig {
     /// Expiry, the daily rewrite, and the backup. Set the same values on all nodes of a domain.
     #[serde(default)]
     pub storage: RawStorage,
-    /// Vault's transit engine, to wrap epoch keys. Without it they stand in `keys_dir` as they are.
+    /// Vault's transit engine, to wrap epoch keys. Without it they are stored in `keys_dir` unwrapped.
     pub vault: Option<VaultTransit>,
     /// Training. Any node may act for its domain, so set the same values on all.
     #[serde(default)]
     pub learning: RawLearning,
-    /// The objectives for slates besides relevance. The four weights together are at most 1.
+    /// The objectives for ranking besides relevance. The four weights together are at most 1.
     #[serde(default)]
     pub ranking: RawRanking,
 }
@@ -153,7 +153,7 @@ pub struct NodeConfig {
     pub credentials_dir: PathBuf,
     /// The folder with `trust.toml` and the CAs that it names.
     pub trust_dir: PathBuf,
-    /// The folder with packs to propose at the start.
+    /// The folder with policy packs to propose at the start.
     pub policies_dir: Option<PathBuf>,
     /// The UDP address for peers.
     pub listen_peers: SocketAddr,
@@ -185,7 +185,7 @@ pub struct NodeConfig {
     pub log_segment_bytes: u64,
     /// The settings for learning.
     pub learning: LearningSettings,
-    /// The objectives for slates besides relevance.
+    /// The objectives for ranking besides relevance.
     pub ranking: RankingConfig,
     /// The way in which popularity counts plays.
     pub play_weighting: PlayWeighting,

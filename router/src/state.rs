@@ -190,7 +190,9 @@ impl RouterState {
         if is_answered || !self.tokens.lacks_server_key(bearer) {
             return Ok(());
         }
-        Err(Failure::unavailable("no node of this domain tells the server keys; try again"))
+        Err(Failure::unavailable(
+            "no node of this domain answers with the list of API keys; try again",
+        ))
     }
 
     fn admit_by_headers(
@@ -426,7 +428,7 @@ impl RouterState {
 ));
         } else if view.lease_left(Instant::now()).is_none() {
             warnings.push(format!(
-"no node of {domain} grants a lease, so lists are STRICT and events wait: run `bailiwick status`"
+"no node of {domain} grants a lease, so recommendations are STRICT and events wait: run `bailiwick status`"
 ));
         }
         warnings.extend(self.edges.read().problem.clone());

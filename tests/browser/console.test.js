@@ -82,7 +82,7 @@ test("a pack is checked while typing, and drafted", async () => {
   await ada.reload();
   await see(ada, "#overview", /\danswered/);
   await audit(ada, "overview");
-  await follow(ada, "Places");
+  await follow(ada, "Jurisdictions");
   await audit(ada, "places");
   await press(ada, "Adult who consents");
   await follow(ada, "Germany: Profile");
@@ -138,7 +138,7 @@ test("a colleague sees the effect, approves and starts it", async () => {
 test("try it follows the new law in eight steps", async () => {
   await follow(ben, "Try it");
   await see(ben, "#variant", "Own choices");
-  await ben.getByLabel("Place of the request").selectOption("US-NY");
+  await ben.getByLabel("Location of the request").selectOption("US-NY");
   await ben.selectOption("[name=consent]", "refused");
   await see(ben, "#variant", "Context only");
   assert.equal(await ben.locator(".timeline > li").count(), 8);
@@ -192,7 +192,7 @@ test("a key stays in its browser, and can be added and revoked", async () => {
 
 test("the cluster's page shows where the groups are, and follows a drain without a reload", async () => {
   await follow(ada, "Cluster");
-  await see(ada, ".alert", "No group of users has a member outside its domain");
+  await see(ada, ".alert", "No user shard has a replica outside its domain");
   await ada.getByText(/^Healthy: control/).click();
   const roles = await ada.getByRole("row", { name: /^users-eu-0/ }).locator(".state").allTextContents();
   assert.deepEqual(roles.sort(), ["leader", "voter", "voter"]);
@@ -209,7 +209,7 @@ test("the report has a month that is marked as made up", async () => {
   await audit(ada, "own-report");
   await follow(ada, "See a made-up month");
   await see(ada, "#report", "These figures are made up");
-  await see(ada, ".measures", "Revenue a list, EUR");
+  await see(ada, ".measures", "Revenue per result, EUR");
   await audit(ada, "report");
   await follow(ada, "Show your own");
   await see(ada, "#report", "See a made-up month");
@@ -345,12 +345,12 @@ async function tryChildIn(place) {
 }
 
 test("an officer bars profiling below 16 in France, without TOML", async () => {
-  await follow(ada, "Places");
+  await follow(ada, "Jurisdictions");
   await follow(ada, "France");
   await see(ada, ".panel", "Events are kept at most");
   await follow(ada, "New version");
   await ada.getByLabel("For people below").selectOption("16");
-  const atMost = ada.getByLabel("A list may use at most");
+  const atMost = ada.getByLabel("Recommendations may use at most");
   assert.equal(await atMost.inputValue(), "contextual");
   await ada.getByLabel("A profile needs").selectOption("opt_in");
   assert.equal(await atMost.inputValue(), "", "her own demand replaces the suggestion");

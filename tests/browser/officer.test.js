@@ -83,15 +83,15 @@ test("each officer downloads a recovery key, and status warns until a holder of 
   }
   assert.doesNotMatch(run("status"), /recovery key/);
   const tabs = await people.ada.locator(".tab-group a").allTextContents();
-  assert.deepEqual(tabs, ["Overview", "Requests", "Regulator", "Places", "Drafts", "Try it", "Suspensions", "Keys", "Log"]);
+  assert.deepEqual(tabs, ["Overview", "Requests", "Regulator", "Jurisdictions", "Drafts", "Try it", "Suspensions", "Keys", "Log"]);
 });
 
-test("the form refuses a code that names no place", async () => {
+test("the form refuses a code that names no jurisdiction", async () => {
   const { ada } = people;
   await ada.goto(`${origin}/console/drafts/new?pack=US-XX`);
-  await see(ada, "#check", "US-XX names no place");
+  await see(ada, "#check", "US-XX names no jurisdiction");
   await press(ada, "Sign the draft");
-  await see(ada, "output", "US-XX names no place");
+  await see(ada, "output", "US-XX names no jurisdiction");
 });
 
 test("a law for Delaware starts on 1 July, and its approvers read that", async () => {
@@ -105,7 +105,7 @@ test("a law for Delaware starts on 1 July, and its approvers read that", async (
   await ada.getByLabel("It starts on").fill("2027-07-01");
   for (const age of ["21", "14"]) {
     await ada.getByLabel("For people below").selectOption(age);
-    await ada.getByLabel("A list may use at most").selectOption("contextual");
+    await ada.getByLabel("Recommendations may use at most").selectOption("contextual");
     await ada.getByLabel("The law behind it").fill("HB 1");
     await press(ada, "Add the rule");
     await see(ada, "#outline li", `below ${age}`);

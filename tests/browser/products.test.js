@@ -154,7 +154,7 @@ test("a built-in row takes pins and a filter, has pictures and HTML, and can be 
 
 test("an admin makes a key, sees it once, and revokes it", async (t) => {
   const page = await visit(t, "");
-  await page.getByRole("group", { name: "System" }).getByRole("link", { name: "Server keys" }).click();
+  await page.getByRole("group", { name: "System" }).getByRole("link", { name: "API keys" }).click();
   await page.locator("#key-list li").first().waitFor();
   await page.getByLabel("Name").fill("my-shop");
   await page.getByRole("button", { name: "Make the key" }).click();
@@ -190,7 +190,7 @@ test("an edit and an experiment keep the fields that the page does not show", as
   });
   const expected = await callApi("GET", "rows/home");
   await page.getByLabel("Share of users").fill("10");
-  await press(page, "Start the experiment");
+  await press(page, "Start the A/B test");
   await see(page, "#arms", "10 % of the users get “Popular” instead.");
   const { experiment } = await callApi("GET", "rows/home");
   assert.deepEqual([experiment.kind, experiment.share], ["popular", 0.1]);
@@ -202,14 +202,14 @@ test("an edit and an experiment keep the fields that the page does not show", as
   await press(page, "Save the row");
   expected.filter.attributes.price.max = 200;
   assert.deepEqual(await callApi("GET", "rows/home"), { ...expected, experiment });
-  await press(page, "End the experiment");
+  await press(page, "End the A/B test");
   assert.deepEqual(await callApi("GET", "rows/home"), expected);
 });
 
 test("a test with a goal moves its traffic, shows that in the report, and restarts", async (t) => {
   const page = await visitRow(t, "bandit", { kind: "for_you", ask: 0.5 });
   await page.getByLabel("Move users to the winner").selectOption("Clicks");
-  await press(page, "Start the experiment");
+  await press(page, "Start the A/B test");
   await see(page, "#arms", "They move to the row with more clicks.");
   await callApi("POST", "recommendations", { row: "bandit", revision: (await callApi("GET", "rows/bandit")).revision });
 

@@ -111,7 +111,7 @@ async fn a_key_names_the_same_user_as_a_token_until_it_is_revoked() {
     assert_eq!(expect(&browser, RECOMMEND, json!({})).await["decision"]["variant"], "profile_std");
     expect_refusal(&browser, "GET /v1/me/export/local", Value::Null, 403, "scope").await;
     let browser = connect("eu", minted["token"].as_str().unwrap()).await;
-    expect_refusal(&browser, "POST /v1/tokens", json!({}), 403, "needs a server key").await;
+    expect_refusal(&browser, "POST /v1/tokens", json!({}), 403, "needs an API key").await;
 
     assert!(run_key(&["create", "webshop"]).await.unwrap_err().contains("has a key webshop"));
     run_key(&["revoke", "webshop"]).await.unwrap();
@@ -146,12 +146,8 @@ async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
         (name_adult(&backend, "sam", "US-CA"), 403, "use a key of us"),
         (with_headers(&backend, &[("x-user", "karl")]), 400, "x-user-home is missing"),
         (name_adult(&backend, "", "DE"), 400, "x-user is malformed"),
-        (name_adult(&login, "karla", "DE"), 403, "need a server key"),
-        (
-            name_adult(&cluster().await.anonymous_client("eu"), "karl", "DE"),
-            401,
-            "need a server key",
-        ),
+        (name_adult(&login, "karla", "DE"), 403, "need an API key"),
+        (name_adult(&cluster().await.anonymous_client("eu"), "karl", "DE"), 401, "need an API key"),
     ] {
         expect_refusal(&client, RECOMMEND, json!({}), status, message).await;
     }

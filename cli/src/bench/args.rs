@@ -18,11 +18,11 @@ const DEFAULT_ROUTER: &str = "http://127.0.0.1:8080";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Workload {
-    /// Requests for slates of 20 items.
+    /// Requests for 20 recommendations each.
     Recommend,
     /// Requests that report one event each.
     Events,
-    /// Nine slates for each event.
+    /// Nine recommendation requests for each event.
     Mix,
 }
 
@@ -53,7 +53,7 @@ pub struct BenchArgs {
     /// Requests per second.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub rate: u32,
-    /// Seconds of load. The baseline of echo requests takes as long again.
+    /// Seconds of load. The baseline of no-op requests takes as long again.
     #[arg(long = "duration", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=3600))]
     pub duration_s: u32,
     /// Number of users, who take turns.
@@ -78,13 +78,13 @@ pub struct BenchArgs {
     /// The tokens' client app.
     #[arg(long, default_value = "demo")]
     pub client: String,
-    /// Home of the users. Choose a place in the router's own domain.
+    /// Home of the users. Choose a jurisdiction in the router's own domain.
     #[arg(long, default_value = "EU-DE")]
     pub home: Jurisdiction,
     /// File with the users' tokens, one per line, instead of a key.
     #[arg(long)]
     pub tokens: Option<PathBuf>,
-    /// Print the CPU by stage and the latency of four kinds of lists, and of an event. It needs a cluster of
+    /// Print the CPU by stage and the latency of four kinds of recommendations, and of an event. It needs a cluster of
     /// `bailiwick dev` on Linux, and waits for its first model.
     #[arg(long, conflicts_with_all = ["workload", "over", "rate"])]
     pub cpu: bool,

@@ -23,7 +23,7 @@ pub struct BenchCommand {
 enum BenchSubcommand {
     /// Compare the vector index with other engines, in this process and on one thread.
     Ann(AnnArgs),
-    /// Measure one build of a domain's lists, in this process and on one thread.
+    /// Measure one build of a domain's item-to-item tables, in this process and on one thread.
     Lists(ListsArgs),
     /// Measure how much time the vector index saves a recommendation, in this process and on one thread.
     Recommendation(RecommendationArgs),

@@ -26,7 +26,7 @@ pub enum BenchError {
     #[error("the key can't be used: {0}")]
     Key(#[from] TokenSetupError),
     /// The key file does not exist. The bench creates none, because no cluster would accept its tokens.
-    #[error("there is no key file {}: take the cluster's own", file.display())]
+    #[error("there is no key file {}: use the cluster's own", file.display())]
     NoKey { file: PathBuf },
     /// A token could not be signed.
     #[error("a token could not be signed: {problem}")]

@@ -44,15 +44,15 @@ pub(crate) struct AccessArgs {
 pub(super) enum ClusterCommand {
     /// Create a domain, and let the running ones trust it. With --region, also invite its first machine.
     Init(InitArgs),
-    /// Print the line with which one machine joins.
+    /// Print the command with which one machine joins.
     Invite(InviteArgs),
-    /// Say in words how the cluster is. The exit code is 1 if something needs mending.
+    /// Show the cluster's health. The exit code is 1 if something needs fixing.
     Status {
         /// Print the answer of `GET /v1/cluster` instead of words.
         #[arg(long)]
         json: bool,
     },
-    /// Take leadership and requests from a node, and its votes if another node can take them.
+    /// Move leadership and requests away from a node, and its Raft votes too if another node can take them over.
     Drain {
         /// The node.
         name: NodeName,
@@ -64,7 +64,7 @@ pub(super) enum ClusterCommand {
     Remove {
         /// The node.
         name: NodeName,
-        /// It ran under `serve`: also revoke that machine's router and its server key `operator`.
+        /// It ran under `serve`: also revoke that machine's router and its API key `operator`.
         #[arg(long)]
         first_machine: bool,
     },
@@ -93,14 +93,14 @@ pub(super) enum ClusterCommand {
     },
     /// Take the domain out of the cluster for good. Without --accept-loss it only says what would be lost.
     Close {
-        /// Another domain of the folder, which takes the order if all nodes of this one are lost.
+        /// Another domain of the folder, which takes over ordering the ledger if all nodes of this one are lost.
         #[arg(long)]
         through: Option<DomainId>,
         /// Do it.
         #[arg(long)]
         accept_loss: bool,
     },
-    /// End certificates at once, and cut their connections.
+    /// Revoke certificates at once, and close their connections.
     Revoke(RevokeArgs),
     /// Give a node a new issuing key for three years. All certificates then renew themselves.
     Issuer {
@@ -121,7 +121,7 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Let old data expire and rewrite all files now. It ends when no node holds what was erased before.
+    /// Let old data expire and rewrite all files now. It ends when no node's files contain data that was erased before.
     Compact {
         /// Confirm the nodes' clock, after more than a week without an expiry.
         #[arg(long)]
@@ -159,14 +159,14 @@ pub(super) struct InitArgs {
     /// The public URL of the domain's routers. Other domains send its travelers there.
     #[arg(long)]
     pub(super) edge: Option<String>,
-    /// The number of groups that share the users. Each stands on three nodes. Take 24 or 48 for more than 12 nodes.
+    /// The number of user shards. Each has replicas on three nodes. Use 24 or 48 for more than 12 nodes.
     #[arg(long, default_value_t = NEW_DOMAIN_GROUPS, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(super) groups: u16,
-    /// Places without a domain of their own, whose people this domain stores too, such as UK,CH.
-    #[arg(long, value_delimiter = ',', value_name = "PLACES")]
+    /// Jurisdictions without a domain of their own, whose users this domain stores too, such as UK,CH.
+    #[arg(long, value_delimiter = ',', value_name = "JURISDICTIONS")]
     pub(super) host_places: Vec<Jurisdiction>,
-    /// The place of the domain's backup: s3://BUCKET/PREFIX, or a folder that its nodes share.
-    #[arg(long, value_name = "PLACE")]
+    /// Where to store the domain's backup: s3://BUCKET/PREFIX, or a folder that its nodes share.
+    #[arg(long, value_name = "JURISDICTION")]
     pub(super) backup: Option<String>,
     /// The region of the first machine, such as us-east. The command prints the line that starts a node and a router there.
     #[arg(long, requires_all = ["host", "location"], help_heading = FIRST_MACHINE)]
@@ -174,7 +174,7 @@ pub(super) struct InitArgs {
     /// The name under which others reach that machine.
     #[arg(long, requires = "region", help_heading = FIRST_MACHINE)]
     pub(super) host: Option<String>,
-    /// The place where it stands, such as US-CA.
+    /// The jurisdiction where it runs, such as US-CA.
     #[arg(long, requires = "region", help_heading = FIRST_MACHINE)]
     pub(super) location: Option<Jurisdiction>,
 }
@@ -183,13 +183,13 @@ pub(super) struct InitArgs {
 pub(super) enum InvitedRole {
     Node,
     Router,
-    /// A node and a router in one process. --name and --port are the node's, and the router takes PORT+1080.
+    /// A node and a router in one process. --name and --port are the node's, and the router uses PORT+1080.
     Both,
 }
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct InviteArgs {
-    /// The region in which the machine stands, such as eu-west.
+    /// The region in which the machine runs, such as eu-west.
     #[arg(long)]
     pub(super) region: RegionId,
     /// The role of the new process.
@@ -204,7 +204,7 @@ pub(super) struct InviteArgs {
     /// Its first port: PORT, +100 and +200 for a node (7000), PORT and +1000 for a router (8080).
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..64_000))]
     pub(super) port: Option<u16>,
-    /// The place where a router stands, such as EU-DE.
+    /// The jurisdiction where a router runs, such as EU-DE.
     #[arg(long, required_if_eq_any([("role", "router"), ("role", "both")]))]
     pub(super) location: Option<Jurisdiction>,
     /// The time in which the line can be used. That of a first node ends after an hour at most.

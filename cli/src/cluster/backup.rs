@@ -68,17 +68,18 @@ pub(crate) struct RestoreArgs {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct RestoreOptions {
-    /// Restore items and events as of this time, in RFC 3339. Later erasures, choices, blocks and law still hold.
+    /// Restore items and events as of this time, in RFC 3339. Later erasures, choices, blocks and policies still apply.
     #[arg(long)]
     until: Option<jiff::Timestamp>,
-    /// Also restore the law and the catalog of a cluster with several domains. Only the first domain to return does this.
+    /// Also restore the policies and the catalog of a cluster with several domains. Only the first domain to return
+    /// does this.
     #[arg(long)]
     whole_cluster: bool,
     /// Restore without the objects that are missing or damaged, and say what is lost.
     #[arg(long)]
     skip_damaged: bool,
-    /// Divide the users into this many groups, and set `users_groups`. A restore needs a multiple of the backup's number.
-    /// `serve` also takes it at its first start.
+    /// Divide the users into this many user shards, and set `users_groups`. A restore needs a multiple of the backup's
+    /// number. `serve` also accepts it at its first start.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) groups: Option<u16>,
     /// Only `serve` has this flag: a trial needs a folder with its own copy of pki/.

@@ -56,7 +56,7 @@ pub(super) async fn close_domain(
         let own = survey.status.domains.iter().find(|own| own.domain == domain);
         if let Some(router) = own.and_then(find_working_router) {
             return Err(OperationError::refused(format!(
-                "{router} still takes requests: stop the routers of {domain}, and wait ten seconds"
+                "{router} still accepts requests: stop the routers of {domain}, and wait ten seconds"
             )));
         }
         order.statements = sign_closing(&folder).await?;

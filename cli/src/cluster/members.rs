@@ -158,7 +158,7 @@ impl OperatorSession {
         self.end_name(name).await?;
         self.folder.update_roster(|roster| roster.retire(name.as_str()))?;
         eprintln!(
-            "{name} is removed, and its certificate revoked. Wipe its disks: they hold the domain's keys and sealed data."
+            "{name} is removed, and its certificate revoked. Wipe its disks: they hold the domain's keys and encrypted data."
         );
         Ok(())
     }

@@ -13,7 +13,7 @@ use crate::setup::{OperationError, print_line};
 
 fn describe_loss(recovery: &GroupRecovery) -> String {
     let content = match recovery.group.parse() {
-        Ok(GroupId::Control) => "changes of the law, suspensions and revocations",
+        Ok(GroupId::Control) => "policy changes, suspensions and revocations",
         Ok(GroupId::Catalog(_)) => "changes of items",
         _ => "events, withdrawals of consent, blocks and erasures",
     };

@@ -54,7 +54,7 @@ impl OperatorSession {
         }
         self.state(Action::RevokeKey(key)).await?;
         print_line(
-            "Its issuing key is revoked too. The domain's keys in the line can't be taken back.",
+            "Its issuing key is revoked too. The domain's keys in the invitation can't be taken back.",
         );
         Ok(())
     }

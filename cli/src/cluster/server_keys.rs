@@ -56,7 +56,7 @@ struct CreateArgs {
     /// else of the installation.
     #[arg(long)]
     service: Option<Service>,
-    /// The requests a second that each router takes from the key. Each list of a batch counts.
+    /// The rate limit: the requests per second that each router accepts from the key. Each entry of a batch counts.
     #[arg(long, default_value_t = KEY_QUOTA_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     quota: u32,
     /// The issuer whose users the key names. The default is the first one in [tokens].

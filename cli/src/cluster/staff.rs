@@ -63,7 +63,7 @@ struct InviteArgs {
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum StaffJob {
-    /// A compliance officer: changes the law, answers people's requests, and signs reports for regulators.
+    /// A compliance officer: changes policies, answers privacy requests, and signs reports for regulators.
     Officer,
 }
 
@@ -109,7 +109,7 @@ impl InviteArgs {
         }
         let distinct: BTreeSet<_> = self.people.iter().collect();
         let problem = if distinct.len() < self.people.len() {
-            "a handle stands twice: give each person one of their own"
+            "a handle appears twice: give each person one of their own"
         } else if self.keys.iter().any(|holder| !self.people.contains(holder)) {
             "--keys names a person who is not invited: add the handle to the others"
         } else if is_first && self.people.len() < FIRST_PEOPLE_MIN {
@@ -218,14 +218,14 @@ impl OperatorSession {
             keys.extend(key.map(|key| KeyGrant { person: person.to_string(), key, roles }));
         }
         if self.fetch_report().await?.report.has_staff {
-            let message = "the domain got other first keys meanwhile; one of their holders can sign these on the page Keys";
+            let message = "the domain got other first keys meanwhile; one of their owners can sign these on the page Keys";
             return Err(OperationError::refused(message));
         }
         let text = toml::to_string(&owners).map_err(OperationError::refused)?;
         self.state(Action::StateOwners(text)).await?;
         write_owners(&trust_dir, &owners)?;
         print_line(format_args!(
-            "Domain {} has policy keys. Its staff can change the law now.\n\
+            "Domain {} has policy keys. Its staff can change its policies now.\n\
              Ask each to open the console once more today: their recovery keys count from then on.",
             self.domain()
         ));

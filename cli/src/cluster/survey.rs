@@ -24,7 +24,7 @@ pub(super) struct ClusterSurvey {
 
 fn describe_missing_holders(group: &v1::GroupStatus) -> String {
     format!(
-        "no node that answers holds {}: start its nodes; if all are lost, restore the domain",
+        "no node that answers has a replica of {}: start its nodes; if all are lost, restore the domain",
         group.group
     )
 }

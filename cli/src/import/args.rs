@@ -23,7 +23,8 @@ const TOKEN_HELP: &str = "Token with the scope `import` for events, or `catalog:
 /// The subcommands of `bailiwick import`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImportCommand {
-    /// Import past orders, clicks, plays or ratings. The law of each person's home decides what is stored.
+    /// Import past orders, clicks, plays or ratings. The policy of each user's home jurisdiction decides what is
+    /// stored.
     Events(Box<EventArgs>),
     /// Import a catalog. A field without a column stays as it is.
     Items(Box<ItemArgs>),
@@ -95,13 +96,13 @@ pub(crate) struct FileArgs {
 /// The arguments for a file of events.
 #[derive(Debug, Args)]
 pub(crate) struct EventArgs {
-    /// Place where the people live, for example DE or US-CA. It holds for rows that name none.
+    /// Jurisdiction where the users live, for example DE or US-CA. It applies to rows that name none.
     #[arg(long, value_parser = parse_home)]
     pub(super) home: Option<String>,
-    /// Age band of the people, for example 18+. It holds for rows that name none.
+    /// Age band of the users, for example 18+. It applies to rows that name none.
     #[arg(long, value_parser = parse_age)]
     pub(super) age: Option<&'static str>,
-    /// Name a kind, as in transaction=purchase or share=skip. A kind alone, as in `play`, holds for all other rows.
+    /// Name a kind, as in transaction=purchase or share=skip. A kind alone, as in `play`, applies to all other rows.
     #[arg(long = "kind", value_name = "[NAME=]KIND")]
     pub(super) kinds: Vec<KindChoice>,
     /// Lowest and highest rating of the file, as in 1..10.

@@ -18,7 +18,7 @@ pub(crate) enum ImportError {
     #[error("{} can't be used: {problem}", file.display())]
     File { file: PathBuf, problem: String },
     #[error(
-        "the file does not say where its people live, and their law decides what is stored: add --home, as in --home DE --age 18+"
+        "the file does not say where its people live, and their jurisdiction's policy decides what is stored: add --home, as in --home DE --age 18+"
     )]
     NoHome,
     #[error(

@@ -83,9 +83,9 @@ fn interpret_file(file: &EventInput, args: &EventArgs, has_variants: bool) -> In
         (
             !file.has_homes() && args.home.is_none(),
             if is_upload {
-                "No row has a home. --home names it; else the home of your login holds."
+                "No row has a home. --home names it; else the home of your login applies."
             } else {
-                "No row has a home. --home names it; else the home of a single --token holds."
+                "No row has a home. --home names it; else the home of a single --token applies."
             },
         ),
         (
@@ -94,7 +94,7 @@ fn interpret_file(file: &EventInput, args: &EventArgs, has_variants: bool) -> In
         ),
         (
             lacks(ColumnRole::Consent),
-            "No column has a consent. The consent that the cluster has stored holds, or else `none`.",
+            "No column has a consent. The consent that the cluster has stored applies, or else `none`.",
         ),
     ];
     interpretation
@@ -171,7 +171,7 @@ fn decide_home(
 ) -> Result<Option<String>, &'static str> {
     match &row.home {
         Some(home) => place_to_code(home, row.region.as_deref()).map(Some).ok_or(
-            "not sent, because the home is no known place; write a code such as DE or US-CA",
+            "not sent, because the home is not a known jurisdiction; write a code such as DE or US-CA",
         ),
         // In a file of several countries, the token's home would be a guess.
         None if file.has_homes() && args.home.is_none() => {

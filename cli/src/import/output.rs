@@ -259,8 +259,8 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
         }) => {
             let choices = match choices {
                 0 => String::new(),
-                1 => "\nThe privacy choices of 1 person were taken.".to_owned(),
-                _ => format!("\nThe privacy choices of {choices} people were taken."),
+                1 => "\nThe privacy choices of 1 person were imported.".to_owned(),
+                _ => format!("\nThe privacy choices of {choices} people were imported."),
             };
             let links = match linked_ids {
                 0 => String::new(),
@@ -282,7 +282,7 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
                 ),
             };
             let why = if counted > 0 {
-                "\nA counted event teaches best sellers and what is bought together. It is too old for a profile, or its person's law, age or consent allows none.\nWithout an order's number, it counts again if it is imported on another day."
+                "\nA counted event is used only to find best sellers and what is bought together. It is too old for a profile, or its user's policy, age or consent allows no profile.\nWithout an order's number, it counts again if it is imported on another day."
             } else {
                 ""
             };

@@ -5,7 +5,7 @@ use bailiwick_core::circles::LearningCircles;
 use bailiwick_proto::v1;
 use clap::{Args, Subcommand, ValueEnum};
 
-/// Train a model in each circle of domains that may learn together, and serve it there.
+/// Train and serve a model in each circle, a set of domains that may learn together (federated learning).
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct LearnArgs {
@@ -26,20 +26,21 @@ pub(super) enum LearnCommand {
     Rollback(TargetArgs),
     /// Serve the model that waits in the router's domain, although it was worse in its review.
     Release {
-        /// Team or role that takes the decision. The model's card names it.
+        /// Team or role that makes the decision. The model's card names it.
         #[arg(long)]
         by: String,
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Send this domain's counts and its model to the domains that all its packs reach, or stop that.
+    /// Send this domain's counts and its model to the domains that all its policy packs allow transfers to, or stop
+    /// that.
     Share {
         /// With `off`, the receivers delete what they have got.
         switch: SharingSwitch,
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Delete the counts and the model that another domain has sent, and take no more of them.
+    /// Delete the counts and the model that another domain has sent, and accept no more of them.
     Refuse {
         /// The sending domain, such as us.
         sender: String,
@@ -94,7 +95,7 @@ pub(super) struct StartArgs {
     /// Extra weight for domains with few users, 0 to 1.
     #[arg(long)]
     pub(super) balance: Option<f64>,
-    /// Domains that learn together, such as eu,in+us. The packs allow or refuse each circle.
+    /// Domains that learn together, such as eu,in+us. The policy packs allow or refuse each circle.
     #[arg(long)]
     pub(super) circles: Option<LearningCircles>,
     #[command(flatten)]

@@ -126,7 +126,7 @@ pub(super) fn format_status(status: &v1::LearningStatus) -> String {
     if let Some(v1::LearnedLists { popular_items, item_pairs, kind_pairs }) = lists {
         let _ = writeln!(
             text,
-            "lists of {}: {popular_items} popular items, {item_pairs} pairs of items, {kind_pairs} pairs of kinds",
+            "item-to-item tables of {}: {popular_items} popular items, {item_pairs} pairs of items, {kind_pairs} pairs of kinds",
             status.domain
         );
     }

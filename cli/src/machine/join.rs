@@ -65,7 +65,7 @@ pub(crate) struct JoinTarget {
     /// The IP address to listen on.
     #[arg(long, default_value = "0.0.0.0")]
     pub(crate) bind: IpAddr,
-    /// A router's own public address, such as https://paris.example.org. Without it, the domain's address holds.
+    /// A router's own public address, such as https://paris.example.org. Without it, the domain's address applies.
     /// It also changes the address of a router that has joined, and then needs no line.
     #[arg(long, value_name = "URL", value_parser = parse_edge_url)]
     pub(crate) edge: Option<String>,

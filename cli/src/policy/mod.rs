@@ -1,4 +1,4 @@
-//! `bailiwick policy`: commands with which compliance staff check pack files, and change the law of a cluster.
+//! `bailiwick policy`: commands with which compliance staff check pack files, and change the policies of a cluster.
 
 pub(crate) mod change;
 mod offline;

@@ -16,12 +16,12 @@ use super::{RightsError, StaffArgs, residency, write_json};
 pub(crate) enum AuditCommand {
     /// Find any record of the decision log that was changed, dropped or moved.
     Verify(PeriodArgs),
-    /// Verify the log, and make each decision again under the law of its time.
+    /// Verify the log, and replay each decision under the policies of its time.
     Replay(PeriodArgs),
     /// Run the checks, and print the signed report for a regulator as HTML. --json has only the figures.
     /// The default period is the last 30 days.
     Report {
-        /// Only the residents of this place.
+        /// Only the residents of this jurisdiction.
         #[arg(long)]
         place: Option<String>,
         #[command(flatten)]

@@ -39,8 +39,8 @@ pub(crate) enum UserCommand {
 pub(crate) struct UserArgs {
     /// The person's id, as their tokens have it in `sub`.
     id: String,
-    /// Place where the person lives, such as EU-DE or Germany.
-    #[arg(long, value_name = "PLACE")]
+    /// Jurisdiction where the person lives, such as EU-DE or Germany.
+    #[arg(long, value_name = "JURISDICTION")]
     home: String,
     /// Day on which the request arrived. Its deadline counts from then.
     #[arg(long, value_name = "DAY")]

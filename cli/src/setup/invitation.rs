@@ -36,7 +36,7 @@ pub(crate) fn line_to_invitation(
     let text: String =
         line.chars().filter(|letter| !letter.is_whitespace() && *letter != '\u{feff}').collect();
     let rest = text.strip_prefix(PREFIX).ok_or_else(|| {
-        OperationError::refused(format!("an invitation begins with `{PREFIX}`: take the line that `bailiwick cluster invite` prints"))
+        OperationError::refused(format!("an invitation begins with `{PREFIX}`: use the line that `bailiwick cluster invite` prints"))
     })?;
     let bytes = BASE64.decode(rest).unwrap_or_default();
     let body =

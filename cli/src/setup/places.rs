@@ -12,7 +12,7 @@ use super::{OperationError, read_or_empty};
 
 fn refuse_unknown(flag: &str, place: &Jurisdiction) -> OperationError {
     OperationError::refused(format!(
-        "{flag}: no pack knows the place {place}; write a code that has one, such as DE, UK or US-CA"
+        "{flag}: no policy pack covers the jurisdiction {place}; write a code that has one, such as DE, UK or US-CA"
     ))
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn find_hosted_packs(
         };
         if !rules.reach.contains(domain) {
             return Err(OperationError::refused(format!(
-                "--host-places: the law of {place} allows no transfer to domain {domain}; leave it out, and add a domain {own} for its people"
+                "--host-places: the policy of {place} allows no transfer to domain {domain}; leave it out, and add a domain {own} for its people"
             )));
         }
         if own != domain {
@@ -84,7 +84,7 @@ mod tests {
             let places: Vec<_> = places.split(',').map(|place| place.parse().unwrap()).collect();
             find_hosted_packs(&eu, &places).map_err(|error| error.to_string())
         };
-        assert!(find("UK,XX").unwrap_err().contains("no pack knows the place XX"));
+        assert!(find("UK,XX").unwrap_err().contains("no policy pack covers the jurisdiction XX"));
         assert!(find("CN").unwrap_err().contains("allows no transfer to domain eu"));
         let folder = tempfile::tempdir().unwrap();
         write_hosted_packs(folder.path(), &eu, &find("gb,UK,FR,CH").unwrap()).unwrap();

@@ -18,11 +18,11 @@ const FIRST_START: &str = "At the first start";
     after_help = "The folder remembers the flags, so `bailiwick serve` alone starts it again."
 )]
 pub(crate) struct StandaloneArgs {
-    /// The place where this machine stands, such as DE or US-CA. Its pack names the domain.
+    /// The jurisdiction where this machine runs, such as DE or US-CA. Its policy pack names the domain.
     #[arg(long, help_heading = FIRST_START)]
     pub(super) location: Option<Jurisdiction>,
-    /// Places without a domain of their own, whose people this domain stores too, such as UK,CH.
-    #[arg(long, value_delimiter = ',', value_name = "PLACES", help_heading = FIRST_START)]
+    /// Jurisdictions without a domain of their own, whose users this domain stores too, such as UK,CH.
+    #[arg(long, value_delimiter = ',', value_name = "JURISDICTIONS", help_heading = FIRST_START)]
     pub(super) host_places: Vec<Jurisdiction>,
     /// The OpenID provider of your users. Without one, backends use `bailiwick key`.
     #[arg(long, help_heading = FIRST_START)]
@@ -63,10 +63,10 @@ pub(crate) struct StandaloneArgs {
     /// The address at which staff open the console, behind your proxy with TLS. Their browsers' keys belong to it.
     #[arg(long, value_name = "URL", value_parser = bailiwick_router::config::console::parse_console_url)]
     pub(super) console: Option<String>,
-    /// The place of the backup: a folder, or s3://BUCKET/PREFIX with the AWS_ variables.
-    #[arg(long, value_name = "PLACE", value_parser = parse_place)]
+    /// Where to store the backup: a folder, or s3://BUCKET/PREFIX with the AWS_ variables.
+    #[arg(long, value_name = "JURISDICTION", value_parser = parse_place)]
     pub(super) backup: Option<BackupPlace>,
-    /// Fill an empty data/ from the backup, and take the backup over. The folder needs your copy of pki/.
+    /// Restore an empty data/ from the backup, and take the backup over. The folder needs your copy of pki/.
     #[arg(long)]
     pub(super) restore: bool,
     /// Only try the restore, as for staging: never write to the backup, and call no node of the real cluster.

@@ -250,7 +250,7 @@ impl ServePlan {
             Ok(place.try_writing(domain).await?)
         } else if has_backup {
             refuse(format!(
-                "{place} already has a backup of domain {domain}: put its pki/ here and add --restore, or name another place"
+                "{place} already has a backup of domain {domain}: put its pki/ here and add --restore, or name another backup location"
             ))
         } else {
             refuse(format!("{place} has no backup of domain {domain}: correct --backup"))

@@ -94,7 +94,9 @@ impl ServePlan {
         let stored = ProcessSettings::read(&folder)?;
         let location = args.location.clone().or_else(|| stored.find_location());
         let location = location.ok_or_else(|| {
-            OperationError::refused("name the place where this machine stands, as in --location DE")
+            OperationError::refused(
+                "name the jurisdiction where this machine runs, as in --location DE",
+            )
         })?;
         let domain = match find_identity(&folder.node_dir()) {
             Some(node) if args.location.is_none() => node.domain,

@@ -212,10 +212,10 @@ pub enum TokenRefusal {
     #[error("the token's client (azp) is not registered")]
     Client,
     /// No domain has this server key.
-    #[error("the server key is not known; `bailiwick key create` makes one")]
+    #[error("the API key is not known; `bailiwick key create` makes one")]
     UnknownServerKey,
     /// The server key was revoked, and with it the tokens that it has minted.
-    #[error("the server key was revoked")]
+    #[error("the API key was revoked")]
     RevokedServerKey,
     /// The token has expired.
     #[error("the token has expired")]

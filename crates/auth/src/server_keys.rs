@@ -64,7 +64,7 @@ impl KeyUse {
     /// Returns the failure for a user who lives in another domain.
     pub fn refuse_foreign_user(&self, home: &DomainId) -> Failure {
         let message = format!(
-            "the server key is of domain {}, and this user lives in {home}: use a key of {home}",
+            "the API key belongs to domain {}, and this user lives in {home}: use a key of {home}",
             self.domain
         );
         Failure::new(ErrorKind::Refused, message)
@@ -89,7 +89,7 @@ pub fn is_server_key(bearer: &str) -> bool {
 
 /// Returns the failure of a request that only a server key may send.
 pub fn refuse_without_key() -> Failure {
-    Failure::new(ErrorKind::Refused, "this needs a server key; `bailiwick key create` makes one")
+    Failure::new(ErrorKind::Refused, "this needs an API key; `bailiwick key create` makes one")
 }
 
 /// Returns a new key and its hash. The key has 256 random bits, so a fast hash protects it. `None` without randomness.

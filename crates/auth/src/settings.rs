@@ -61,13 +61,13 @@ pub struct RawTokens {
     /// The value that `aud` must name, or a list of which it must name one. So tokens for other services don't count.
     #[schemars(with = "Option<String>", extend("default" = AUDIENCE_DEFAULT))]
     audience: Option<RawAudience>,
-    /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, `service` holds for any app.
+    /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, `service` applies to any app.
     #[schemars(example = BTreeMap::from([("shop", "general"), ("forum", "social")]))]
     clients: Option<BTreeMap<String, String>>,
     /// The kind of service of apps without `clients`: general, social, vlop or vod. It is also the default of new keys.
     #[schemars(extend("default" = "general"))]
     service: Option<String>,
-    /// The places whose users the issuer may speak for. Without it, all.
+    /// The jurisdictions whose users the issuer may speak for. Without it, all.
     #[schemars(example = ["EU"])]
     homes: Option<Vec<String>>,
     /// Another issuer whose users these tokens name: equal `sub`s are then one user. Without it, an issuer has its own.
@@ -97,10 +97,10 @@ pub struct RawTokens {
     /// Further issuers. Each has the keys of this table, and inherits none.
     #[schemars(with = "Vec<BTreeMap<String, String>>", example = [BTreeMap::from([("issuer", "https://staff.example.org")])])]
     providers: Vec<RawTokens>,
-    /// The kind of service of requests without a token. Without it, `service` holds. Only nodes read it.
+    /// The kind of service of requests without a token. Without it, `service` applies. Only nodes read it.
     #[schemars(example = &"general")]
     pub anonymous_service: Option<String>,
-    /// Whether a merge takes only tokens with the claim `guest`, of all issuers and keys. Only nodes read it.
+    /// Whether a merge accepts only tokens with the claim `guest`, of all issuers and keys. Only nodes read it.
     only_marked_guests: bool,
 }
 
@@ -202,7 +202,7 @@ pub(super) struct IssuerRules {
     /// The registered apps. Without a list, any app has `service`.
     pub(super) clients: Option<BTreeMap<String, Service>>,
     pub(super) service: Service,
-    /// The places whose users the issuer may speak for. Without a list, all.
+    /// The jurisdictions whose users the issuer may speak for. Without a list, all.
     pub(super) homes: Option<Arc<[Jurisdiction]>>,
     /// The issuer under whose name the users are known, if it is another one.
     pub(super) users_of: Option<Issuer>,

@@ -8,8 +8,8 @@ const PREVIEW_LENGTH = 8;
 const TYPING_PAUSE_MS = 200;
 const PIN_OBSTACLES = "Hiding, stock, filters and age limits beat a pin, and no product shows on its own page.";
 const ARMS = {
-  main: "An experiment runs. This list is your row.",
-  control: "An experiment runs. This list is the row that yours is compared with.",
+  main: "An A/B test is running. These recommendations come from your row.",
+  control: "An A/B test is running. These recommendations come from the control row.",
 };
 
 function formatPrice({ price, currency } = {}) {

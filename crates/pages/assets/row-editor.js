@@ -4,7 +4,7 @@ import { nameProduct } from "./catalog.js";
 import { build, buildAction, find } from "./elements.js";
 
 export const KINDS_WITH_PRODUCT = ["similar", "together", "related", "cart"];
-const RESTART_QUESTION = "This row has an experiment. A change begins it again, without its figures so far. Go on?";
+const RESTART_QUESTION = "This row has an A/B test. A change restarts the test and discards its figures so far. Continue?";
 
 const toPath = (name) => `rows/${encodeURIComponent(name)}`;
 const isSamePin = (one, other) => one.item === other.item && String(one.with ?? []) === String(other.with ?? []);
@@ -48,13 +48,13 @@ export class RowEditor {
     });
     connect("#definition", (fields) => this.#saveDefinition(fields));
     connect("#pin", ({ product }) => this.pin(product.value.trim()));
-    connect("#start-experiment", ({ kind, share, goal }) => this.#changeRow("The experiment runs.", (row) => {
+    connect("#start-experiment", ({ kind, share, goal }) => this.#changeRow("The A/B test is running.", (row) => {
       row.experiment = { kind: kind.value, share: share.valueAsNumber / 100, goal: goal.value || undefined };
     }));
-    connect("#end-experiment", () => this.#changeRow("The experiment has ended. All users get your row.", (row) => {
+    connect("#end-experiment", () => this.#changeRow("The A/B test has ended. All users get your row.", (row) => {
       delete row.experiment;
     }));
-    find("#restart-experiment").onclick = () => page.act(() => this.#changeRow("The experiment has begun again.", (row) => {
+    find("#restart-experiment").onclick = () => page.act(() => this.#changeRow("The A/B test has restarted.", (row) => {
       if (row.experiment) row.experiment.run = (row.experiment.run ?? 0) + 1;
     }));
     for (const button of ["#delete-row", "#reset-row"]) find(button).onclick = () => page.act(() => this.#deleteRow());
@@ -96,7 +96,7 @@ export class RowEditor {
   async #deleteRow() {
     const name = this.#page.rowName;
     const question = isBuiltIn(name)
-      ? `Reset the row “${name}”? It loses its pins, filters and experiment.`
+      ? `Reset the row “${name}”? It loses its pins, filters and A/B test.`
       : `Delete the row “${name}”? Pages that ask for it get an error.`;
     if (!confirm(question)) return "";
     await this.#page.callApi("DELETE", toPath(name));

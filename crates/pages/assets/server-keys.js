@@ -1,4 +1,4 @@
-// The page Server keys.
+// The page API keys.
 
 import { build, buildAction, copyField, find } from "./elements.js";
 

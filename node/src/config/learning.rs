@@ -19,7 +19,7 @@ pub struct RawLearning {
     /// The change in the number of items that starts a run, as a share of the catalog at the last run.
     #[schemars(example = 0.1)]
     pub moved: Option<f64>,
-    /// The domains that learn together. Without it, the widest circles that the packs allow.
+    /// The domains that learn together. Without it, the widest circles that the policy packs allow.
     #[schemars(example = &"eu,in+us")]
     pub circles: Option<String>,
     /// The share of NDCG that a new model may lose. One that loses more waits for a person, or is withdrawn.
@@ -28,7 +28,7 @@ pub struct RawLearning {
     /// The minutes between two comparisons of a newly served model with the one before. Each reads all users.
     #[schemars(extend("default" = LearningSettings::default().watch_interval.as_secs() / 60))]
     pub watch_minutes: Option<u32>,
-    /// The share of one core that the building of lists may take while events arrive. Lists wait at most two minutes.
+    /// The share of one core for building item-to-item tables while events arrive. A build waits at most two minutes.
     #[schemars(extend("default" = LearningSettings::default().lists_share))]
     pub lists_share: Option<f64>,
 }

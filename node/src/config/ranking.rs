@@ -1,4 +1,4 @@
-//! The `[ranking]` settings: the objectives for slates besides relevance and the packs' minimums.
+//! The `[ranking]` settings: the objectives for ranking besides relevance and the packs' minimums.
 //!
 //! ```toml
 //! [ranking]
@@ -44,16 +44,16 @@ pub struct RawRanking {
     /// The weight, 0 to 1, that prefers creators who have got less attention in a row than their share of users.
     #[schemars(extend("default" = 0.0))]
     pub fair_attention: Option<f64>,
-    /// The largest share of a slate's items by one creator, above 0. 1 sets no limit.
+    /// The largest share of a result's items by one creator, above 0. 1 sets no limit.
     #[schemars(extend("default" = 1.0))]
     pub creator_share_max: Option<f64>,
-    /// The largest share of a slate that goes to random new items, so that they get their first events.
+    /// The largest share of a result that goes to random new items, so that they get their first events.
     #[schemars(extend("default" = 0.0))]
     pub exploration_share_max: Option<f64>,
     /// Whether popularity weighs a play by its `progress`, which favors short items. A skip counts in neither case.
     #[schemars(extend("default" = true))]
     pub weigh_plays: Option<bool>,
-    /// An alert fires if the mean diversity of a week's lists is below this, 0 to 1.
+    /// An alert fires if the mean diversity of a week's results is below this, 0 to 1.
     #[schemars(extend("default" = ValueBounds::default().diversity_min))]
     pub alert_diversity_min: Option<f64>,
     /// The same for their novelty, in bits.

@@ -20,7 +20,7 @@ pub struct RawStorage {
     /// The hours between two rounds of expiry and rewriting, at most 24. An erasure waits for the next one.
     #[schemars(extend("default" = REWRITE_HOURS_DEFAULT))]
     pub rewrite_hours: Option<f64>,
-    /// The place of the domain's backup: a bucket, or a folder that all its nodes share. It must lie where the
+    /// Where to store the domain's backup: a bucket, or a folder that all its nodes share. It must lie where the
     /// domain's data may. The variables `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION` and `AWS_ENDPOINT`
     /// open a bucket.
     #[schemars(example = &"s3://shop-backups-eu/bailiwick")]

@@ -113,7 +113,7 @@ impl DomainOrder {
         };
         timeout(ORDER_TIMEOUT, read).await.ok().and_then(Result::ok).ok_or_else(|| {
             Failure::unavailable(format!(
-                "group {}, which orders this domain's law, has no quorum",
+                "group {}, which orders this domain's policy changes, has no quorum",
                 shard.group.id()
             ))
         })

@@ -73,7 +73,7 @@ impl OperatorService {
             view.shared_ledger.judge(&statement)?;
             client.commit_statement(statement).await?;
         }
-        Ok(vec![loss, format!("These places lose their home: {homes}.")])
+        Ok(vec![loss, format!("These jurisdictions lose their home: {homes}.")])
     }
 
     async fn describe_own_loss(&self) -> Result<String, Failure> {

@@ -113,8 +113,7 @@ impl ServiceContext {
         if Arc::ptr_eq(&known, &self.policy.apply_leases(&known, home, location)) {
             return Ok(known);
         }
-        let message =
-            "the law of the home or the location is another domain's, which does not answer";
+        let message = "the policy of the home or the location belongs to another domain, which does not answer";
         Err(Failure::unavailable(message).with_retry_after(LEASE_RETRY_DELAY))
     }
 

@@ -47,7 +47,7 @@ impl ServiceContext {
         let verified = self.token_verifier.verify_server_key(key, user, location, self.now());
         let verified = verified.map_err(|refusal| refusal.to_key_failure(to_field))?;
         if verified.server_key.as_ref().is_none_or(|key| key.domain != *self.domain()) {
-            return Err(Failure::new(ErrorKind::Refused, "the server key is of another domain"));
+            return Err(Failure::new(ErrorKind::Refused, "the API key belongs to another domain"));
         }
         self.confine_to_domain(verified)
     }

@@ -37,7 +37,7 @@ impl RouterState {
             if user.is_some() {
                 let kind =
                     if bearer.is_some() { ErrorKind::Refused } else { ErrorKind::Unauthenticated };
-                let message = "the headers X-User need a server key; a token names its user itself";
+                let message = "the headers X-User need an API key; a token names its user itself";
                 return Err(Failure {
                     field: Some("x-user".into()),
                     ..Failure::new(kind, message)
@@ -53,7 +53,7 @@ impl RouterState {
         };
         // No script can remove these two. Node.js sends `Sec-Fetch-Mode` too, so that one tells nothing.
         if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
-            let message = "a server key must not be in a browser: revoke it, and give pages tokens from POST /v1/tokens";
+            let message = "an API key must not be in a browser: revoke it, and give pages tokens from POST /v1/tokens";
             return Err(Failure::new(ErrorKind::Refused, message).into());
         }
         let user = user.unwrap_or_default();
@@ -64,7 +64,8 @@ impl RouterState {
         if key.domain != self.local_domain {
             let view = self.cluster_view.current();
             let edge = self.find_edge(&view, &key.domain).unwrap_or("a router there".into());
-            let message = format!("the server key is of domain {}: send it to {edge}", key.domain);
+            let message =
+                format!("the API key belongs to domain {}: send it to {edge}", key.domain);
             return Err(Failure::new(ErrorKind::Refused, message).into());
         }
         check_access(rule, Some(&verified))?;

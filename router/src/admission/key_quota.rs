@@ -24,7 +24,7 @@ pub(crate) fn check_batch_size(
         return Ok(());
     }
     let message = format!(
-        "the quota of the key `{name}` allows {most} requests within this batch's time; send fewer, or create a key with a larger `--quota`"
+        "the rate limit of the key `{name}` allows {most} requests within this batch's time; send fewer, or create a key with a larger `--quota`"
     );
     Err(Failure { field: Some("requests".into()), ..Failure::new(ErrorKind::Invalid, message) })
 }
@@ -61,7 +61,7 @@ impl KeyQuotas {
         if !wait.is_zero() && now + wait > deadline {
             let KeyUse { name, quota, .. } = key;
             let message =
-                format!("the key `{name}` is over its quota of {quota} requests a second");
+                format!("the key `{name}` is over its rate limit of {quota} requests a second");
             return Err(Failure::new(ErrorKind::Overloaded, message).with_retry_after(wait));
         }
         *until = now.max(*until) + Duration::from_secs(count.into()) / key.quota.max(1);

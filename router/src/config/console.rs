@@ -37,7 +37,7 @@ pub struct RawConsole {
     /// Requests `privacy:requests`, Regulator `audit:read`, Products `items:write` and `recommend`, and Upload also `import`.
     #[schemars(extend("default" = SCOPES))]
     scopes: Option<Vec<String>>,
-    /// Lets `bailiwick console` trade a server key or a token of staff for a link that logs in once.
+    /// Lets `bailiwick console` trade an API key or a token of staff for a link that logs in once.
     links: bool,
     /// The console of each other domain. The page Upload links to it for the orders that belong there.
     #[schemars(example = BTreeMap::from([("us", "https://console.us.example.org")]))]
@@ -45,7 +45,7 @@ pub struct RawConsole {
     /// Further parameters of the login, which some providers need to name the audience.
     #[schemars(example = BTreeMap::from([("audience", "bailiwick")]))]
     parameters: BTreeMap<String, String>,
-    /// Serves the law in force at `/law`, without a login.
+    /// Serves the policies in force at `/law`, without a login.
     public_page: bool,
     /// An `https://` or `mailto:` address for comments on public drafts.
     #[schemars(example = &"mailto:law@example.org")]

@@ -21,7 +21,7 @@ pub struct RawConfig {
     /// The port for `/livez`, `/readyz`, `/metrics` and the console.
     #[serde(default = "RawConfig::admin_listen")]
     pub admin_listen: String,
-    /// The place where this router stands. A request counts as made there, unless its own place is known.
+    /// The jurisdiction where this router runs. A request counts as made there, unless its own location is known.
     #[schemars(example = &"EU-DE")]
     pub location: String,
     /// The folder with `cert.pem` and `key.pem`. The router reads it again when it changes, and renews what `join` got.
@@ -30,7 +30,7 @@ pub struct RawConfig {
     /// The folder with `trust.toml` and the CAs that it names. Further domains come from the nodes.
     #[schemars(example = &"/etc/bailiwick/trust")]
     pub trust: PathBuf,
-    /// TLS on the public port. Without it the port takes clear text, for use behind a proxy or on loopback.
+    /// TLS on the public port. Without it the port accepts clear text, for use behind a proxy or on loopback.
     #[serde(default)]
     pub tls: Option<RawTls>,
     /// The tokens that count. Give all nodes and routers the same table, since each checks tokens itself.
@@ -45,13 +45,13 @@ pub struct RawConfig {
     #[schemars(example = BTreeMap::from([("us", "https://us.example.org")]))]
     #[serde(default)]
     pub edges: BTreeMap<String, String>,
-    /// An MMDB file with the places of addresses, which is read again when it changes. The states of the US need one
+    /// An MMDB file with the locations of addresses, which is read again when it changes. The states of the US need one
     /// of cities.
     #[schemars(example = &"/var/lib/GeoIP/GeoLite2-City.mmdb")]
     #[serde(default)]
     pub mmdb: Option<PathBuf>,
     /// The proxies whose `X-Client-Jurisdiction` and `X-Forwarded-For` count. From anybody else,
-    /// these would let clients choose their law.
+    /// these would let clients choose their jurisdiction.
     #[schemars(example = ["10.0.0.0/8"])]
     #[serde(default)]
     pub trusted_proxies: Vec<String>,

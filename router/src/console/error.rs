@@ -14,7 +14,7 @@ pub(super) enum ConsoleError {
     StalePage,
     #[error("There is no such {0}.")]
     NotFound(&'static str),
-    #[error("The router reaches no node, so it does not know the law. Try again in a moment.")]
+    #[error("The router reaches no node, so it can't load the policies. Try again in a moment.")]
     NoLease,
     #[error("The request took too long. Reload the page before you repeat a step.")]
     Timeout,

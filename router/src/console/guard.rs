@@ -38,7 +38,8 @@ pub(super) async fn require_login(
     let target = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
     let id = console.config.read_cookie(request.headers(), SESSION_COOKIE);
     let Some(session) = id.and_then(|id| console.sessions.get(id)) else {
-        return console.offer_login("Log in to read and change the law of your domain.", &target);
+        return console
+            .offer_login("Log in to read and change the policies of your domain.", &target);
     };
     let sent = request.headers().get("x-csrf-token").map(|secret| sha256_hex(secret.as_bytes()));
     if !request.method().is_safe() && sent != Some(sha256_hex(session.login.csrf_token.as_bytes()))

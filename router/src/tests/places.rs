@@ -263,7 +263,7 @@ async fn only_a_trusted_proxy_says_where_a_request_is_made() {
     let (status, _, found) = trusting.send("POST", RECOMMEND.1, &bad, "").await;
     assert_eq!((status, &found["error"]["field"]), (400, &json!("x-client-jurisdiction")));
     assert_eq!(strict.send("POST", RECOMMEND.1, &bad, "").await.0, 200);
-    // A proxy that adds its header to the client's would let clients choose their law.
+    // A proxy that adds its header to the client's would let clients choose their jurisdiction.
     let twice = [("x-client-jurisdiction", "US-CA"), ("x-client-jurisdiction", "US-NY")];
     let (status, _, found) = trusting.send("POST", RECOMMEND.1, &twice, "").await;
     assert_eq!((status, &found["error"]["field"]), (400, &json!("x-client-jurisdiction")));

@@ -30,7 +30,7 @@ pub struct TokenArgs {
     /// The user.
     #[arg(long, value_parser = |text: &str| Subject::new(text))]
     pub sub: Subject,
-    /// Place where the user lives.
+    /// Jurisdiction where the user lives.
     #[arg(long, default_value = "EU-DE")]
     pub home: Jurisdiction,
     /// Age band of the user.

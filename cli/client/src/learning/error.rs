@@ -26,7 +26,7 @@ pub enum LearnError {
     },
     /// Some nodes do not serve the model.
     #[error(
-        "the model is ready, but after {} s these nodes do not serve it or its lists: {nodes}; `bailiwick learn status` \
+        "the model is ready, but after {} s these nodes do not serve it or its item-to-item tables: {nodes}; `bailiwick learn status` \
          shows when they do",
         after.as_secs()
     )]

@@ -46,7 +46,7 @@ pub async fn roll_back_model(client: &ApiClient) -> Result<v1::LearningStatus, L
     wait_for_own_circle(client, status).await
 }
 
-/// Serves the model that waits after its review. `by` names the team that takes the decision.
+/// Serves the model that waits after its review. `by` names the team that makes the decision.
 ///
 /// # Errors
 /// As [`roll_back_model`], or [`LearnError::NothingWaits`].

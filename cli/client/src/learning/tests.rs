@@ -90,7 +90,10 @@ async fn a_model_that_a_node_does_not_serve_is_an_error() {
     let client = ApiClient::new("http://127.0.0.1:1").unwrap();
     let waiting: v1::LearningStatus = serde_json::from_value(waiting).unwrap();
     let error = wait_until_served(&client, waiting, Duration::ZERO).await.unwrap_err();
-    assert!(error.to_string().contains("do not serve it or its lists: eu-west-1;"), "{error}");
+    assert!(
+        error.to_string().contains("do not serve it or its item-to-item tables: eu-west-1;"),
+        "{error}"
+    );
 }
 
 #[tokio::test]

@@ -47,10 +47,10 @@ pub struct RunArgs {
     /// Run each node and router as its own process.
     #[arg(long)]
     pub processes: bool,
-    /// The number of nodes in eu. With more than three, each holds a part of the users.
+    /// The number of nodes in eu. With more than three, each stores a part of the users.
     #[arg(long, default_value_t = 3, env = "BAILIWICK_DEV_NODES", value_parser = clap::value_parser!(u8).range(1..=12))]
     pub nodes: u8,
-    /// The number of users groups in each domain. Only --restore changes it later, to a multiple.
+    /// The number of user shards in each domain. Only --restore changes it later, to a multiple.
     #[arg(long, default_value_t = 2, env = "BAILIWICK_DEV_GROUPS", value_parser = clap::value_parser!(u16).range(1..=48))]
     pub groups: u16,
     /// With --processes: do not restart a process that ended by itself.
@@ -59,7 +59,7 @@ pub struct RunArgs {
     /// Run a domain's processes in a network namespace, at an address of their own. Needs root.
     #[arg(long = "place", value_name = "DOMAIN=ADDRESS@FILE", requires = "processes")]
     pub places: Vec<Netns>,
-    /// Port of the first router. The others follow. 0 takes free ports.
+    /// Port of the first router. The others follow. 0 picks free ports.
     #[arg(long, default_value_t = 8080, value_parser = clap::value_parser!(u16).range(..=65533))]
     pub base_port: u16,
     /// Data set: posters, movielens, bookcrossing, events:FILE, or none. A new cluster gets movielens in a checkout,
@@ -72,13 +72,13 @@ pub struct RunArgs {
     /// Load at most this many users, the examples first. Item vectors are trained on all users.
     #[arg(long, default_value_t = 5000)]
     pub people: usize,
-    /// Also take the tokens of this OpenID provider. Without `home` and `scope`, a token is a German user's.
+    /// Also accept the tokens of this OpenID provider. Without `home` and `scope`, a token is a German user's.
     #[arg(long, value_name = "URL")]
     pub issuer: Option<String>,
     /// The audience of that provider's tokens. The default is bailiwick.
     #[arg(long, requires = "issuer")]
     pub audience: Option<String>,
-    /// Seconds that a loosening of the law waits, instead of 24 hours. It is set once for a cluster.
+    /// Seconds that a change to a looser policy waits, instead of 24 hours. It is set once for a cluster.
     #[arg(long, value_name = "SECONDS", env = "BAILIWICK_DEV_POLICY_WAIT")]
     pub policy_wait: Option<u32>,
     /// Back all domains up to this folder. It also gets the cluster's keys, so keep it as secret as the state.

@@ -41,8 +41,8 @@ pub struct EvalArgs {
     #[arg(long, default_value_t = 1000, requires = "history", value_parser = clap::value_parser!(u32).range(1..))]
     pub cases: u32,
     /// Train and rank in this process, without a cluster. The sums and scores are the same, but there are no links,
-    /// packs and minimums. --central, --domains, --threads, --held-out, --sweep, --epsilon and --balance imply this
-    /// flag.
+    /// policy packs or minimums. --central, --domains, --threads, --held-out, --sweep, --epsilon and --balance imply
+    /// this flag.
     #[arg(long)]
     pub in_process: bool,
     /// Train on pooled data, for comparison, and not domain by domain.
@@ -53,7 +53,7 @@ pub struct EvalArgs {
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub domains: Option<u16>,
     /// The domains that learn together, such as eu+us+in. A domain that is not named learns alone. By default three
-    /// domains learn as the default packs allow, eu,in+us, and any other number learns together.
+    /// domains learn as the default policy packs allow, eu,in+us, and any other number learns together.
     #[arg(long, conflicts_with = "central")]
     pub circles: Option<LearningCircles>,
     /// Use a cluster, even with --held-out or with fewer domains. A cluster is the default unless another flag implies --in-process.
@@ -80,7 +80,7 @@ pub struct EvalArgs {
     /// training. Use this to choose between settings.
     #[arg(long, value_parser = parse_share)]
     pub held_out: Option<f64>,
-    /// Show how much NDCG the packs' minimums and the operator's objectives cost. The settings are diversity, local
+    /// Show how much NDCG the policies' minimums and the operator's objectives cost. The settings are diversity, local
     /// share, calibration, freshness, and the largest share of one creator.
     #[arg(long)]
     pub sweep: bool,
@@ -90,8 +90,8 @@ pub struct EvalArgs {
     /// Extra weight for domains with few users, 0 to 1.
     #[arg(long, default_value_t = 0.0, value_parser = parse_balance)]
     pub balance: f64,
-    /// File with slates of another recommender (columns user and item, the best item first). The report compares them
-    /// user by user. May be given several times.
+    /// File with the results of another recommender (columns user and item, the best item first). The report compares
+    /// them user by user. May be given several times.
     #[arg(long)]
     pub against: Vec<PathBuf>,
     /// With --sweep or --epsilon: file for a picture of the curves.

@@ -73,7 +73,7 @@ impl ClusterMeter {
         let stat_files: Vec<_> = stat_files.filter(|file| file.exists()).collect();
         if stat_files.is_empty() {
             return Err(BenchError::Cpu(
-                "it takes a running `bailiwick dev` on this Linux machine".into(),
+                "it needs a running `bailiwick dev` on this Linux machine".into(),
             ));
         }
         let addresses = list_folders(&layout.node_dir("")).filter_map(|dir| {

@@ -171,7 +171,7 @@ fn describe_cluster(
     lines.extend(listed.iter().map(|group| describe_group(status, group)));
     if status.placement_violations.is_empty() {
         lines.push(
-            "  Every member of a users group stands in that group's domain, by its certificate."
+            "  Every replica of a user shard is in that shard's domain, according to its node's certificate."
                 .into(),
         );
     }

@@ -49,7 +49,7 @@ fn a_lost_quorum_is_told_once_with_the_way_back_and_hides_only_its_symptoms() {
         "0 of 3 nodes",
         "certificate 3 days left",
         "a: a low disk",
-        "No quorum: control, 12 users groups of eu",
+        "No quorum: control, 12 user shards of eu",
     ] {
         assert!(text.contains(message), "{text}");
     }

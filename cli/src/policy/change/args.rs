@@ -22,7 +22,8 @@ pub enum ChangeCommand {
         #[command(flatten)]
         cluster: LawClusterArgs,
     },
-    /// Begin a change: a new version of a pack, the end of a suspension, or the claim to a place or its hosting.
+    /// Begin a change: a new version of a policy pack, the end of a suspension, or the claim or hosting of a
+    /// jurisdiction.
     Draft {
         #[command(flatten)]
         subject: DraftSubject,
@@ -55,7 +56,7 @@ pub enum ChangeCommand {
     Suspend {
         /// `profiling`, or a variant such as profile_full.
         target: String,
-        /// The place. Without it, your whole domain.
+        /// The jurisdiction. Without it, your whole domain.
         #[arg(long)]
         place: Option<Jurisdiction>,
         /// The reason, for the record.
@@ -64,9 +65,9 @@ pub enum ChangeCommand {
         #[command(flatten)]
         cluster: LawClusterArgs,
     },
-    /// Draft the withdrawal of a version. The version before it then holds again.
+    /// Draft the withdrawal of a version. The version before it then applies again.
     Withdraw {
-        /// The pack, for example EU-DE.
+        /// The policy pack, for example EU-DE.
         pack: Jurisdiction,
         /// The number of the version.
         #[arg(value_name = "VERSION")]
@@ -84,14 +85,14 @@ pub enum ChangeCommand {
         #[command(flatten)]
         target: DraftTarget,
     },
-    /// Show the packs, drafts, suspensions and nodes of your domain, or one draft.
+    /// Show the policy packs, drafts, suspensions and nodes of your domain, or one draft.
     Status {
         /// The id of a draft, or its first digits.
         id: Option<String>,
         #[command(flatten)]
         cluster: LawClusterArgs,
     },
-    /// Show who changed the law, and when.
+    /// Show who changed the policies, and when.
     Log {
         /// Only statements after this position.
         #[arg(long, default_value_t = 0)]
@@ -146,7 +147,7 @@ pub enum KeyCommand {
 
 #[derive(Debug, Args)]
 pub struct KeyHolder {
-    /// The holder's handle, of a-z, 0-9 and ._-@. All domains can read it.
+    /// The key owner's handle, of a-z, 0-9 and ._-@. All domains can read it.
     #[arg(long)]
     pub(super) person: String,
     /// The key's rights: author, approver, keys.
@@ -157,16 +158,17 @@ pub struct KeyHolder {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct DraftSubject {
-    /// The file with the new version of a pack.
+    /// The file with the new version of a policy pack.
     pub(super) file: Option<PathBuf>,
     /// End the suspension with this id.
     #[arg(long, value_name = "ID")]
     pub(super) lift: Option<String>,
-    /// Claim a place that no domain owns.
-    #[arg(long, value_name = "PLACE")]
+    /// Claim a jurisdiction that no domain owns.
+    #[arg(long, value_name = "JURISDICTION")]
     pub(super) claim: Option<Jurisdiction>,
-    /// Keep the data of a place whose own domain the cluster lacks. Its pack must allow a transfer to yours.
-    #[arg(long, value_name = "PLACE")]
+    /// Store the data of a jurisdiction whose own domain the cluster lacks. Its policy pack must allow a transfer to
+    /// yours.
+    #[arg(long, value_name = "JURISDICTION")]
     pub(super) host: Option<Jurisdiction>,
 }
 

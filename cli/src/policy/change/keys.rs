@@ -35,7 +35,7 @@ pub(super) async fn execute(
     let next = if key.revoked {
         "Next: `bailiwick policy status` shows the drafts that need a new approval."
     } else {
-        "Next: the holder can sign with this key."
+        "Next: its owner can sign with this key."
     };
     Ok(CommandReport::new(&key, vec![describe_key(&key), next.to_owned()]))
 }

@@ -108,7 +108,7 @@ pub(super) fn describe_status(status: &v1::LawStatus) -> Vec<String> {
         format!("{:<4} {:<14} {state}", node.domain, node.node)
     });
     let mut lines =
-        vec![format!("The law of domain {}, at position {}", status.domain, status.position)];
+        vec![format!("The policies of domain {}, at position {}", status.domain, status.position)];
     for (title, rows) in [
         ("Packs", packs.collect()),
         ("Drafts", drafts.collect()),

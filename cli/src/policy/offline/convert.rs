@@ -13,7 +13,7 @@ use super::packs::{list_pack_files, load_neighbors, read_pack};
 /// The packs to translate.
 #[derive(Debug, clap::Args)]
 pub struct ConvertArgs {
-    /// Pack file, or folder of packs.
+    /// Policy pack file, or folder of packs.
     path: PathBuf,
     /// File or folder to write; no file is overwritten. Without it, a single pack goes to standard output.
     #[arg(long, short)]
@@ -66,7 +66,7 @@ fn list_notes(file: &PackFile) -> Vec<String> {
         .translation_notes()
         .iter()
         .map(|note| format!("line {} becomes stricter: {}", note.line, note.text));
-    let laxer = "unknown_age no longer binds the rules of parents and other places; add proof_needed there if you need that";
+    let laxer = "unknown_age no longer binds the rules of parents and other jurisdictions; add proof_needed there if you need that";
     stricter.chain(file.has_unknown_age_as_minor().then(|| laxer.to_owned())).collect()
 }
 

@@ -13,7 +13,7 @@ use super::packs::load_or_default;
 /// The cases to decide.
 #[derive(Debug, clap::Args)]
 pub struct DecideArgs {
-    /// Folder of the packs; by default deploy/policies, or without that folder the packs in this program.
+    /// Folder of the policy packs; by default deploy/policies, or without that folder the packs in this program.
     #[arg(long)]
     packs: Option<PathBuf>,
     /// Table of cases: CSV or a spreadsheet.
@@ -26,7 +26,7 @@ pub struct DecideArgs {
 pub struct TestArgs {
     /// Table of cases with columns such as `expected_variant`: CSV or a spreadsheet.
     file: PathBuf,
-    /// Folder of the packs; by default the table's folder if it has packs, else as for `decide`.
+    /// Folder of the policy packs; by default the table's folder if it has packs, else as for `decide`.
     #[arg(long)]
     packs: Option<PathBuf>,
 }

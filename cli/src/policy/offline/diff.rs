@@ -12,9 +12,9 @@ use super::packs::{load_neighbors, load_packs, read_pack};
 /// The packs to compare.
 #[derive(Debug, clap::Args)]
 pub struct DiffArgs {
-    /// Old pack file or folder.
+    /// Old policy pack file or folder.
     old: PathBuf,
-    /// New pack file or folder.
+    /// New policy pack file or folder.
     new: PathBuf,
     /// Folder with the parents of both packs. By default each file's own folder, else the packs in this program.
     #[arg(long)]

@@ -19,19 +19,19 @@ use super::packs::load_or_default;
 /// The request to explain.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Folder of the packs; by default deploy/policies, or without that folder the packs in this program.
+    /// Folder of the policy packs; by default deploy/policies, or without that folder the packs in this program.
     #[arg(long)]
     packs: Option<PathBuf>,
-    /// Place where the user lives.
+    /// Jurisdiction where the user lives.
     #[arg(long)]
     home: Jurisdiction,
-    /// Place of the request; by default the home.
+    /// Jurisdiction in which the request is made; by default the user's home.
     #[arg(long)]
     location: Option<Jurisdiction>,
     /// The kind of service: general, social, vlop, vod.
     #[arg(long, default_value_t = Service::General)]
     service: Service,
-    /// The use of the list: feed, notification, advertising.
+    /// The purpose of the recommendations: feed, notification, advertising.
     #[arg(long, default_value_t = ListPurpose::Feed)]
     purpose: ListPurpose,
     /// The hour where the user is: 0 to 23, unknown.

@@ -14,7 +14,7 @@ use super::packs::{PACKS_DIR, list_pack_files, read_pack};
 /// The packs to format.
 #[derive(Debug, clap::Args)]
 pub struct FormatArgs {
-    /// Pack files, or folders of packs.
+    /// Policy pack files, or folders of packs.
     #[arg(default_value = PACKS_DIR)]
     paths: Vec<PathBuf>,
     /// Change nothing, and fail if a file is not in its canonical form.

@@ -21,7 +21,7 @@ use self::report::CommandReport;
 /// The subcommands of `bailiwick policy` that need no cluster.
 #[derive(Debug, Subcommand)]
 pub enum OfflineCommand {
-    /// Check every pack of a folder, alone and together with the others.
+    /// Check every policy pack of a folder, alone and together with the others.
     Check(CommandArgs<check::CheckArgs>),
     /// Decide a table of cases: CSV in, CSV out. A bad row is reported by its number, and the others are decided.
     Decide(CommandArgs<decide::DecideArgs>),
@@ -29,13 +29,13 @@ pub enum OfflineCommand {
     Test(CommandArgs<decide::TestArgs>),
     /// Explain one decision, step by step, with rules and citations.
     Explain(CommandArgs<explain::ExplainArgs>),
-    /// Compare two packs, or two folders of packs, for every request.
+    /// Compare two policy packs, or two folders of packs, for every request.
     Diff(CommandArgs<diff::DiffArgs>),
-    /// Translate packs of schema 1 to schema 2.
+    /// Translate policy packs of schema 1 to schema 2.
     Convert(CommandArgs<convert::ConvertArgs>),
-    /// Rewrite packs in their canonical form. Comments and hashes stay.
+    /// Rewrite policy packs in their canonical form. Comments and hashes stay.
     Fmt(CommandArgs<format::FormatArgs>),
-    /// Print the JSON Schema of a pack, for editors.
+    /// Print the JSON Schema of a policy pack, for editors.
     Schema(CommandArgs<schema::SchemaArgs>),
 }
 

@@ -1,4 +1,4 @@
-//! `policy schema`: the JSON Schema of a pack. Editors use it to complete and check keys.
+//! `policy schema`: the JSON Schema of a policy pack. Editors use it to complete and check keys.
 
 use bailiwick_core::policy::{
     AgeAssurance, AlgorithmVariant, ClosedEnum, LegalStatus, LimitKind, ListPurpose, PACK_FIELDS,

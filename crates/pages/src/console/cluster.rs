@@ -160,7 +160,7 @@ pub fn render_cluster(
         (render_intro("Cluster", "The machines of each domain, and what needs mending. The page keeps itself current."))
         #cluster {
             (render_faults(&faults))
-            @if faults.is_empty() { p.alert.calm { "The cluster is well. No group of users has a member outside its domain." } }
+            @if faults.is_empty() { p.alert.calm { "The cluster is well. No user shard has a replica outside its domain." } }
             .thirds { @for domain in &status.domains { (render_domain(domain)) } }
             @if !regions.is_empty() { (render_regions(&regions)) }
             (render_flows(flows))

@@ -80,14 +80,14 @@ pub fn is_stalled(status: &v1::ClusterStatus, domain: &v1::DomainStatus) -> bool
             .any(|group| is_group_of(group, &domain.domain) && lacks_quorum(status, group))
 }
 
-/// Names groups in few words, such as `control, 12 users groups of eu`.
+/// Names groups in few words, such as `control, 12 user shards of eu`.
 pub fn name_groups(groups: &[&v1::GroupStatus]) -> String {
     let mut by_home = BTreeMap::<_, Vec<&str>>::new();
     for group in groups {
         by_home.entry(find_home(group)).or_default().push(&group.group);
     }
     let parts = by_home.iter().map(|(home, names)| match home {
-        Some(home) if names.len() > 2 => format!("{} users groups of {home}", names.len()),
+        Some(home) if names.len() > 2 => format!("{} user shards of {home}", names.len()),
         _ => names.join(", "),
     });
     parts.collect::<Vec<_>>().join(", ")
@@ -225,7 +225,7 @@ fn describe_missing_backup(domain: &v1::DomainStatus) -> Option<String> {
     let state = if domain.nodes.iter().any(|node| node.makes_backup) {
         "has yet to finish a backup; `bailiwick backup now` tries at once"
     } else {
-        "has no backup; `backup` in its nodes' table `[storage]` names the place of one"
+        "has no backup; `backup` in its nodes' table `[storage]` says where to store one"
     };
     find_backup_age(domain).is_none().then(|| format!("domain {} {state}", domain.domain))
 }
@@ -272,7 +272,7 @@ fn describe_lost_quorums(status: &v1::ClusterStatus, own: &str) -> Vec<ClusterFa
     if !unheld.is_empty() {
         let groups = name_groups(&unheld);
         let text = format!(
-            "no node that answers holds {groups}: start the silent nodes; if all are lost, restore the domain"
+            "no node that answers has a replica of {groups}: start the silent nodes; if all are lost, restore the domain"
         );
         return vec![describe_stall(status, text, &unheld)];
     }

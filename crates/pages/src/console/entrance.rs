@@ -54,7 +54,7 @@ pub fn render_invitation(person: &str, status: &v1::LawStatus) -> String {
 
 /// Renders the made-up staff of `bailiwick dev`, each as a domain and a handle.
 pub fn render_staff_choice(people: &[(&str, &str)]) -> String {
-    let lead = "Each domain has three made-up people, since nobody changes the law alone. \
+    let lead = "Each domain has three made-up people, since nobody can change a policy alone. \
         Write a draft as one, then approve it as another.";
     let content = html! { .console {
         (render_intro(html! { "Open the console " em { "as one of the staff." } }, lead))

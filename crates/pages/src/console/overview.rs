@@ -82,7 +82,7 @@ fn render_traffic(traffic: &ListTraffic) -> Markup {
     }
     let content = html! {
         p.muted { "At this router, since it started " (format_age(traffic.uptime.as_secs())) " ago." }
-        @if lists + traffic.failed == 0 { p { "No app has asked for a list yet." } } @else {
+        @if lists + traffic.failed == 0 { p { "No app has asked for recommendations yet." } } @else {
             .figures {
                 p { strong { (format_count(lists)) } "answered" }
                 p { strong { (format_count(traffic.failed)) } "refused or failed" }
@@ -95,7 +95,7 @@ fn render_traffic(traffic: &ListTraffic) -> Markup {
             (render_scaled_columns(&columns, columns.len() as i32, &ticks))
         }
     };
-    render_panel("Lists", content)
+    render_panel("Results", content)
 }
 
 /// Returns what is wrong with the machines, as far as the reader may know.

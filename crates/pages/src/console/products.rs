@@ -26,7 +26,7 @@ pub(super) const ROW_KINDS: [(&str, &str); 10] = [
 /// Renders the page. `edge_url` is the public address of the domain's routers, and `own_url` its stand-in.
 pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) -> String {
     let lead =
-        "Find an item, see its rows with their reasons, and change them. A change holds at once.";
+        "Find an item, see its rows with their reasons, and change them. A change applies at once.";
     let content = html! {
         (render_intro(adapt_label("Products", view.is_feed), lead))
         p.alert #refusal role="alert" hidden {}
@@ -41,7 +41,7 @@ pub fn render_products(view: &StaffView, edge_url: Option<&str>, own_url: &str) 
                 (render_panel("How good are the rows?", html! { #quality {} }))
                 .thirds {
                     (render_panel("Definition", render_definition(view.is_feed)))
-                    (render_panel("Experiment", render_experiment(view.is_feed)))
+                    (render_panel("A/B test", render_experiment(view.is_feed)))
                 }
             }
         }
@@ -147,14 +147,14 @@ fn render_experiment(is_feed: bool) -> Markup {
                 option value="" { "Nothing, keep the share" }
                 @for goal in TestGoal::ALL { option value=(goal) { (label_goal(*goal)) } }
             } }
-            button.button.primary { "Start the experiment" }
+            button.button.primary { "Start the A/B test" }
             output {}
         }
         form #end-experiment data-for="tested" {
             p { span.state data-state="active" { "running" } " " span #arms {} }
             p { a #result href="/console/report" { "See the result in the report" } }
             .buttons {
-                button.button { "End the experiment" }
+                button.button { "End the A/B test" }
                 button.button #restart-experiment type="button" { "Restart" }
             }
             output {}

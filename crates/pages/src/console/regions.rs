@@ -205,7 +205,7 @@ fn describe_loss(stopped: &[&GroupId], groups: &[GroupVoters]) -> String {
                 if lost == all {
                     format!("the users of {domain}")
                 } else {
-                    format!("{lost} of {all} users groups of {domain}")
+                    format!("{lost} of {all} user shards of {domain}")
                 }
             }
         });

@@ -8,7 +8,7 @@ use super::parts::{render_intro, render_panel};
 const USER_SCOPES: &str = "recommend events person";
 /// The scopes that a shop's programs need, with their uses.
 const USES: [(&str, &str); 5] = [
-    (USER_SCOPES, "Act for any customer: lists, events, consent and stored data"),
+    (USER_SCOPES, "Act for any customer: recommendations, events, consent and stored data"),
     ("catalog:write", "Change products, as a feed does"),
     ("items:write", "Also change rows, and the shop's legal texts"),
     ("import", "Import past orders"),
@@ -53,7 +53,7 @@ pub fn render_server_keys(view: &StaffView) -> String {
         output {}
     } };
     let content = html! {
-        (render_intro("Server keys", lead))
+        (render_intro("API keys", lead))
         p.alert #refusal role="alert" hidden {}
         #server-keys .columns.mirrored aria-busy="true" {
             div { (render_panel("New key", form)) }
@@ -67,5 +67,5 @@ pub fn render_server_keys(view: &StaffView) -> String {
             }
         }
     };
-    view.render_page("Server keys", "Server keys", &content)
+    view.render_page("API keys", "API keys", &content)
 }

@@ -30,7 +30,7 @@ fn render_private_attributes(shop: &v1::Shop) -> Markup {
             textarea name="private_attributes" rows="3" spellcheck="false" { (shop.private_attributes.join("\n")) }
         }
         small #public-attributes aria-live="polite" {}
-        small { "Staff, server keys and the filters of your rows still use them. All domains share this list." }
+        small { "Staff, API keys and the filters of your rows still use them. All domains share this list." }
     }
 }
 
@@ -38,7 +38,7 @@ fn name_group(key: &str) -> &'static str {
     match key.split('.').next().unwrap_or_default() {
         "row" => "Row and consent question",
         "by_shop" | "reason" | "unnamed" => "Reasons",
-        "parameter" | "variant" | "code" => "Explanations of a list",
+        "parameter" | "variant" | "code" => "Explanations of recommendations",
         "data" => "My data",
         "letter" => "Letter",
         "certificate" => "Certificate",

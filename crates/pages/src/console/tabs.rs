@@ -16,7 +16,7 @@ struct TabGroup {
 const GROUPS: [TabGroup; 4] = [
     TabGroup {
         job: "System",
-        tabs: &[("", "Overview"), ("/cluster", "Cluster"), ("/server-keys", "Server keys")],
+        tabs: &[("", "Overview"), ("/cluster", "Cluster"), ("/server-keys", "API keys")],
     },
     TabGroup {
         job: "Selling",
@@ -29,9 +29,9 @@ const GROUPS: [TabGroup; 4] = [
     },
     TabGroup { job: "Privacy", tabs: &[("/requests", "Requests"), ("/audit", "Regulator")] },
     TabGroup {
-        job: "Law",
+        job: "Policy",
         tabs: &[
-            ("/places", "Places"),
+            ("/places", "Jurisdictions"),
             ("/drafts", "Drafts"),
             ("/try", "Try it"),
             ("/suspensions", "Suspensions"),

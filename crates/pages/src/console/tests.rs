@@ -65,7 +65,7 @@ fn the_check_refuses_a_past_start_and_a_code_that_names_no_place() {
         ("UK", true),
     ] {
         let part = check_in_2019(&write_pack(1, "all").replace("MX", code));
-        assert_eq!(!part.contains("names no place"), is_place, "{code}: {part}");
+        assert_eq!(!part.contains("names no jurisdiction"), is_place, "{code}: {part}");
     }
 }
 

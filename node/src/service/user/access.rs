@@ -164,7 +164,9 @@ impl UserAccess {
                 let pack = pack.pack();
                 let here = self.context.domain();
                 let other_way = if law.home.reach.contains(here) {
-                    format!(", or host the place with `bailiwick policy draft --host {pack}`")
+                    format!(
+                        ", or host the jurisdiction with `bailiwick policy draft --host {pack}`"
+                    )
                 } else {
                     format!(", since the pack allows no transfer to {here}")
                 };

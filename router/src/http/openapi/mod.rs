@@ -65,7 +65,7 @@ pub fn build_document() -> Value {
         "info": {
             "title": "Bailiwick",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Recommendations whose algorithm follows from the law of the place and the person's own choices.",
+            "description": "Recommendations whose algorithm follows from the jurisdiction's policy and the user's privacy choices.",
         },
         "tags": read_note("/tags"),
         "paths": paths,
@@ -73,7 +73,7 @@ pub fn build_document() -> Value {
             "schemas": merge_note(schemas, read_note("/schemas")),
             "requestBodies": uploads,
             "securitySchemes": {
-                "bearer": { "type": "http", "scheme": "bearer", "description": "A user's token (JWT), or a server key." },
+                "bearer": { "type": "http", "scheme": "bearer", "description": "A user's token (JWT), or an API key." },
             },
         },
     })

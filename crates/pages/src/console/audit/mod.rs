@@ -50,7 +50,7 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
         (render_intro("Regulator", "The download runs all checks, and is signed. That can take half a minute."))
         #report {
             form {
-                label { "Place " select name="place" {
+                label { "Jurisdiction " select name="place" {
                     option value="" { "All residents" }
                     (render_home_options(&view.law, &view.list_own_places(), report.place()))
                 } }

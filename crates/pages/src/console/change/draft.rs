@@ -87,7 +87,7 @@ fn render_progress(view: &StaffView, draft: &v1::PolicyDraft, file: Option<&Pack
                 format!(" It also waits {} after this step.", format_wait(view.status.wait_seconds))
             };
             format!(
-                "It starts on {}. On the day before, it holds together with the former law.{wait}",
+                "It starts on {}. On the day before, both it and the former policy apply.{wait}",
                 day.strftime("%-d %B %Y")
             )
         }
@@ -140,7 +140,7 @@ fn render_next_step(draft: &v1::PolicyDraft) -> Markup {
             SigningForm { action: "activate", button: "Activate", ..form }.render_around("")
         }
         ("spreading", _) => {
-            html! { p.muted { "Old and new hold together until all nodes know the change." } }
+            html! { p.muted { "Both the old and the new version apply until all nodes know the change." } }
         }
         (_, Some(due)) => SigningForm { button: "Sign the review", ..approval }.render_around(
             html! { p { "A second approver reviews it by " (format_time(due)) "." } },
@@ -161,7 +161,7 @@ fn render_objection(draft: &v1::PolicyDraft) -> Markup {
     };
     let citation = format!("Review of draft {}", shorten_id(&draft.id));
     html! { details { summary { "Object" } (withdrawal.render_around(html! {
-        p { "The change holds until it is withdrawn. That is a loosening, so it needs two approvers, and then waits." }
+        p { "The change applies until it is withdrawn. That is a loosening, so it needs two approvers, and then waits." }
         label { "Reason" input name="reason" maxlength="1000" required value="The reviewer objects to this version."; }
         label { "Citation" input name="citation" maxlength="300" required value=(citation); }
     })) } }

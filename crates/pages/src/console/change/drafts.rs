@@ -39,7 +39,7 @@ pub fn render_drafts(view: &StaffView) -> String {
         html! { details {
             summary { (summary) }
             (form.render_around(html! {
-                label { "Code of the place" input name="place" required; } (render_grounds(true))
+                label { "Code of the jurisdiction" input name="place" required; } (render_grounds(true))
             }))
         } }
     };
@@ -51,17 +51,17 @@ pub fn render_drafts(view: &StaffView) -> String {
             }
             div { (render_panel("Begin a draft", html! {
                 form action="/console/drafts/new" {
-                    label { "Place" select name="pack" {
+                    label { "Jurisdiction" select name="pack" {
                         (render_home_options(&view.law, &view.list_own_places(), view.law.location.as_str()))
                         optgroup label="Other countries" {
                             @for (name, code) in list_other_countries(view) { option value=(code) { (name) " (" (code) ")" } }
                         }
-                        option value="" { "Another place" }
+                        option value="" { "Another jurisdiction" }
                     } }
                     button.button.primary { "Open the editor" }
                 }
-                (render_place_form("claim", "Draft the claim", "Claim a place that no domain owns"))
-                (render_place_form("host", "Draft the hosting", "Host a place whose domain this cluster lacks"))
+                (render_place_form("claim", "Draft the claim", "Claim a jurisdiction that no domain owns"))
+                (render_place_form("host", "Draft the hosting", "Host a jurisdiction whose domain this cluster lacks"))
             })) }
         }
     })

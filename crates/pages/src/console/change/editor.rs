@@ -60,7 +60,7 @@ pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
     render_source_form(view, &format!("the first pack of {name}."), Some(place), &source)
 }
 
-/// Says what must happen before the domain can change the law of a place.
+/// Says what must happen before the domain can change the policy of a place.
 fn render_ownership(view: &StaffView, place: &Jurisdiction) -> Markup {
     let name = name_code(place.as_str());
     let wholes = place.prefixes().filter_map(|code| code.parse().ok());
@@ -78,7 +78,7 @@ fn render_ownership(view: &StaffView, place: &Jurisdiction) -> Markup {
     };
     html! { @match owner {
         Some(owner) if owner != view.status.domain => {
-            p.alert { "Only the staff of domain " (owner) " can change the law of " (name) "." }
+            p.alert { "Only the staff of domain " (owner) " can change the policy of " (name) "." }
         }
         None if !is_claimed => { (render_panel(&format!("Claim {name} first"), html! {
             p.muted { "No domain owns it, unless your operator has claimed it in owners.toml. A claim needs two approvers." }
@@ -155,7 +155,7 @@ pub fn find_entry_problem(law: &LawView, file: &PackFile) -> Option<String> {
     let code = file.pack().as_str();
     if law.find_current(code).is_none() && !is_known_place(code) {
         return Some(format!(
-            "pack: {code} names no place, so its rules would hold for nobody; choose the place from the list under Drafts"
+            "pack: {code} names no jurisdiction, so its rules would apply to nobody; choose the jurisdiction from the list under Drafts"
         ));
     }
     let first_day = file.effective_from();

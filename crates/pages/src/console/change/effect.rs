@@ -17,7 +17,7 @@ pub fn describe_expiring(effect: &v1::DraftEffect) -> Option<String> {
     let about = if is_estimate { "About " } else { "" };
     (events > 0 || profiles > 0).then(|| {
         format!(
-            "{about}{events} events and {profiles} unused profiles would expire after the second approval. That can't be taken back."
+            "{about}{events} events and {profiles} unused profiles would expire after the second approval. That can't be undone."
         )
     })
 }

@@ -28,7 +28,7 @@ pub fn render_keys(view: &StaffView) -> String {
     view.render_page("Keys", "Keys", &html! {
         (render_intro(
             "Keys",
-            "A login lets you read. A change also needs your key, which no server holds.",
+            "A login lets you read. A change also needs your key, which no server stores.",
         ))
         .columns {
             (render_panel("The keys of your domain", html! {

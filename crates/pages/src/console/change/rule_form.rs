@@ -61,10 +61,14 @@ fn list_fields() -> Vec<RuleField> {
             }
             "hours" => ("Only at local hours", Hours),
             "basis" => ("A profile needs", OneOf(list_words::<ProcessingBasis>())),
-            "without" => ("Without that, a list may use", OneOf(list_words::<AlgorithmVariant>())),
-            "at_most" => ("A list may use at most", OneOf(list_words::<AlgorithmVariant>())),
-            "diversity_floor" => ("Least diversity of a list, 0 to 1", Ratio),
-            "local_share" => ("A least share of a list", Share),
+            "without" => {
+                ("Without that, recommendations may use", OneOf(list_words::<AlgorithmVariant>()))
+            }
+            "at_most" => {
+                ("Recommendations may use at most", OneOf(list_words::<AlgorithmVariant>()))
+            }
+            "diversity_floor" => ("Minimum diversity of a result, 0 to 1", Ratio),
+            "local_share" => ("Minimum share of a result", Share),
             "duties" => ("Further duties, one a line", Lines),
             "cite" => ("The law behind it", Text),
             "status" => ("The reading of the law", OneOf(list_words::<LegalStatus>())),

@@ -17,7 +17,7 @@ use crate::console::{PageQuery, StaffView};
 pub fn render_suspensions(view: &StaffView, query: &PageQuery) -> String {
     let wait = format_wait(view.status.wait_seconds);
     let lead = format!(
-        "One person can suspend, and it holds at once. Lifting it takes two approvers and {wait}."
+        "One person can suspend, and it applies at once. Lifting it takes two approvers and {wait}."
     );
     let question = format!("Suspend now? Lifting it takes two approvers and {wait}.");
     let form = SigningForm {

@@ -34,7 +34,7 @@ fn describe_choices(choices: &v1::Consent) -> String {
     let purposes = choices.purposes.clone().unwrap_or_default();
     let mut sentences = vec![consent];
     if choices.toggle == "off" {
-        sentences.push("Personal lists are switched off.");
+        sentences.push("Personalization is switched off.");
     }
     if purposes.advertising() == "off" {
         sentences.push("Personalized advertising is switched off.");
@@ -48,7 +48,7 @@ fn describe_choices(choices: &v1::Consent) -> String {
 fn describe_other_ids(summary: &v1::UserSummary) -> Option<String> {
     let guests = match summary.guests {
         _ if summary.is_guest => {
-            return Some("This id is a guest that was merged into an account. An erasure takes that account too.".into());
+            return Some("This id is a guest that was merged into an account. An erasure also erases that account.".into());
         }
         0 => return None,
         1 => "1 guest was".to_owned(),
@@ -77,7 +77,7 @@ fn describe_other_homes(summary: &v1::UserSummary) -> Vec<String> {
             .map(|all| format!("No answer came from {all}. Look again later.")),
     );
     lines.extend(join(&summary.not_asked).map(|all| {
-        format!("The law keeps this id from {all}. If the person lived there before, ask the staff there.")
+        format!("The policy forbids sending this id to {all}. If the person lived there before, ask the staff there.")
     }));
     lines
 }
@@ -145,7 +145,11 @@ fn render_case_table(title: &str, cases: &[v1::DeskCase]) -> Markup {
         td { (format_time(case.answered_at())) @if has_deadline && case.answered_at() > case.due_at.as_str() { " " (render_state("late")) } }
         td { (reveal_controls(case.by())) }
     } } };
-    render_table(title, &["Case", "Reference", "Place", "Arrived", "Due", "Answered", "By"], rows)
+    render_table(
+        title,
+        &["Case", "Reference", "Jurisdiction", "Arrived", "Due", "Answered", "By"],
+        rows,
+    )
 }
 
 /// Renders the part of the desk that shows one user.

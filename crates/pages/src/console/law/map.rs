@@ -132,12 +132,12 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
     }
     html! { section.panel {
         .list-head {
-            h2 { "What a list may use" }
+            h2 { "What recommendations may use" }
             form.segments { @for choice in &LENSES {
                 button name="for" value=(choice.id) aria-pressed=(choice.id == lens.id) { (choice.label) }
             } }
         }
-        .map role="group" aria-label="Map of places" { @for strip in 0..COLUMNS / STRIP_COLUMNS {
+        .map role="group" aria-label="Map of jurisdictions" { @for strip in 0..COLUMNS / STRIP_COLUMNS {
             svg.own[strip == own_strip] role="group"
                 viewBox={ "0 0 " (STRIP_COLUMNS * CELL) " " (cells.len().div_ceil(COLUMNS) * CELL) } {
                 @for (index, cell) in cells.iter().enumerate().filter(|(at, cell)| find_strip(*at) == strip && **cell != ".") {

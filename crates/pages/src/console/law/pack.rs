@@ -23,7 +23,7 @@ pub fn render_pack(view: &StaffView, file: &PackFile, base: Option<&PackFile>) -
         .iter()
         .find(|stored| stored.version == file.version())
         .map_or("", |stored| &stored.state);
-    view.render_page("Places", file.title(), &html! {
+    view.render_page("Jurisdictions", file.title(), &html! {
         (render_intro(file.title(), html! { (render_state(state)) " " (render_head(file, PACK_PATH)) }))
         (render_alerts(&view.law))
         .columns {
@@ -50,9 +50,9 @@ pub(super) fn render_head(file: &PackFile, pack_path: &str) -> Markup {
     html! {
         (file.pack()) " version " (file.version()) ", from " (file.effective_from()) "."
         @if let Some(parent) = file.parent() {
-            " The rules of " a href={ (pack_path) (parent) } { (parent) } " hold here too."
+            " The rules of " a href={ (pack_path) (parent) } { (parent) } " apply here too."
         }
-        @if let Some(domain) = file.domain() { " Residents' data live in " (name_domain(domain.as_str())) ", unless another domain hosts the place." }
+        @if let Some(domain) = file.domain() { " Residents' data live in " (name_domain(domain.as_str())) ", unless another domain hosts the jurisdiction." }
         @if let Some(day) = file.review_by() { " Review it by " (day) "." }
     }
 }
@@ -116,7 +116,7 @@ fn render_actions(view: &StaffView, file: &PackFile, state: &str) -> Markup {
     html! {
         @match view.find_owner(pack) {
             Some(owner) => { p.muted { "The staff of domain " (owner) " own this pack." } }
-            None => { p.muted { "No domain owns this place. You can " a href="/console/drafts" { "claim it" } "." } }
+            None => { p.muted { "No domain owns this jurisdiction. You can " a href="/console/drafts" { "claim it" } "." } }
         }
         .buttons {
             @if view.can_change(pack) {
@@ -144,7 +144,7 @@ fn render_version(view: &StaffView, version: &v1::PackVersion, shown: &PackFile)
                     a href={ "/console/drafts/" (id) } { "Draft " (shorten_id(id)) }
                 }
                 Some(_) => { "Signed by its owner's staff" }
-                None => { "Taken from a file" }
+                None => { "Loaded from a file" }
             }
             @if version.version != shown.version() {
                 " · " a href={ "?version=" (shown.version()) "&against=" (version.version) } { "Compare" }

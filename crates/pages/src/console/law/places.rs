@@ -25,18 +25,18 @@ pub fn render_places(view: &StaffView, query: &PageQuery) -> String {
         .filter(|draft| view.is_open(draft) || draft.review_due.is_some())
         .collect();
     let lead = format!(
-        "{} places have a pack, and {} of them are yours to change. Elsewhere the strictest rules hold.",
+        "{} jurisdictions have a policy pack, and {} of them are yours to change. Elsewhere the strictest rules apply.",
         own.len() + others.len(),
         own.len()
     );
-    view.render_page("Places", "Places", &html! {
-        (render_intro("Places", lead))
+    view.render_page("Jurisdictions", "Jurisdictions", &html! {
+        (render_intro("Jurisdictions", lead))
         (render_alerts(law))
         .columns {
             div {
                 (render_map(law, query, PACK_PATH))
-                (render_place_table("Your places", law, &own, PACK_PATH))
-                (render_place_table("Other places", law, &others, PACK_PATH))
+                (render_place_table("Your jurisdictions", law, &own, PACK_PATH))
+                (render_place_table("Other jurisdictions", law, &others, PACK_PATH))
             }
             div {
                 @if !waiting.is_empty() { (render_panel("Under way", render_draft_list(&waiting))) }
@@ -66,7 +66,7 @@ pub(super) fn render_place_table(
     pack_path: &str,
 ) -> Markup {
     let columns: Vec<_> =
-        ["Place", "Version"].into_iter().chain(LENSES.map(|lens| lens.label)).collect();
+        ["Jurisdiction", "Version"].into_iter().chain(LENSES.map(|lens| lens.label)).collect();
     render_panel(
         title,
         render_table(

@@ -24,7 +24,7 @@ fn render_page(title: &str, content: &Markup) -> String {
 /// Renders all places, and the list of drafts.
 pub fn render_public_law(law: &LawView, drafts: &[v1::PolicyDraft], query: &PageQuery) -> String {
     let lead = "These rules decide which of your data a recommendation may use. \
-        The rules of your home hold together with those of the place where you are.";
+        The rules of the jurisdiction where you live apply together with those of the one where you are.";
     render_page(
         "The law in force",
         &html! {
@@ -32,7 +32,7 @@ pub fn render_public_law(law: &LawView, drafts: &[v1::PolicyDraft], query: &Page
             (render_alerts(law))
             .columns {
                 div {
-                    (render_map(law, query, PACK_PATH)) (render_place_table("Places", law, &law.list_places(), PACK_PATH))
+                    (render_map(law, query, PACK_PATH)) (render_place_table("Jurisdictions", law, &law.list_places(), PACK_PATH))
                 }
                 div {
                     (render_panel("Open for comment", html! {

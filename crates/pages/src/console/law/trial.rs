@@ -31,7 +31,7 @@ fn read_fields(law: &LawView, query: &PageQuery) -> [TrialField; 13] {
     let flag = || vec!["0".to_owned(), "1".to_owned()];
     [
         ("home", "Home", law.location.as_str(), Vec::new()),
-        ("location", "Place of the request", law.location.as_str(), Vec::new()),
+        ("location", "Location of the request", law.location.as_str(), Vec::new()),
         ("age_band", "Age", "18+", list_words::<AgeBand>()),
         ("age_assurance", "Proof of age", "declared", list_words::<AgeAssurance>()),
         ("consent", "Consent", "granted", list_words::<Consent>()),
@@ -94,7 +94,7 @@ fn render_field(law: &LawView, TrialField { name, label, value, choices }: &Tria
             "home" | "location" => { select name=(name) {
                 @if law.find_current(value).is_none() && value != "XX" { option value=(value) { (name_code(value)) } }
                 (render_place_options(&law.list_places(), value))
-                option value="XX" selected[value == "XX"] { "A place without a pack" }
+                option value="XX" selected[value == "XX"] { "A jurisdiction without a policy pack" }
             } }
             _ => { select name=(name) { @for choice in choices {
                 option value=(choice) selected[choice == value] { (name_choice(name, choice)) }
@@ -120,7 +120,7 @@ fn render_answer(law: &LawView, input: &DecisionInput) -> Markup {
     let decision = decide_with(&applicable, &input.facts);
     html! {
         section.panel.verdict {
-            p.label { "What the list may use" }
+            p.label { "What recommendations may use" }
             h2 #variant { (describe_variant(decision.variant).name) }
             ul.signals { @for signal in Signal::ALL {
                 @let is_barred = !decision.granted_signals.contains(*signal);

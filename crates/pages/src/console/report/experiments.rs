@@ -57,16 +57,16 @@ fn render_arms(
 
 fn render_measures(result: &ExperimentResult, shown: ShownResults) -> Markup {
     html! { dl.measures {
-        div { dt { "Clicks a list" } dd { (render_lift(result.clicks.as_ref())) } }
+        div { dt { "Clicks per result" } dd { (render_lift(result.clicks.as_ref())) } }
         @if shown.has_plays {
-            div { dt { "Plays a list" } dd { (render_lift(result.plays.as_ref())) } }
-            div { dt { "Finished plays a list" } dd { (render_lift(result.finished.as_ref())) } }
+            div { dt { "Plays per result" } dd { (render_lift(result.plays.as_ref())) } }
+            div { dt { "Finished plays per result" } dd { (render_lift(result.finished.as_ref())) } }
         }
-        @if shown.has_sales { div { dt { "Purchases a list" } dd { (render_lift(result.purchases.as_ref())) } } }
+        @if shown.has_sales { div { dt { "Purchases per result" } dd { (render_lift(result.purchases.as_ref())) } } }
         @for lift in &result.revenue {
-            div { dt { "Revenue a list, " (lift.currency()) } dd { (render_lift(Some(lift))) } }
+            div { dt { "Revenue per result, " (lift.currency()) } dd { (render_lift(Some(lift))) } }
         }
-        @if result.dislikes.is_some() { div { dt { "Dislikes a list" } dd { (render_lift(result.dislikes.as_ref())) } } }
+        @if result.dislikes.is_some() { div { dt { "Dislikes per result" } dd { (render_lift(result.dislikes.as_ref())) } } }
         @for (name, arm) in [("Found useful", &result.main), ("Found useful, control", &result.control)] {
             @if let Some(answers) = arm.as_ref().and_then(|arm| arm.satisfaction.as_ref()) {
                 div { dt { (name) } dd { (render_satisfaction(answers)) } }
@@ -107,9 +107,9 @@ pub(super) fn render_experiment(
     k_min: u32,
     shown: ShownResults,
 ) -> Markup {
-    let goal = if shown.has_sales { "Purchases a list" } else { "Finished plays a list" };
-    let columns = ["Users", "Clicks a list", goal, "Lists, main and control"];
-    let title = format!("Experiment on {}", reveal_controls(&experiment.row));
+    let goal = if shown.has_sales { "Purchases per result" } else { "Finished plays per result" };
+    let columns = ["Users", "Clicks per result", goal, "Results, main and control"];
+    let title = format!("A/B test on {}", reveal_controls(&experiment.row));
     render_panel(
         &title,
         html! {
@@ -119,15 +119,15 @@ pub(super) fn render_experiment(
                     " The gain of " code { (experiment.main_kind()) } " over the control " code { (experiment.control_kind()) }
                 } @else { " The gain of the row over its control" }
                 @if let Some(from) = &experiment.from { ", " (from) " to " (experiment.until()) }
-                ". Each 95 % interval holds however often you look."
+                ". Each 95 % interval is valid however often you look."
             }
             (render_traffic(experiment))
             @if let Some(result) = &experiment.result {
                 (render_measures(result, shown))
                 details {
-                    summary { (format_lists(result)) " lists, by place and age" }
+                    summary { (format_lists(result)) " results, by jurisdiction and age" }
                     (render_table(&title, &columns, html! {
-                        @for place in &experiment.places { (render_group("Place ", place, shown, &experiment.guarded_groups)) }
+                        @for place in &experiment.places { (render_group("Jurisdiction ", place, shown, &experiment.guarded_groups)) }
                         @for age in &experiment.age_bands { (render_group("Age ", age, shown, &experiment.guarded_groups)) }
                     }))
                 }

@@ -17,7 +17,7 @@ use super::text::reveal_controls;
 use super::{PageQuery, StaffView};
 
 const PERIODS: [&str; 4] = ["7", "30", "90", "180"];
-const COUNT_COLUMNS: [&str; 4] = ["Clicks per 100 lists", "Clicks", "Impressions", "Lists"];
+const COUNT_COLUMNS: [&str; 4] = ["Clicks per 100 results", "Clicks", "Impressions", "Results"];
 
 /// The results that a report shows beside its clicks.
 #[derive(Clone, Copy)]
@@ -77,7 +77,7 @@ fn render_lines(
                 @for count in [line.finished, line.plays] { td { (format_count(count)) } }
             }
             @if line.lists == 0 {
-                td.muted colspan="4" { "too few people to show their lists and clicks" }
+                td.muted colspan="4" { "too few people to show their results and clicks" }
             } @else {
                 td { (render_bar(click_rate(line), best)) (format!("{:.1}", click_rate(line))) }
                 @for count in [line.clicks, line.impressions, line.lists] { td { (format_count(count)) } }
@@ -115,7 +115,7 @@ fn list_variants(report: &Report) -> Vec<ReportLine> {
 /// Says why there is no revenue.
 fn explain_missing_revenue(report: &Report) -> &'static str {
     if report.days.iter().all(|day| day.purchases == 0) {
-        "No purchase has named a list yet. Your shop must send each purchase with the log_id of its list. Uploaded orders have none."
+        "No purchase is attributed to a recommendation yet. Your shop must send each purchase with the log_id of the result that led to it. Uploaded orders have none."
     } else {
         "These purchases came without a price, so there is no revenue. Send price and currency with each."
     }
@@ -176,11 +176,11 @@ fn render_figures(report: &Report, query: &PageQuery, shown: ShownResults) -> Ma
         (render_panel("By variant", html! {
             p.muted {
                 "Users who refuse get a less personal variant, as guests do. The gap between the variants estimates what "
-                "a refusal costs. These users differ in other ways too, so only an experiment proves a cause."
+                "a refusal costs. These users differ in other ways too, so only an A/B test proves a cause."
             }
             (render_lines(shown, "Variant", &list_variants(report), name_variant))
         }))
-        (render_panel("By place", render_lines(shown, "Place", &report.places, name_place)))
+        (render_panel("By jurisdiction", render_lines(shown, "Jurisdiction", &report.places, name_place)))
         details { summary { "Each day" } (render_lines(shown, "Day", &report.days, |line| html! { (line.day()) })) }
     }
 }
@@ -206,12 +206,12 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
                 @if !report.is_made_up { a href="?made_up=true" { "See a made-up month" } }
             }
             @if report.incomplete_days > 0 {
-                p.alert.calm { "On " (report.incomplete_days) " of these days, some lists had too few people to be shown." @if shown.has_sales { " Their revenue stands under (other)." } }
+                p.alert.calm { "On " (report.incomplete_days) " of these days, some results had too few people to be shown." @if shown.has_sales { " Their revenue is listed under (other)." } }
             }
             @if report.days.is_empty() {
                 p.alert.calm {
-                    "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list"
-                    @if shown.has_sales { ", or a list has earned money" } "."
+                    "There is nothing to show yet. A day counts once " (report.k_min) " people have received recommendations"
+                    @if shown.has_sales { ", or a recommendation has earned money" } "."
                 }
                 @for experiment in &report.experiments { (render_experiment(experiment, report.k_min, shown)) }
             } @else { (render_figures(report, query, shown)) }

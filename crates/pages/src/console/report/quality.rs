@@ -68,7 +68,7 @@ pub fn render_quality(quality: &QualityReport) -> String {
     let items = if is_of_plays { "items" } else { "products" };
     let part = html! { @if let Some(since) = &quality.since {
         p.muted {
-            "The rows learned from your " (if is_of_plays { "plays" } else { "orders" }) " before " (since) ", and were tested on later ones. Each list had "
+            "The rows learned from your " (if is_of_plays { "plays" } else { "orders" }) " before " (since) ", and were tested on later ones. Each result had "
             (quality.limit) " " (items) ", without your pins and filters."
         }
         ul.rows { @for (kind, label) in ROW_KINDS { @if let Some((question, needed)) = describe(kind) {
@@ -82,7 +82,7 @@ pub fn render_quality(quality: &QualityReport) -> String {
                 div { b { (adapt_label(label, is_of_plays)) } small { "Not tested. It needs " (quality.orders_min) " later " (cases) " " (needed) "." } }
             } }
         } } }
-        small { "Trending and New change daily, so test them by an experiment. Only an experiment shows that a row " (if is_of_plays { "is played" } else { "sells" }) " more." }
+        small { "Trending and New change daily, so use an A/B test for them. Only an A/B test shows that a row " (if is_of_plays { "is played" } else { "sells" }) " more." }
     } @else {
         p.muted {
             "There is no result yet. The test holds back the latest quarter of your " (cases) ". It needs " (quality.orders_min)

@@ -49,7 +49,7 @@ pub(in crate::console) fn render_weeks(report: &Report, is_feed: bool) -> Markup
         h2 { "The last seven whole days " a.label href="/console/report" { "See the report" } }
         @if report.is_made_up { p.alert.calm { b { "These figures are made up." } " They are those of a simulated shop." } }
         @if report.days.iter().all(|line| line.day() == report.until) {
-            p.alert.calm { "There are no results yet. A day counts once it has ended, if " (report.k_min) " people got a list." }
+            p.alert.calm { "There are no results yet. A day counts once it has ended, if " (report.k_min) " people received recommendations." }
         } @else { .thirds {
             @for currency in report.revenue.keys() {
                 (render_result(&format!("Revenue, {currency}"), report, |line| {

@@ -73,7 +73,7 @@ pub(super) fn render_options(kind: UploadKind) -> Markup {
     html! {
         @if has_orders {
             (render_fields(BUYER_FIELDS))
-            small { "These hold for the rows that name none. The law of each user's country decides what is stored." }
+            small { "These apply to the rows of the file that name none. The policy of each user's country decides what is stored." }
         }
         details {
             summary { "More options" }
