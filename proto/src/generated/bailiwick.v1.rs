@@ -27,7 +27,7 @@ pub struct RecommendRequest {
     /// The user's latest consent receipt.
     #[prost(string, optional, tag = "7")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
-    /// The use of the list: feed, notification or advertising. The default is feed.
+    /// The purpose of the recommendations: feed, notification or advertising. The default is feed.
     #[prost(string, optional, tag = "8")]
     pub purpose: ::core::option::Option<::prost::alloc::string::String>,
     /// The hour where the user is, 0 to 23. Without it, every rule for certain hours holds.
@@ -183,7 +183,7 @@ pub struct Row {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub boosts: ::prost::alloc::vec::Vec<Boost>,
-    /// A second definition, which a share of the users gets. Any change of the row begins a new experiment.
+    /// A second definition, which a share of the users gets. Any change of the row begins a new A/B test.
     #[prost(message, optional, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub experiment: ::core::option::Option<Experiment>,
@@ -199,7 +199,7 @@ pub struct Row {
     #[serde(deserialize_with = "crate::json_field::read_message")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub objectives: ::core::option::Option<Objectives>,
-    /// The largest share of a list that goes to random new items, 0 to 1. The default is the node's.
+    /// The largest share of a result that goes to random new items, 0 to 1. The default is the node's.
     #[prost(double, optional, tag = "11")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exploration: ::core::option::Option<f64>,
@@ -247,7 +247,7 @@ pub struct Objectives {
     /// The weight that prefers creators with few items.
     #[prost(double, optional, tag = "5")]
     pub small_creators: ::core::option::Option<f64>,
-    /// The largest share of a list by one creator, above 0. The default, 1, sets no limit.
+    /// The largest share of a result by one creator, above 0. The default, 1, sets no limit.
     #[prost(double, optional, tag = "6")]
     pub creator_share_max: ::core::option::Option<f64>,
     /// The weight that prefers creators who have got less attention in this row than their share of users. 0.2 is a good choice.
@@ -255,7 +255,7 @@ pub struct Objectives {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fair_attention: ::core::option::Option<f64>,
 }
-/// The control arm of an experiment. Its fields are those of a row, and it inherits none.
+/// The control arm of an A/B test. Its fields are those of a row, and it inherits none.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -311,7 +311,7 @@ pub struct Experiment {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vector_share: ::core::option::Option<f64>,
 }
-/// An item with a fixed place.
+/// An item with a fixed position.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -319,7 +319,7 @@ pub struct Pin {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::prost::alloc::string::String,
-    /// The place, from 1. The default is the first one that no earlier pin has on the same page.
+    /// The position, from 1. The default is the first one that no earlier pin has on the same page.
     #[prost(uint32, optional, tag = "2")]
     pub position: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "3")]
@@ -442,8 +442,8 @@ pub struct Shop {
         ::prost::alloc::string::String,
         ShopTexts,
     >,
-    /// The attributes of items that only server keys, staff and the filters of named rows can use. All domains share this
-    /// list, and only server keys and staff get it. Without it, a change keeps it. In protobuf, one empty text clears it.
+    /// The attributes of items that only API keys, staff and the filters of named rows can use. All domains share this
+    /// list, and only API keys and staff get it. Without it, a change keeps it. In protobuf, one empty text clears it.
     #[prost(string, repeated, tag = "8")]
     #[serde(
         deserialize_with = "crate::json_field::read_present_list",
@@ -481,7 +481,7 @@ pub struct ShopChange {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::prost::alloc::string::String,
-    /// The member of staff, or the server key, that acted.
+    /// The member of staff, or the API key, that acted.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub by: ::prost::alloc::string::String,
@@ -544,24 +544,24 @@ pub struct RecommendResponse {
     /// Present while more items follow. Send it as `page`, with the same request.
     #[prost(string, optional, tag = "9")]
     pub next_page: ::core::option::Option<::prost::alloc::string::String>,
-    /// The ways in which the list is not what the request asked for.
+    /// The ways in which the result is not what the request asked for.
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub notices: ::prost::alloc::vec::Vec<Notice>,
-    /// main or control, if the list is part of an experiment.
+    /// main or control, if the result is part of an A/B test.
     #[prost(string, optional, tag = "11")]
     pub arm: ::core::option::Option<::prost::alloc::string::String>,
-    /// RFC 3339. An app that keeps the list must not show it from this time on.
+    /// RFC 3339. An app that keeps the result must not show it from this time on.
     #[prost(string, optional, tag = "12")]
     pub expires_at: ::core::option::Option<::prost::alloc::string::String>,
-    /// Only in a batch: the reason why this user gets no list.
+    /// Only in a batch: the reason why this user gets no recommendations.
     #[prost(message, optional, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub error: ::core::option::Option<BatchError>,
     /// False if `PUT /v1/me/consent` would be refused, as for a home that no domain stores. Don't ask for consent then.
     #[prost(bool, optional, tag = "14")]
     pub can_store_consent: ::core::option::Option<bool>,
-    /// The kind of that row, such as `similar`. In an experiment it is that of the list's arm.
+    /// The kind of that row, such as `similar`. In an A/B test it is that of the result's arm.
     #[prost(string, optional, tag = "15")]
     pub kind: ::core::option::Option<::prost::alloc::string::String>,
     /// True if this result was drawn to ask "Were these useful?". Send the answer to `POST /v1/feedback`.
@@ -600,13 +600,13 @@ pub struct RecommendBatchRequest {
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub requests: ::prost::alloc::vec::Vec<BatchRequestEntry>,
 }
-/// One list of a batch. The fields beside `request` stand for the headers of a single request.
+/// One request of a batch. The fields beside `request` stand for the headers of a single request.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BatchRequestEntry {
-    /// The user's id. Without it, the list is a guest's.
+    /// The user's id. Without it, the request is anonymous.
     #[prost(string, optional, tag = "1")]
     pub user: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
@@ -615,7 +615,7 @@ pub struct BatchRequestEntry {
     pub age_band: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
     pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
-    /// The place where the user is. The default is that of the batch.
+    /// The jurisdiction where the user is. The default is that of the batch.
     #[prost(string, optional, tag = "5")]
     pub jurisdiction: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "6")]
@@ -678,7 +678,7 @@ pub struct UserToken {
     #[prost(string, optional, tag = "4")]
     pub data_page: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// The record of a server key, as the ledger has it.
+/// The record of an API key, as the ledger has it.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -805,11 +805,11 @@ pub struct ListEdgesRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEdgesResponse {
     /// One entry for each public address, so a domain can appear more than once. The living ones come first: those of the
-    /// caller's place, then the others by their distance from this router.
+    /// caller's jurisdiction, then the others by their distance from this router.
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub edges: ::prost::alloc::vec::Vec<Edge>,
-    /// The place whose law this router applies to the caller.
+    /// The jurisdiction whose policy this router applies to the caller.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub location: ::prost::alloc::string::String,
@@ -847,7 +847,7 @@ pub struct GetReportRequest {
     #[prost(bool, optional, tag = "3")]
     pub made_up: ::core::option::Option<bool>,
 }
-/// Lists and the reactions to them. A day's cell with fewer than `k_min` people joins one that is named `(other)`.
+/// Results and the reactions to them. A day's cell with fewer than `k_min` people joins one that is named `(other)`.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -865,7 +865,7 @@ pub struct Report {
     #[prost(uint32, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub k_min: u32,
-    /// The sums by purpose, row, variant and place together. The other lists are sums of the same figures.
+    /// The sums by purpose, row, variant and jurisdiction together. The other lists are sums of the same figures.
     #[prost(message, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub cells: ::prost::alloc::vec::Vec<ReportLine>,
@@ -875,7 +875,7 @@ pub struct Report {
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub rows: ::prost::alloc::vec::Vec<ReportLine>,
-    /// Only the lists of pages. Few people open a mail, whatever its variant.
+    /// Only results shown on pages. Few people open a mail, whatever its variant.
     #[prost(message, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub variants: ::prost::alloc::vec::Vec<ReportLine>,
@@ -886,7 +886,7 @@ pub struct Report {
     #[prost(uint32, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub incomplete_days: u32,
-    /// The experiments that run, or ran on one of the days. Their figures cover their whole time.
+    /// The A/B tests that run, or ran on one of the days. Their figures cover their whole time.
     #[prost(message, repeated, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub experiments: ::prost::alloc::vec::Vec<ExperimentReport>,
@@ -915,7 +915,7 @@ pub struct Report {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QualityReport {
-    /// The number of items of each tested list.
+    /// The number of items of each tested result.
     #[prost(uint32, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub limit: u32,
@@ -955,7 +955,7 @@ pub struct RowQuality {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub best_seller_hits: u32,
 }
-/// A reaction counts for the day of its list, and once for each item of that list.
+/// A reaction counts for the day of its result, and once for each item of that result.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -980,14 +980,14 @@ pub struct ReportLine {
     #[prost(uint64, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub purchases: u64,
-    /// The price of the purchases, by currency. It counts for the day of their list.
+    /// The price of the purchases, by currency. It counts for the day of their result.
     #[prost(btree_map = "string, double", tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revenue: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         f64,
     >,
-    /// notification or advertising. It is absent for the lists of pages.
+    /// notification or advertising. It is absent for results shown on pages.
     #[prost(string, optional, tag = "10")]
     pub purpose: ::core::option::Option<::prost::alloc::string::String>,
     /// Such as 2027-01.
@@ -1001,10 +1001,10 @@ pub struct ReportLine {
     #[prost(uint64, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub finished: u64,
-    /// Only in an experiment's arm: the mean diversity of its lists, 0 to 1.
+    /// Only in an arm of an A/B test: the mean diversity of its results, 0 to 1.
     #[prost(double, optional, tag = "14")]
     pub diversity: ::core::option::Option<f64>,
-    /// Only in an experiment's arm: the mean share of attention for small creators, 0 to 1.
+    /// Only in an arm of an A/B test: the mean share of attention for small creators, 0 to 1.
     #[prost(double, optional, tag = "15")]
     pub small_creators: ::core::option::Option<f64>,
     /// The disliked items.
@@ -1059,7 +1059,7 @@ pub struct ExperimentReport {
     #[prost(bool, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub is_running: bool,
-    /// The first and the last day with a list.
+    /// The first and the last day with a result.
     #[prost(string, optional, tag = "3")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
@@ -1068,14 +1068,14 @@ pub struct ExperimentReport {
     #[prost(message, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub result: ::core::option::Option<ExperimentResult>,
-    /// Their intervals are wider, so that all of one list hold together.
+    /// Their intervals are wider, so that all intervals of one list are valid at once.
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub places: ::prost::alloc::vec::Vec<ExperimentResult>,
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub age_bands: ::prost::alloc::vec::Vec<ExperimentResult>,
-    /// The kinds of the row and of its control, while the experiment runs.
+    /// The kinds of the row and of its control, while the A/B test runs.
     #[prost(string, optional, tag = "8")]
     pub main_kind: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "9")]
@@ -1089,7 +1089,7 @@ pub struct ExperimentReport {
     /// main or control, once the test has its verdict.
     #[prost(string, optional, tag = "12")]
     pub winner: ::core::option::Option<::prost::alloc::string::String>,
-    /// The places and age bands that get the control, because the main arm was worse for them.
+    /// The jurisdictions and age bands that get the control, because the main arm was worse for them.
     #[prost(string, repeated, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub guarded_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -1102,7 +1102,7 @@ pub struct ExperimentReport {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExperimentResult {
-    /// The place or the age band.
+    /// The jurisdiction or the age band.
     #[prost(string, optional, tag = "1")]
     pub group: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "2")]
@@ -1111,20 +1111,20 @@ pub struct ExperimentResult {
     #[prost(message, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub control: ::core::option::Option<ReportLine>,
-    /// By clicks a list. Absent until each arm has 20 clicks.
+    /// By clicks per result. Absent until each arm has 20 clicks.
     #[prost(message, optional, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub clicks: ::core::option::Option<Lift>,
-    /// By purchases a list. Absent until each arm has 20 purchases.
+    /// By purchases per result. Absent until each arm has 20 purchases.
     #[prost(message, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub purchases: ::core::option::Option<Lift>,
-    /// By revenue a list, for each currency with 20 purchases in each arm. Places and age bands have it only in a test
-    /// with a goal.
+    /// By revenue per result, for each currency with 20 purchases in each arm. Jurisdictions and age bands have it only in
+    /// a test with a goal.
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub revenue: ::prost::alloc::vec::Vec<Lift>,
-    /// By plays a list. Absent until each arm has 20 plays.
+    /// By plays per result. Absent until each arm has 20 plays.
     #[prost(message, optional, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub plays: ::core::option::Option<Lift>,
@@ -1255,7 +1255,7 @@ pub struct Decision {
     #[prost(string, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub profile_source: ::prost::alloc::string::String,
-    /// The minimum requirements of the packs that the list does not meet.
+    /// The minimum requirements of the policy packs that the result does not meet.
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub floors_unmet: ::prost::alloc::vec::Vec<FloorUnmet>,
@@ -1263,7 +1263,7 @@ pub struct Decision {
     #[prost(string, repeated, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub duties: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The place of likes with the signal `exp`, and of follows with `fol`. `event_store` is the place of a view.
+    /// Where likes (signal `exp`) and follows (signal `fol`) are stored. `event_store` says where a view is stored.
     #[prost(string, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub linked_store: ::prost::alloc::string::String,
@@ -1272,7 +1272,7 @@ pub struct Decision {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FloorUnmet {
-    /// diversity, or local_share with its place, for example `local_share EU`.
+    /// diversity, or local_share with its jurisdiction, for example `local_share EU`.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub floor: ::prost::alloc::string::String,
@@ -1280,7 +1280,7 @@ pub struct FloorUnmet {
     #[prost(double, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub wanted: f64,
-    /// The value that the list reaches, 0 to 1.
+    /// The value that the result reaches, 0 to 1.
     #[prost(double, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub reached: f64,
@@ -1300,7 +1300,7 @@ pub struct PackRef {
     pub hash: ::prost::alloc::string::String,
 }
 /// A parameter that decided which items were recommended, and in which order. The weights sum to 1. A parameter that
-/// only limits the list has the weight 0.
+/// only limits the result has the weight 0.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1364,7 +1364,7 @@ pub struct Event {
     /// RFC 3339. If it is absent, the time of receipt counts.
     #[prost(string, optional, tag = "5")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
-    /// The `decision.log_id` of the list that showed the item. With it, a view or a play is a click.
+    /// The `decision.log_id` of the result that showed the item. With it, a view or a play is a click.
     #[prost(string, optional, tag = "6")]
     pub log_id: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "7")]
@@ -1460,13 +1460,13 @@ pub struct EventsBatchEntry {
     pub age_band: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
     pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
-    /// The place where the user is. The default is that of `address`, or else that of the batch.
+    /// The jurisdiction where the user is. The default is that of `address`, or else that of the batch.
     #[prost(string, optional, tag = "5")]
     pub jurisdiction: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub request: ::core::option::Option<RecordEventsRequest>,
-    /// The user's IP address. The router looks up its place, and does not pass it on.
+    /// The user's IP address. The router looks up its jurisdiction, and does not pass it on.
     #[prost(string, optional, tag = "7")]
     pub address: ::core::option::Option<::prost::alloc::string::String>,
     /// True if the user's browser sent `Sec-GPC: 1`. That header on the batch holds for all its requests.
@@ -1486,7 +1486,7 @@ pub struct RecordEventsBatchResponse {
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventError {
-    /// The place of the fault, for example `events\[1\].item`.
+    /// The field with the error, for example `events\[1\].item`.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub field: ::prost::alloc::string::String,
@@ -1665,7 +1665,7 @@ pub struct ImportEventsResponse {
     #[prost(uint32, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub linked_ids: u32,
-    /// The lines without an event, whose privacy choices were taken.
+    /// The lines without an event, whose privacy choices were imported.
     #[prost(uint32, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub choices: u32,
@@ -1691,7 +1691,7 @@ pub struct LeftOutRows {
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResolveHomesRequest {
-    /// The codes of places, at most 1000.
+    /// The codes of jurisdictions, at most 1000.
     #[prost(string, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub homes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -1743,7 +1743,7 @@ pub struct PutConsentRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub purposes: ::core::option::Option<PurposeSwitches>,
 }
-/// A switch for the lists of each purpose: unset, on or off. With `off`, such a list is made as with `toggle` off.
+/// A switch for the recommendations of each purpose: unset, on or off. With `off`, they are made as with `toggle` off.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1930,7 +1930,7 @@ pub struct ComplaintRequest {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub text: ::prost::alloc::string::String,
-    /// The recommended item, and the `decision.log_id` of its list.
+    /// The recommended item, and the `decision.log_id` of its result.
     #[prost(string, optional, tag = "2")]
     pub item: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
@@ -2089,7 +2089,8 @@ pub struct MoveRequest {
     #[prost(bool, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub erase_rest: bool,
-    /// The code of the new home, in a request to the former one. Nothing moves yet, but a server key of the new home may then move the user.
+    /// The code of the new home, in a request to the former one. Nothing moves yet, but an API key of the new home may
+    /// then move the user.
     #[prost(string, optional, tag = "3")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
     /// With `to` and an API key: the user's id at the new home, if it is another one.
@@ -2179,7 +2180,7 @@ pub struct MergeResponse {
     #[prost(uint32, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub blocked: u32,
-    /// Present if the law or a choice keeps some of the history out. It says what became of that part.
+    /// Present if a policy or a privacy choice keeps some of the history out. It says what became of that part.
     #[prost(string, optional, tag = "4")]
     pub left_behind: ::core::option::Option<::prost::alloc::string::String>,
     /// The user's choices that hold now.
@@ -2206,7 +2207,7 @@ pub struct ErasureReceipt {
     pub asked_at: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "3")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
-    /// The domains that could not be asked whether they were the user's home, since the law keeps the token from them or
+    /// The domains that could not be asked whether they were the user's home, since a policy keeps the token from them or
     /// nodes are not upgraded. A move with `from` reaches such a domain.
     #[prost(string, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -2415,7 +2416,7 @@ pub struct Item {
     #[prost(bool, optional, tag = "20")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_unconfirmed: ::core::option::Option<bool>,
-    /// The series that the item is an episode of. A list offers a series once, by the episode that is due.
+    /// The series that the item is an episode of. A result offers a series once, by the episode that is due.
     #[prost(string, optional, tag = "21")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub series: ::core::option::Option<::prost::alloc::string::String>,
@@ -2809,7 +2810,7 @@ pub struct NodeStatus {
     /// The age of the domain's last good backup, as far as the node knows one.
     #[prost(int64, optional, tag = "15")]
     pub backup_age_seconds: ::core::option::Option<i64>,
-    /// True if the node's settings name the place of a backup.
+    /// True if the node's settings name a backup location.
     #[prost(bool, tag = "16")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub makes_backup: bool,
@@ -2975,7 +2976,7 @@ pub struct LearningStatus {
     #[prost(message, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub domains: ::prost::alloc::vec::Vec<DomainModels>,
-    /// The circles of the node's setting that the law refuses for a run without noise, each with the reason.
+    /// The circles of the node's setting that the policies refuse for a run without noise, each with the reason.
     #[prost(string, repeated, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub refused_circles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -2983,7 +2984,7 @@ pub struct LearningStatus {
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub weights: ::prost::alloc::vec::Vec<OccasionWeights>,
-    /// The size of the lists that the answering node serves.
+    /// The size of the item-to-item tables that the answering node serves.
     #[prost(message, optional, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub lists: ::core::option::Option<LearnedLists>,
@@ -3007,7 +3008,7 @@ pub struct SetSharingRequest {
     /// A domain whose counts and models are deleted here, and refused from now on.
     #[prost(string, optional, tag = "2")]
     pub refuse: ::core::option::Option<::prost::alloc::string::String>,
-    /// A refused domain whose counts and models are taken again.
+    /// A refused domain whose counts and models are accepted again.
     #[prost(string, optional, tag = "3")]
     pub accept: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -3027,7 +3028,7 @@ pub struct LearningFlow {
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub state: ::prost::alloc::string::String,
-    /// The laws that allow the transfer, each after the name of its pack. Empty if it is barred.
+    /// The laws that allow the transfer, each after the name of its policy pack. Empty if it is barred.
     #[prost(string, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub legal_basis: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -3083,7 +3084,7 @@ pub struct OccasionWeights {
         ::prost::alloc::string::String,
         f64,
     >,
-    /// The share of its score that an item keeps if it is neither new nor taken lately.
+    /// The share of its score that an old item without recent events keeps.
     #[prost(double, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub stale: f64,
@@ -3363,7 +3364,7 @@ pub struct LearnedBlend {
     #[prost(float, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub recall: f32,
-    /// The weight of the graph filter, a longer list of items that users take together.
+    /// The weight of the graph filter, a longer item-to-item table of what users interact with together.
     #[prost(float, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub filter: f32,
@@ -3382,11 +3383,11 @@ pub struct NodeModel {
     /// Absent if the node serves no model or does not answer.
     #[prost(string, optional, tag = "2")]
     pub sha256: ::core::option::Option<::prost::alloc::string::String>,
-    /// The latest run that had ended when the node's lists were built. Empty if there was none. Absent if the node does not
-    /// answer, or runs an earlier release.
+    /// The latest run that had ended when the node's item-to-item tables were built. Empty if there was none. Absent if
+    /// the node does not answer, or runs an earlier release.
     #[prost(string, optional, tag = "3")]
     pub lists_run: ::core::option::Option<::prost::alloc::string::String>,
-    /// RFC 3339. The node's lists and counts include all events from before this time.
+    /// RFC 3339. The node's item-to-item tables and counts include all events from before this time.
     #[prost(string, optional, tag = "4")]
     pub lists_at: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -3528,7 +3529,7 @@ pub mod recommendations_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Recommendations", "Recommend"));
             self.inner.unary(req, path, codec).await
         }
-        /// POST /v1/recommendations/batch: the lists of many users of one domain. Needs a server key
+        /// POST /v1/recommendations/batch: recommendations for many users of one domain. Needs an API key
         pub async fn recommend_batch(
             &mut self,
             request: impl tonic::IntoRequest<super::RecommendBatchRequest>,
@@ -3578,7 +3579,7 @@ pub mod recommendations_server {
             tonic::Response<super::RecommendResponse>,
             tonic::Status,
         >;
-        /// POST /v1/recommendations/batch: the lists of many users of one domain. Needs a server key
+        /// POST /v1/recommendations/batch: recommendations for many users of one domain. Needs an API key
         async fn recommend_batch(
             &self,
             request: tonic::Request<super::RecommendBatchRequest>,
@@ -3806,7 +3807,7 @@ pub mod tokens_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Short tokens for browsers and apps. Needs a server key, and headers that name the user.
+    /// Short tokens for browsers and apps. Needs an API key, and headers that name the user.
     #[derive(Debug, Clone)]
     pub struct TokensClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3930,7 +3931,7 @@ pub mod tokens_server {
             request: tonic::Request<super::CreateTokenRequest>,
         ) -> std::result::Result<tonic::Response<super::UserToken>, tonic::Status>;
     }
-    /// Short tokens for browsers and apps. Needs a server key, and headers that name the user.
+    /// Short tokens for browsers and apps. Needs an API key, and headers that name the user.
     #[derive(Debug)]
     pub struct TokensServer<T> {
         inner: Arc<T>,
@@ -4401,7 +4402,7 @@ pub mod reports_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The effect of the lists in one domain. Needs the scope `reports:read`.
+    /// The effect of the recommendations in one domain. Needs the scope `reports:read`.
     #[derive(Debug, Clone)]
     pub struct ReportsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4522,7 +4523,7 @@ pub mod reports_server {
             request: tonic::Request<super::GetReportRequest>,
         ) -> std::result::Result<tonic::Response<super::Report>, tonic::Status>;
     }
-    /// The effect of the lists in one domain. Needs the scope `reports:read`.
+    /// The effect of the recommendations in one domain. Needs the scope `reports:read`.
     #[derive(Debug)]
     pub struct ReportsServer<T> {
         inner: Arc<T>,
@@ -4799,7 +4800,7 @@ pub mod events_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Events", "Record"));
             self.inner.unary(req, path, codec).await
         }
-        /// POST /v1/events/batch: the events of many users of one domain. Needs a server key
+        /// POST /v1/events/batch: the events of many users of one domain. Needs an API key
         pub async fn record_batch(
             &mut self,
             request: impl tonic::IntoRequest<super::RecordEventsBatchRequest>,
@@ -4872,7 +4873,7 @@ pub mod events_server {
             tonic::Response<super::RecordEventsResponse>,
             tonic::Status,
         >;
-        /// POST /v1/events/batch: the events of many users of one domain. Needs a server key
+        /// POST /v1/events/batch: the events of many users of one domain. Needs an API key
         async fn record_batch(
             &self,
             request: tonic::Request<super::RecordEventsBatchRequest>,
@@ -9186,7 +9187,7 @@ pub mod server_keys_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The server keys of the edge's domain. Needs the scope `cluster:admin`.
+    /// The API keys of the edge's domain. Needs the scope `cluster:admin`.
     #[derive(Debug, Clone)]
     pub struct ServerKeysClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -9364,7 +9365,7 @@ pub mod server_keys_server {
             request: tonic::Request<super::RevokeServerKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::ServerKeyList>, tonic::Status>;
     }
-    /// The server keys of the edge's domain. Needs the scope `cluster:admin`.
+    /// The API keys of the edge's domain. Needs the scope `cluster:admin`.
     #[derive(Debug)]
     pub struct ServerKeysServer<T> {
         inner: Arc<T>,
@@ -10591,7 +10592,7 @@ pub struct PackVersion {
     #[prost(string, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub state: ::prost::alloc::string::String,
-    /// The domain that may change the pack. Absent if no domain of the cluster owns the place.
+    /// The domain that may change the policy pack. Absent if no domain of the cluster owns the jurisdiction.
     #[prost(string, optional, tag = "7")]
     pub owner: ::core::option::Option<::prost::alloc::string::String>,
     /// The draft that brought this version. Absent if no person signed it.
@@ -10636,7 +10637,7 @@ pub struct PolicyKey {
     #[prost(bool, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revoked: bool,
-    /// The public half of the key with which its holder can replace it.
+    /// The public half of the key with which its owner can replace it.
     #[prost(string, optional, tag = "6")]
     pub recovery_key: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -10668,11 +10669,11 @@ pub struct PolicyDraft {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub title: ::prost::alloc::string::String,
     /// draft, submitted, approved, scheduled, spreading, active, superseded, withdrawn, discarded or lapsed.
-    /// From `active` on, no node answers by the law before.
+    /// From `active` on, no node answers by the former policy.
     #[prost(string, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub state: ::prost::alloc::string::String,
-    /// True if the change is nowhere laxer than the law before.
+    /// True if the change is nowhere looser than the former policy.
     #[prost(bool, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub tightening: bool,
@@ -10689,7 +10690,7 @@ pub struct PolicyDraft {
     pub reason: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "11")]
     pub citation: ::core::option::Option<::prost::alloc::string::String>,
-    /// The pack that is changed or withdrawn, or the place that is claimed or hosted.
+    /// The policy pack that is changed or withdrawn, or the jurisdiction that is claimed or hosted.
     #[prost(string, optional, tag = "12")]
     pub pack: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "13")]
@@ -10768,7 +10769,7 @@ pub struct DraftEffectRequest {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DraftEffect {
-    /// The day as of which both laws are compared: today, or the first day of the new version.
+    /// The day as of which both policies are compared: today, or the first day of the new version.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub as_of: ::prost::alloc::string::String,
@@ -10802,7 +10803,7 @@ pub struct DraftEffect {
     #[prost(message, repeated, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub ended_guarantees: ::prost::alloc::vec::Vec<GuaranteeCheck>,
-    /// The places that the draft would leave STRICT, and the codes that its pack would miss, in sentences.
+    /// The jurisdictions that the draft would leave STRICT, and the codes that its pack would miss, in sentences.
     #[prost(string, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -10816,7 +10817,7 @@ pub struct GuaranteeCheck {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub id: ::prost::alloc::string::String,
-    /// The place whose residents and visitors the claim is about.
+    /// The jurisdiction whose residents and visitors the claim is about.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::prost::alloc::string::String,
@@ -10876,7 +10877,7 @@ pub struct ChangedDecisions {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::prost::alloc::string::String,
-    /// The variants. If they are equal, another part of the decision changes, such as the place of events.
+    /// The variants. If they are equal, another part of the decision changes, such as where events are stored.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub before: ::prost::alloc::string::String,
@@ -10900,7 +10901,7 @@ pub struct LawLogRequest {
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LawLog {
-    /// At most 1,000 statements about the law, of all domains, oldest first.
+    /// At most 1,000 statements about policies, of all domains, oldest first.
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub entries: ::prost::alloc::vec::Vec<LawLogEntry>,
@@ -10946,7 +10947,7 @@ pub mod law_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Changes of the law, by the staff of the edge's domain. Each change needs a token and a person's signature.
+    /// Policy changes, by the staff of the edge's domain. Each change needs a token and a person's signature.
     #[derive(Debug, Clone)]
     pub struct LawClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -11326,7 +11327,7 @@ pub mod law_server {
             request: tonic::Request<super::SignedRequest>,
         ) -> std::result::Result<tonic::Response<super::PolicyKey>, tonic::Status>;
     }
-    /// Changes of the law, by the staff of the edge's domain. Each change needs a token and a person's signature.
+    /// Policy changes, by the staff of the edge's domain. Each change needs a token and a person's signature.
     #[derive(Debug)]
     pub struct LawServer<T> {
         inner: Arc<T>,
@@ -11916,7 +11917,7 @@ pub mod law_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// Names a user. The id stands in the body, since proxies log paths.
+/// Names a user. The id is in the body, since proxies log paths.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[schemars(deny_unknown_fields)]
@@ -11926,7 +11927,7 @@ pub struct DeskRequest {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub user: ::prost::alloc::string::String,
-    /// The code of the place where the user lives, or the English name of a country.
+    /// The code of the jurisdiction where the user lives, or the English name of a country.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home: ::prost::alloc::string::String,
@@ -12041,7 +12042,7 @@ pub struct LetterFacts {
     #[prost(uint32, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_days: u32,
-    /// The most days for a decision under another place's law, and the days for a closed case.
+    /// The most days for a decision under another jurisdiction's policy, and the days for a closed case.
     #[prost(uint32, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_days_max: u32,
@@ -12119,7 +12120,7 @@ pub struct UserSummary {
     #[prost(message, repeated, tag = "17")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub former_homes: ::prost::alloc::vec::Vec<OtherHome>,
-    /// The domains that were not asked whether they have the user, since the law keeps the id from them.
+    /// The domains that were not asked whether they have the user, since a policy keeps the id from them.
     #[prost(string, repeated, tag = "18")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub not_asked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -12175,7 +12176,7 @@ pub struct DeskCase {
     /// RFC 3339. Absent while the case is open.
     #[prost(string, optional, tag = "6")]
     pub answered_at: ::core::option::Option<::prost::alloc::string::String>,
-    /// The member of staff, or the server key, that acted.
+    /// The member of staff, or the API key, that acted.
     #[prost(string, optional, tag = "7")]
     pub by: ::core::option::Option<::prost::alloc::string::String>,
     /// False if no user was found, or if staff closed the request without an export or erasure.
@@ -12350,7 +12351,7 @@ pub struct SignedLogHead {
 #[schemars(deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditReportRequest {
-    /// Only the residents of this place and of its parts.
+    /// Only the residents of this jurisdiction and of its parts.
     #[prost(string, optional, tag = "1")]
     pub place: ::core::option::Option<::prost::alloc::string::String>,
     /// The first and the last day, in UTC. The default is the last 30 days.
@@ -12382,11 +12383,11 @@ pub struct AuditReport {
     #[prost(uint32, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub k_min: u32,
-    /// Lists by day. A month has the cells that were too small on its days.
+    /// Results by day. A month has the cells that were too small on its days.
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub periods: ::prost::alloc::vec::Vec<AuditCount>,
-    /// Lists by variant, by the user's consent, and with an opt-out signal.
+    /// Results by variant, by the user's consent, and with an opt-out signal.
     #[prost(message, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub variants: ::prost::alloc::vec::Vec<AuditCount>,
@@ -12438,7 +12439,7 @@ pub struct AuditReport {
     pub company: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "23")]
     pub contact: ::core::option::Option<::prost::alloc::string::String>,
-    /// Only in a signed report: the member of staff or the server key that asked for it, its checks and its guarantees.
+    /// Only in a signed report: the member of staff or the API key that asked for it, its checks and its guarantees.
     #[prost(string, optional, tag = "24")]
     pub author: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "25")]
@@ -12556,7 +12557,7 @@ pub struct PublicValue {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub bound: f64,
 }
-/// The two groups that differ most in one measure, among the lists of one variant.
+/// The two groups that differ most in one measure, among the results of one variant.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12586,7 +12587,7 @@ pub struct GroupGap {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub is_alert: bool,
 }
-/// The share of a list's items that change when the same history comes with another fact.
+/// The share of a result's items that change when the same history comes with another fact.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12604,7 +12605,7 @@ pub struct Counterfactual {
     #[prost(message, optional, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub whole: ::core::option::Option<MeanInterval>,
-    /// The difference that is left when both lists obey the same law, and have no item that either may not see.
+    /// The difference that is left when both results follow the same policy, and have no item that either may not see.
     #[prost(message, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub beyond_law: ::core::option::Option<MeanInterval>,
@@ -12648,7 +12649,7 @@ pub struct CaseFigures {
     #[prost(double, optional, tag = "6")]
     pub days_max: ::core::option::Option<f64>,
 }
-/// The law on the data of a place's residents.
+/// The policy on the data of a jurisdiction's residents.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12672,7 +12673,7 @@ pub struct PlaceOfData {
     #[prost(uint32, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_days: u32,
-    /// All countries to which the law lets the data go, in words. The cluster may have no node there.
+    /// All countries to which the policy lets the data go, in words. The cluster may have no node there.
     #[prost(string, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub lawful_transfers: ::prost::alloc::string::String,
