@@ -21,17 +21,25 @@ use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
 use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 
-/// The items of one part of a batch.
-const PART_ITEMS_MAX: u32 = 2000;
-/// A short list counts as this many items, so a part has at most 100 lists.
-const LIST_ITEMS_MIN: u32 = 20;
-/// The bytes of all answers of a batch. The router holds them, and their JSON, until the last one has come.
+/// The most items that one chunk of a batch may ask for.
+const CHUNK_ITEMS_MAX: u32 = 2000;
+/// A request for fewer items counts as this many, so that a chunk has at most 100 requests.
+const REQUEST_ITEMS_MIN: u32 = 20;
+/// The size limit for all answers of a batch. The router keeps them in memory, with their JSON, until the last one
+/// has arrived.
 const BATCH_BYTES_MAX: usize = 32 << 20;
 
 pub(crate) type HandlerResult<T> = Result<T, Failure>;
 
+/// The result of [`RouterState::forward_to_newer`].
+struct ForwardedAnswer {
+    answer: Box<dyn AnyAnswer>,
+    /// Whether the node that answered may run release 0.1.
+    is_from_old_node: bool,
+}
+
 impl RouterState {
-    /// Answers a request of any route but an upload.
+    /// Dispatches a request to the handler of its operation. Uploads are streamed, and don't come through here.
     pub(crate) async fn answer_request(
         &self,
         admitted: &AdmittedRequest,
@@ -63,7 +71,7 @@ impl RouterState {
         })
     }
 
-    /// Checks a request and sends it to the nodes of its route.
+    /// Validates a request and sends it to the nodes of its route.
     pub(crate) async fn forward(
         &self,
         admitted: &AdmittedRequest,
@@ -79,14 +87,17 @@ impl RouterState {
         request: &v1::RecommendRequest,
     ) -> HandlerResult<EncodedList> {
         let mut list: EncodedList = self.forward(admitted, request).await?.downcast()?;
-        let named = list.rest.home_edge.take().map(|url| self.replace_dead_edge(url));
-        list.rest.home_edge = named.or_else(|| admitted.home_edge.clone());
+
+        list.rest.home_edge = match list.rest.home_edge.take() {
+            Some(url) => Some(self.replace_dead_edge(url)),
+            None => admitted.home_edge.clone(),
+        };
         self.count_variant(&list.rest);
         Ok(list)
     }
 
-    /// Asks for a batch in parts, each in its turn by the key's quota. So no answer outgrows a message, and the key's
-    /// single requests get their turns in between.
+    /// Forwards a batch in chunks, so that no answer exceeds the size limit of a message. Each chunk waits for the API
+    /// key's rate limit, which lets the key's single requests run in between.
     async fn recommend_batch(
         &self,
         admitted: &AdmittedRequest,
@@ -95,32 +106,24 @@ impl RouterState {
         let (key, _) = admitted.server_key.as_ref().ok_or_else(refuse_without_key)?;
         batch.check()?;
         check_batch_size(key, batch.requests.len(), admitted.request_timeout)?;
+
+        let deadline = admitted.started_at + admitted.request_timeout;
         let mut answers = Vec::new();
-        let mut bytes = 0;
-        let is_answered = |it: &v1::RecommendResponse| {
-            !it.error.as_ref().is_some_and(v1::BatchError::is_deferral)
-        };
+        let mut total_bytes = 0;
         while answers.len() < batch.requests.len() {
-            let mut items = 0;
-            let fits = |entry: &&_| {
-                items += validate::count_asked_items(entry).max(LIST_ITEMS_MIN);
-                items <= PART_ITEMS_MAX
-            };
-            let rest = batch.requests.iter().skip(answers.len());
-            let requests: Vec<_> = rest.take_while(fits).cloned().collect();
-            let deadline = admitted.started_at + admitted.request_timeout;
-            self.key_quotas.wait_for_turn(key, requests.len() as u32, deadline).await?;
-            let part: v1::RecommendBatchResponse = self
-                .forward(admitted, &v1::RecommendBatchRequest { requests })
-                .await?
-                .downcast()?;
-            let answered = answers.len();
-            bytes += part.encoded_len();
-            answers.extend(part.answers.into_iter().take_while(is_answered));
-            if answers.len() == answered {
+            let chunk = next_chunk(&batch, answers.len());
+            self.key_quotas.wait_for_turn(key, chunk.requests.len() as u32, deadline).await?;
+            let response: v1::RecommendBatchResponse =
+                self.forward(admitted, &chunk).await?.downcast()?;
+            total_bytes += response.encoded_len();
+
+            // The next chunk starts with the first request that the node has deferred.
+            let answered_before = answers.len();
+            answers.extend(response.answers.into_iter().take_while(|answer| !is_deferred(answer)));
+            if answers.len() == answered_before {
                 return Err(Failure::broken("a node has answered no request of the batch"));
             }
-            if bytes > BATCH_BYTES_MAX {
+            if total_bytes > BATCH_BYTES_MAX {
                 let message = format!(
                     "the answers to the first {} requests have over {} MiB; send fewer requests, or include less",
                     answers.len(),
@@ -129,6 +132,7 @@ impl RouterState {
                 return Err(Failure::invalid_field("requests", message));
             }
         }
+
         for answer in &mut answers {
             answer.home_edge = answer.home_edge.take().map(|url| self.replace_dead_edge(url));
             self.count_variant(answer);
@@ -151,12 +155,13 @@ impl RouterState {
         if admitted.verified.is_none() && admitted.server_key.is_none() {
             validate::check_guest_events(&request.events)?;
         }
+
         let response = self.forward(admitted, request).await?.downcast()?;
-        let home_edge = admitted.token.is_none().then(|| self.find_own_edge()).flatten();
+        let home_edge = if admitted.token.is_none() { self.find_own_edge() } else { None };
         Ok(v1::RecordEventsResponse { home_edge, ..response })
     }
 
-    /// Each request of the batch counts for the key's quota.
+    /// Forwards the events of many users. Each entry counts as one request against the API key's rate limit.
     pub(crate) async fn record_events_batch(
         &self,
         admitted: &AdmittedRequest,
@@ -168,6 +173,7 @@ impl RouterState {
         let deadline = admitted.started_at + admitted.request_timeout;
         self.key_quotas.wait_for_turn(key, batch.requests.len() as u32, deadline).await?;
 
+        // An invalid entry is sent as an empty one, so that the node's answers still line up with the entries.
         let mut failures = Vec::new();
         for entry in &mut batch.requests {
             let failure = self.replace_address(entry).err();
@@ -188,14 +194,15 @@ impl RouterState {
         Ok(response)
     }
 
-    /// Counts an entry as a request of its own. A batch succeeds even if all its entries fail, which alerts must see.
+    /// Counts an entry as a request of its own. A batch succeeds even if all its entries fail, so alerts would
+    /// otherwise miss these failures.
     fn count_entry(&self, answer: &v1::RecordEventsResponse) {
         let outcome = answer.error_kind().map_or("ok", ErrorKind::as_str);
         let labels = RequestLabels { operation: "record_events_entry", outcome };
         self.metrics.requests.get_or_create(&labels).inc();
     }
 
-    /// Replaces the address of an entry by its place, since no address may reach a node.
+    /// Replaces the IP address of an entry with its jurisdiction, because nodes must never see an address.
     fn replace_address(&self, entry: &mut v1::EventsBatchEntry) -> HandlerResult<()> {
         if let Some(text) = entry.address.take()
             && entry.jurisdiction.is_none()
@@ -207,7 +214,7 @@ impl RouterState {
         Ok(())
     }
 
-    /// A server key mints tokens only for users of this domain.
+    /// Creates a user token. An API key only does so for users of its own domain, so this edge is their home edge.
     async fn create_token(
         &self,
         admitted: &AdmittedRequest,
@@ -219,66 +226,80 @@ impl RouterState {
 
     fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
         let view = self.cluster_view.current();
-        let place = &admitted.location;
+        let location = &admitted.location;
         let today = admitted.received_at.utc_date().unwrap_or_default();
-        let law = view.resolve_law(place, place, today, admitted.started_at);
+        let law = view.resolve_law(location, location, today, admitted.started_at);
+
         v1::ListEdgesResponse {
             edges: self.order_edges(&view, law.location.domain.as_ref()),
-            location: place.to_string(),
+            location: location.to_string(),
         }
     }
 
-    /// Prefers nodes after release 0.1. Also returns whether one of that release may have answered.
+    /// Forwards a request to a node that is newer than release 0.1, or to any node if there is none.
     async fn forward_to_newer(
         &self,
         admitted: &AdmittedRequest,
         request: &dyn AnyRequest,
-    ) -> HandlerResult<(Box<dyn AnyAnswer>, bool)> {
+    ) -> HandlerResult<ForwardedAnswer> {
         request.check()?;
+
         let messages = vec![request.to_protobuf()];
         let needed = request.version_needed();
         match self.call_nodes(admitted, messages, needed.max(CallVersion::SECOND)).await {
+            Ok(answer) => Ok(ForwardedAnswer { answer, is_from_old_node: false }),
             Err(failure)
                 if failure.code == FailureCode::UnknownMethod && needed == CallVersion::FIRST =>
             {
-                Ok((self.forward(admitted, request).await?, true))
+                let answer = self.forward(admitted, request).await?;
+                Ok(ForwardedAnswer { answer, is_from_old_node: true })
             }
-            answer => Ok((answer?, false)),
+            Err(failure) => Err(failure.into()),
         }
     }
 
-    /// A node of release 0.1 asks no former home, and does not say so.
     pub(crate) async fn erase(
         &self,
         admitted: &AdmittedRequest,
     ) -> HandlerResult<v1::ErasureReceipt> {
-        let (answer, is_old) = self.forward_to_newer(admitted, &v1::EraseRequest {}).await?;
-        let mut receipt: v1::ErasureReceipt = answer.downcast()?;
-        if is_old {
-            let domains = self.cluster_view.current().domains_by_latency().into_iter();
-            receipt.not_asked =
-                domains.filter(|own| *own != self.local_domain).map(Into::into).collect();
+        let forwarded = self.forward_to_newer(admitted, &v1::EraseRequest {}).await?;
+        let mut receipt: v1::ErasureReceipt = forwarded.answer.downcast()?;
+
+        // A node of release 0.1 doesn't ask the user's former homes to erase, and its receipt doesn't mention that.
+        if forwarded.is_from_old_node {
+            let view = self.cluster_view.current();
+            receipt.not_asked = view
+                .domains_by_latency()
+                .into_iter()
+                .filter(|domain| *domain != self.local_domain)
+                .map(Into::into)
+                .collect();
         }
         Ok(receipt)
     }
 
-    /// A node of release 0.1 exports no decisions, and does not say so.
     pub(crate) async fn export(
         &self,
         admitted: &AdmittedRequest,
         request: &v1::ExportRequest,
     ) -> HandlerResult<v1::ExportResponse> {
-        let (answer, is_old) = self.forward_to_newer(admitted, request).await?;
-        let mut export: v1::ExportResponse = answer.downcast()?;
-        if is_old {
+        let forwarded = self.forward_to_newer(admitted, request).await?;
+        let mut export: v1::ExportResponse = forwarded.answer.downcast()?;
+
+        // A node of release 0.1 leaves out the decision logs, and its export doesn't mention that.
+        if forwarded.is_from_old_node {
             let view = self.cluster_view.current();
-            let own = view.nodes.iter().filter(|node| *node.domain() == self.local_domain);
-            export.missing_nodes = own.map(|node| node.endpoint.site.name.to_string()).collect();
+            export.missing_nodes = view
+                .nodes
+                .iter()
+                .filter(|node| *node.domain() == self.local_domain)
+                .map(|node| node.endpoint.site.name.to_string())
+                .collect();
         }
         Ok(export)
     }
 
-    /// Lists the packs that this router holds, since it enforces those.
+    /// Lists the policy packs that this router has loaded, because those are the ones that it enforces.
     async fn list_policies(&self) -> HandlerResult<v1::ListPoliciesResponse> {
         let view = self.fetch_leased_view().await?;
         let policies = view.loaded_packs.iter().map(summarize_pack).collect();
@@ -286,36 +307,56 @@ impl RouterState {
     }
 
     async fn get_policy(&self, request: &v1::GetPolicyRequest) -> HandlerResult<v1::Policy> {
-        let wanted = validate::parse_pack_name(&request.pack)?;
+        let name = validate::parse_pack_name(&request.pack)?;
         let view = self.fetch_leased_view().await?;
-        let found = view
+
+        let pack = view
             .loaded_packs
             .iter()
-            .filter(|pack| *pack.file.pack() == wanted)
+            .filter(|pack| *pack.file.pack() == name)
             .filter(|pack| request.version.is_none_or(|version| version == pack.file.version()))
-            .max_by_key(|pack| pack.file.version());
-        let missing =
-            || Failure::new(ErrorKind::NotFound, "there is no such pack, or no such version");
-        let pack = found.ok_or_else(missing)?;
+            .max_by_key(|pack| pack.file.version())
+            .ok_or_else(|| {
+                Failure::new(ErrorKind::NotFound, "there is no such pack, or no such version")
+            })?;
         Ok(v1::Policy { summary: Some(summarize_pack(pack)), source: pack.source.clone() })
     }
 
-    /// Asks a node first, so that staff find a pack that they have just activated.
+    /// Returns the view of the cluster after renewing its lease, so that staff see a pack that they have just activated.
     async fn fetch_leased_view(&self) -> HandlerResult<Arc<ClusterView>> {
+        // If the renewal fails, the current lease may still be valid.
         let _ = tokio::time::timeout(LEASE_TIMEOUT, renew_lease(self)).await;
+
         let view = self.cluster_view.current();
-        match view.lease_left(tokio::time::Instant::now()) {
-            Some(_) => Ok(view),
-            None => {
-                let message = "the packs' lease has run out; every jurisdiction counts as STRICT";
-                Err(Failure::new(ErrorKind::Unavailable, message)
-                    .with_retry_after(UNAVAILABLE_RETRY_DELAY))
-            }
+        if view.lease_left(tokio::time::Instant::now()).is_none() {
+            let message =
+                "the lease on the policy packs has expired; every jurisdiction counts as STRICT";
+            return Err(Failure::new(ErrorKind::Unavailable, message)
+                .with_retry_after(UNAVAILABLE_RETRY_DELAY));
         }
+        Ok(view)
     }
 }
 
-/// Checks that a guardian's token gives parental consent. A child can't give it.
+/// Returns the requests from index `start` on that fit into one chunk.
+fn next_chunk(batch: &v1::RecommendBatchRequest, start: usize) -> v1::RecommendBatchRequest {
+    let mut requests = Vec::new();
+    let mut items = 0;
+    for entry in batch.requests.iter().skip(start) {
+        items += validate::count_asked_items(entry).max(REQUEST_ITEMS_MIN);
+        if items > CHUNK_ITEMS_MAX {
+            break;
+        }
+        requests.push(entry.clone());
+    }
+    v1::RecommendBatchRequest { requests }
+}
+
+fn is_deferred(answer: &v1::RecommendResponse) -> bool {
+    answer.error.as_ref().is_some_and(v1::BatchError::is_deferral)
+}
+
+/// Checks that parental consent comes with a guardian's token, so that children can't give it themselves.
 fn check_guardian(
     admitted: &AdmittedRequest,
     request: &v1::PutConsentRequest,
@@ -323,16 +364,17 @@ fn check_guardian(
     if validate::validate_consent(request)?.consent != Some(Consent::Parental) {
         return Ok(());
     }
-    let verified = admitted.verified.as_deref();
-    let checked = match verified.filter(|verified| verified.child.is_some()) {
-        Some(verified) => verified.require_scope(TokenScope::Guardian),
-        None => {
+
+    match admitted.verified.as_deref() {
+        Some(token) if token.child.is_some() => token
+            .require_scope(TokenScope::Guardian)
+            .map_err(|failure| failure.with_code(FailureCode::NotGuardian)),
+        _ => {
             let message =
                 "consent `parental` needs a token with the scope `guardian` and the claim `child`";
-            Err(Failure::new(ErrorKind::Refused, message))
+            Err(Failure::new(ErrorKind::Refused, message).with_code(FailureCode::NotGuardian))
         }
-    };
-    checked.map_err(|failure| failure.with_code(FailureCode::NotGuardian))
+    }
 }
 
 fn summarize_pack(pack: &LoadedPack) -> v1::PolicySummary {

@@ -1,5 +1,5 @@
-//! Calls to nodes. The router calls one node after the other within the deadline, never two at once. It repeats a
-//! write only if the previous attempt provably had no effect.
+//! Calls to nodes, with failover. The router tries one node after the other until the deadline, and never two at once.
+//! It retries a write only if the previous attempt provably had no effect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use bailiwick_proto::routes::{AnyAnswer, CallEffect, Operation, RouteClass};
 use bytes::Bytes;
 use rand::Rng as _;
 use tokio::time::Instant;
-use tonic::{Code, Response, Status};
+use tonic::{Code, Status};
 
 use super::hints::{HintKey, choose_holder};
 use crate::admission::admitted_request::AdmittedRequest;
@@ -31,7 +31,8 @@ const NODES_PER_TARGET: usize = 2;
 
 /// The time that a healthy node needs at most to answer a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
-/// A probe of another domain gets at least this time. The first one has no measured round trip, and must also connect.
+/// The minimum timeout for probing a node in another domain. The first probe has no measured round trip to go by, and
+/// must also set up the connection.
 const FOREIGN_PROBE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// One node to call, and its rank in the route.
@@ -46,7 +47,7 @@ struct UpstreamAttempt {
 /// The rank of a node in the route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AttemptRank {
-    /// In the first of several domains. It leaves a part of the timeout to the others.
+    /// In the first of several domains, so it must leave part of the timeout to the others.
     FirstOfSeveral,
     /// In any other position.
     Other,
@@ -54,15 +55,17 @@ enum AttemptRank {
 
 /// The result of one attempt.
 enum AttemptResult {
-    /// An answer, or a failure that another node would repeat.
+    /// An answer, or a failure that must not be retried on another node.
     Settled(Result<Box<dyn AnyAnswer>, Failure>),
     /// Another node may succeed. This attempt had no effect, or was a read.
     TryNext(CodedFailure),
 }
 
 impl RouterState {
-    /// Calls the request's method on the nodes of its route, one after the other. `messages` are the encoded request,
-    /// and only nodes that know `version` take them. The request's timeout begins here: the body has one of its own.
+    /// Sends a request to the nodes of its route, one after the other, until one of them settles it.
+    ///
+    /// `messages` are the encoded request, which only nodes that support `version` accept. The request's timeout
+    /// starts here, because reading the body has a timeout of its own.
     pub(crate) async fn call_nodes(
         &self,
         admitted: &AdmittedRequest,
@@ -72,22 +75,27 @@ impl RouterState {
         let deadline = Instant::now() + admitted.time_for_nodes();
         let version = version.max(admitted.version_needed());
         let _permit = self.acquire_permit(admitted, deadline).await?;
-        let effect = admitted.operation.effect();
+
         let is_personal = admitted.operation.route_class() != RouteClass::Shared;
-        let user = admitted.verified.as_deref().filter(|_| is_personal);
-        let hint_key = user.map(|token| self.hints.hash_user(token));
+        let hint_key = match admitted.verified.as_deref() {
+            Some(token) if is_personal => Some(self.hints.hash_user(token)),
+            _ => None,
+        };
         let attempts = self.plan_attempts(admitted, hint_key, version);
-        let mut last = unreachable_failure().into();
-        for (at, attempt) in attempts.iter().enumerate() {
+
+        let mut last_failure = unreachable_failure().into();
+        for (index, attempt) in attempts.iter().enumerate() {
             let started_at = Instant::now();
-            let left = deadline.saturating_duration_since(started_at);
-            let timeout = attempt_timeout(admitted, effect, &attempts, at, left);
+            let time_left = deadline.saturating_duration_since(started_at);
+            let is_last = index + 1 == attempts.len();
+            let timeout = attempt_timeout(admitted, attempt.rank, is_last, time_left);
             if timeout.is_zero() {
                 continue;
             }
-            if at > 0 {
+            if index > 0 {
                 self.metrics.fallbacks.inc();
             }
+
             let call = PublicCall {
                 path: version.prefix_path(&admitted.operation.grpc_path()),
                 caller: admitted.to_caller(attempt.home_status, timeout),
@@ -100,37 +108,41 @@ impl RouterState {
                     }
                     return Ok(result?);
                 }
-                AttemptResult::TryNext(failure) => last = failure,
+                AttemptResult::TryNext(failure) => last_failure = failure,
             }
         }
-        Err(last)
+        Err(last_failure)
     }
 
-    /// Chooses up to two nodes of each domain, in the order of the route. A call that older nodes don't take may try all
-    /// nodes.
+    /// Chooses up to two nodes in each domain, in the order of the route. If older nodes don't support the call, it may
+    /// try all nodes, because only a few may have been upgraded.
     fn plan_attempts(
         &self,
         admitted: &AdmittedRequest,
         hint_key: Option<HintKey>,
         version: CallVersion,
     ) -> Vec<UpstreamAttempt> {
+        let RequestRoute::Forward(targets) = &admitted.route else {
+            return Vec::new();
+        };
         let view = self.cluster_view.current();
-        let wanted =
+        let effect = admitted.operation.effect();
+        let nodes_per_target =
             if version == CallVersion::FIRST { NODES_PER_TARGET } else { view.nodes.len() };
-        let RequestRoute::Forward(targets) = &admitted.route else { return Vec::new() };
+
         let mut attempts = Vec::new();
-        for (at, target) in targets.iter().enumerate() {
-            let rank = if at == 0 && targets.len() > 1 {
+        for (index, target) in targets.iter().enumerate() {
+            let rank = if index == 0 && targets.len() > 1 {
                 AttemptRank::FirstOfSeveral
             } else {
                 AttemptRank::Other
             };
             // INVARIANT: a router keeps no hint about a user of another domain.
-            let hint_key = hint_key.filter(|_| target.domain == self.local_domain);
+            let hint_key = if target.domain == self.local_domain { hint_key } else { None };
             let hint = hint_key.and_then(|key| self.hints.find_hint(key));
-            let effect = admitted.operation.effect();
+
             let home_status = target.home_status;
-            for node in pick_nodes(&view, target, wanted, hint.as_ref(), effect) {
+            for node in pick_nodes(&view, target, nodes_per_target, hint.as_ref(), effect) {
                 attempts.push(UpstreamAttempt { node, home_status, rank, hint_key });
             }
         }
@@ -147,41 +159,46 @@ impl RouterState {
         let node = &attempt.node;
         let started_at = Instant::now();
         let in_flight = node.health.track_request();
-        let answer = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
+        let reply = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
         drop(in_flight);
-        if let Ok(Ok(response)) = &answer
-            && let Some(key) = attempt.hint_key
-            && let Some(hint) = HolderHint::from_metadata(response.metadata())
-        {
-            self.hints.store_hint(key, hint);
-        }
-        let decode = |response: Response<Bytes>| {
-            let message = response.into_inner();
-            operation.decode_answer(message).map_err(|error| Status::internal(error.to_string()))
-        };
+
         let effect = operation.effect();
-        let (outcome, result) = match answer.map(|answer| answer.and_then(decode)) {
-            Ok(Ok(response)) => (CallOutcome::Answered, AttemptResult::Settled(Ok(response))),
+        let (outcome, result) = match reply {
+            Ok(Ok(response)) => {
+                if let Some(key) = attempt.hint_key
+                    && let Some(hint) = HolderHint::from_metadata(response.metadata())
+                {
+                    self.hints.store_hint(key, hint);
+                }
+                match operation.decode_answer(response.into_inner()) {
+                    Ok(answer) => (CallOutcome::Answered, AttemptResult::Settled(Ok(answer))),
+                    Err(error) => classify_status(Status::internal(error.to_string()), effect),
+                }
+            }
             Ok(Err(status)) => classify_status(status, effect),
-            Err(_) => (CallOutcome::TimedOut, timeout_result(effect)),
+            Err(_elapsed) => (CallOutcome::TimedOut, timeout_result(effect)),
         };
+
         self.record_outcome(node, outcome, started_at.elapsed());
         result
     }
 
-    fn record_outcome(&self, node: &UpstreamNode, outcome: CallOutcome, after: Duration) {
+    /// Updates the metrics and the node's health after a call.
+    fn record_outcome(&self, node: &UpstreamNode, outcome: CallOutcome, elapsed: Duration) {
         let labels = CallLabels { domain: node.domain().to_string(), outcome };
         self.metrics.node_calls.get_or_create(&labels).inc();
-        self.metrics.node_call_seconds.observe(after.as_secs_f64());
+        self.metrics.node_call_seconds.observe(elapsed.as_secs_f64());
+
         let site = &node.endpoint.site;
         match outcome {
             CallOutcome::Answered | CallOutcome::Refused => {
-                if node.health.record_answer(after) {
+                if node.health.record_answer(elapsed) {
                     tracing::info!(node = %site.name, "a node is back");
                 }
             }
-            // Otherwise a client with a timeout of 1 ms could mark all nodes down.
-            CallOutcome::TimedOut if after < self.silence_allowed(node) => {}
+            // A short timeout is not the node's fault. Otherwise a client with a timeout of 1 ms could mark all nodes
+            // as down.
+            CallOutcome::TimedOut if elapsed < self.health_timeout(node) => {}
             CallOutcome::TimedOut | CallOutcome::Lost => {
                 if node.health.record_failure() {
                     tracing::warn!(node = %site.name, domain = %site.domain, "a node is down");
@@ -190,8 +207,9 @@ impl RouterState {
         }
     }
 
-    /// Returns the time after which a call without an answer counts against a node. A far one gets its way too.
-    fn silence_allowed(&self, node: &UpstreamNode) -> Duration {
+    /// Returns how long a call may go unanswered before it counts against the node's health. A node in another domain
+    /// gets extra time for the network latency.
+    fn health_timeout(&self, node: &UpstreamNode) -> Duration {
         if *node.domain() == self.local_domain {
             PROBE_TIMEOUT
         } else {
@@ -199,20 +217,24 @@ impl RouterState {
         }
     }
 
-    /// Returns the round trip to the farthest domain that a request needs: its first target, and its user's home.
-    /// Shared data may have their leader anywhere.
+    /// Returns the round-trip time to the farthest domain that a request needs. These are its first target and its
+    /// user's home, or all domains for shared data, whose Raft leader can be anywhere.
     pub(crate) fn find_round_trip(
         &self,
         view: &ClusterView,
         admitted: &AdmittedRequest,
         home: Option<&DomainId>,
     ) -> Duration {
-        let RequestRoute::Forward(targets) = &admitted.route else { return Duration::ZERO };
-        let first = targets.first().map(|target| &target.domain);
+        let RequestRoute::Forward(targets) = &admitted.route else {
+            return Duration::ZERO;
+        };
+        let first_target = targets.first().map(|target| &target.domain);
         let is_shared = admitted.operation.route_class() == RouteClass::Shared;
+
         let mut round_trip = Duration::ZERO;
         for node in view.nodes.iter().filter(|node| *node.domain() != self.local_domain) {
-            let is_needed = is_shared || [first, home].contains(&Some(node.domain()));
+            let domain = Some(node.domain());
+            let is_needed = is_shared || domain == first_target || domain == home;
             if is_needed && node.health.is_up() {
                 round_trip = round_trip.max(read_round_trip(node));
             }
@@ -220,91 +242,113 @@ impl RouterState {
         round_trip
     }
 
-    /// Checks that a node answers, and brings back one that was down.
+    /// Runs a health check on a node. A node that was marked as down is used again once it answers.
     pub(crate) async fn probe_node(&self, node: &UpstreamNode) {
-        let is_domestic = *node.domain() == self.local_domain;
-        let timeout = if is_domestic {
+        let timeout = if *node.domain() == self.local_domain {
             PROBE_TIMEOUT
         } else {
-            self.silence_allowed(node).max(FOREIGN_PROBE_TIMEOUT_MIN)
+            self.health_timeout(node).max(FOREIGN_PROBE_TIMEOUT_MIN)
         };
+
         let started_at = Instant::now();
         let outcome = match tokio::time::timeout(timeout, node.client.probe(timeout)).await {
             Ok(Ok(())) => CallOutcome::Answered,
             Ok(Err(status)) => classify_status(status, CallEffect::Read).0,
-            Err(_) => CallOutcome::TimedOut,
+            Err(_elapsed) => CallOutcome::TimedOut,
         };
-        // gRPC rounds the timeout down, so its timer can end a probe just before the silence would count as a failure.
-        let waited = if outcome == CallOutcome::TimedOut { timeout } else { started_at.elapsed() };
-        self.record_outcome(node, outcome, waited);
+
+        // gRPC rounds the timeout down, so its timer can fire just before the probe would count as a failure.
+        let elapsed = if outcome == CallOutcome::TimedOut { timeout } else { started_at.elapsed() };
+        self.record_outcome(node, outcome, elapsed);
     }
 }
 
-/// Returns the usual time of a node's answers. For a far node that is the round trip.
+/// Returns a node's typical latency. For a distant node, that is mostly the network's round-trip time.
 fn read_round_trip(node: &UpstreamNode) -> Duration {
     Duration::try_from_secs_f64(node.health.latency_s()).unwrap_or_default()
 }
 
-/// Returns the timeout of one attempt. A read in the first of several domains leaves half of the request's timeout to
-/// the others, and a far one a quarter. Each later read gets half of the remaining time, and the last one all of it.
+/// Returns the timeout of one attempt.
+///
+/// A read leaves time for a retry. In the first of several domains, it leaves half of the request's timeout, or a
+/// quarter if the request needs a distant domain. Any other read gets half of the time left, and the last one all of it.
 fn attempt_timeout(
     admitted: &AdmittedRequest,
-    effect: CallEffect,
-    attempts: &[UpstreamAttempt],
-    at: usize,
-    left: Duration,
+    rank: AttemptRank,
+    is_last: bool,
+    time_left: Duration,
 ) -> Duration {
-    let (this, others) = attempts.get(at..).and_then(<[_]>::split_first).unzip();
-    match (effect, this.map(|attempt| attempt.rank)) {
-        // INVARIANT: no second write begins while the first may still be in progress.
-        (CallEffect::Write, _) => left,
-        (CallEffect::Read, Some(AttemptRank::FirstOfSeveral)) => {
-            left.saturating_sub(admitted.request_timeout / if admitted.is_far() { 4 } else { 2 })
+    // INVARIANT: no second write begins while the first may still be in progress.
+    if admitted.operation.effect() == CallEffect::Write {
+        return time_left;
+    }
+
+    match rank {
+        AttemptRank::FirstOfSeveral => {
+            let divisor = if admitted.is_far() { 4 } else { 2 };
+            time_left.saturating_sub(admitted.request_timeout / divisor)
         }
-        (CallEffect::Read, _) if others.is_none_or(<[_]>::is_empty) => left,
-        (CallEffect::Read, _) => left / 2,
+        AttemptRank::Other if is_last => time_left,
+        AttemptRank::Other => time_left / 2,
     }
 }
 
-/// Chooses nodes of one domain: first a holder or one that is awake, then by the power of two choices.
+/// Picks up to `count` nodes of one domain, in the order in which to call them.
+///
+/// The first is a replica of the user's shard if `hint` names one, or else a node that is awake and has capacity. The
+/// others are picked by the power of two choices.
 pub(crate) fn pick_nodes(
     view: &ClusterView,
     target: &RouteTarget,
-    wanted: usize,
+    count: usize,
     hint: Option<&HolderHint>,
     effect: CallEffect,
 ) -> Vec<Arc<UpstreamNode>> {
-    let up =
-        view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
-    let (last_choices, mut living): (Vec<_>, Vec<_>) =
-        up.partition(|node| node.health.is_last_choice());
-    let mut picked = Vec::with_capacity(wanted);
-    let holder = hint.and_then(|hint| choose_holder(&living, hint, effect));
-    let first = holder.or_else(|| living.iter().position(|node| node.health.is_awake_with_room()));
-    picked.extend(first.map(|at| Arc::clone(living.swap_remove(at))));
-    while picked.len() < wanted && !living.is_empty() {
-        let mut rng = rand::rng();
-        let one = rng.random_range(0..living.len());
-        let other = rng.random_range(0..living.len());
-        let cost =
-            |at: usize| living.get(at).map_or(f64::INFINITY, |node| node.health.estimate_cost());
-        let best = if cost(one) <= cost(other) { one } else { other };
-        picked.push(Arc::clone(living.swap_remove(best)));
+    let (last_choices, mut candidates): (Vec<_>, Vec<_>) = view
+        .nodes
+        .iter()
+        .filter(|node| *node.domain() == target.domain && node.health.is_up())
+        .partition(|node| node.health.is_last_choice());
+    let mut picked = Vec::with_capacity(count);
+
+    let preferred = hint
+        .and_then(|hint| choose_holder(&candidates, hint, effect))
+        .or_else(|| candidates.iter().position(|node| node.health.is_awake_with_room()));
+    if let Some(index) = preferred {
+        picked.push(Arc::clone(candidates.swap_remove(index)));
     }
-    picked.extend(last_choices.into_iter().take(wanted - picked.len()).cloned());
+
+    while picked.len() < count && !candidates.is_empty() {
+        let index = pick_cheaper_of_two(&candidates);
+        picked.push(Arc::clone(candidates.swap_remove(index)));
+    }
+
+    picked.extend(last_choices.into_iter().take(count - picked.len()).cloned());
     picked
 }
 
-/// Returns the result of an attempt that timed out. A read can be repeated, but the outcome of a write is unknown.
+/// Draws two of the nodes at random, and returns the index of the one with the lower cost. `nodes` must not be empty.
+#[expect(clippy::indexing_slicing, reason = "both indexes are drawn from the slice's range")]
+fn pick_cheaper_of_two(nodes: &[&Arc<UpstreamNode>]) -> usize {
+    let mut rng = rand::rng();
+    let first = rng.random_range(0..nodes.len());
+    let second = rng.random_range(0..nodes.len());
+
+    if nodes[first].health.estimate_cost() <= nodes[second].health.estimate_cost() {
+        first
+    } else {
+        second
+    }
+}
+
+/// Returns the result of an attempt that timed out. A read can be retried, but a write may have been applied.
 fn timeout_result(effect: CallEffect) -> AttemptResult {
     match effect {
         CallEffect::Read => {
-            let message = "no node answered within the deadline";
-            AttemptResult::TryNext(
-                Failure::new(ErrorKind::Unavailable, message)
-                    .with_retry_after(UNAVAILABLE_RETRY_DELAY)
-                    .into(),
-            )
+            let failure =
+                Failure::new(ErrorKind::Unavailable, "no node answered within the deadline")
+                    .with_retry_after(UNAVAILABLE_RETRY_DELAY);
+            AttemptResult::TryNext(failure.into())
         }
         CallEffect::Write => AttemptResult::Settled(Err(uncertain_failure())),
     }
@@ -320,6 +364,7 @@ fn classify_status(status: Status, effect: CallEffect) -> (CallOutcome, AttemptR
     if is_from_service(&status) {
         return (CallOutcome::Refused, classify_failure(status.into(), effect));
     }
+
     // The transport's message may contain addresses, so it is not passed on.
     match status.code() {
         // The node has no such method, so it did nothing. Another one may run a newer release.
@@ -336,13 +381,10 @@ fn classify_status(status: Status, effect: CallEffect) -> (CallOutcome, AttemptR
         }
         // tonic's own timer ends a late call as `Cancelled`.
         Code::DeadlineExceeded | Code::Cancelled => (CallOutcome::TimedOut, timeout_result(effect)),
-        _ => {
-            let result = match effect {
-                CallEffect::Read => AttemptResult::TryNext(unreachable_failure().into()),
-                CallEffect::Write => AttemptResult::Settled(Err(uncertain_failure())),
-            };
-            (CallOutcome::Lost, result)
+        _ if effect == CallEffect::Read => {
+            (CallOutcome::Lost, AttemptResult::TryNext(unreachable_failure().into()))
         }
+        _ => (CallOutcome::Lost, AttemptResult::Settled(Err(uncertain_failure()))),
     }
 }
 
@@ -359,7 +401,8 @@ fn classify_failure(failure: Failure, effect: CallEffect) -> AttemptResult {
 }
 
 fn unknown_method() -> CodedFailure {
-    let message = "no node that may answer this knows this request yet; upgrade the nodes. Nothing was stored";
+    let message =
+        "no eligible node supports this request yet; upgrade the nodes. Nothing was stored";
     Failure::new(ErrorKind::Unavailable, message)
         .with_retry_after(UNAVAILABLE_RETRY_DELAY)
         .with_code(FailureCode::UnknownMethod)
@@ -393,7 +436,7 @@ mod tests {
         client.call(erase, timeout).await.unwrap_err()
     }
 
-    /// Calls a node that takes the call, and then answers neither the call nor pings.
+    /// Calls a node that accepts the connection, and then answers neither the call nor pings.
     async fn call_frozen_node(timeout: Duration) -> Status {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let serve = async {
