@@ -4,6 +4,7 @@
 //! their health. Inside a domain the router picks a node by health and latency.
 
 use std::collections::BTreeSet;
+use std::iter;
 
 use crate::ids::DomainId;
 use crate::policy::{HomeStatus, ProfileRead};
@@ -13,7 +14,7 @@ use crate::policy::{HomeStatus, ProfileRead};
 pub enum RequestPurpose {
     /// A recommendation.
     Recommend {
-        /// The place where the stored profile is read, if the user has consented to all that the law permits.
+        /// The place where the stored profile is read, if the user has consented to all that the policy permits.
         read: ProfileRead,
     },
     /// Events of a user.
@@ -32,7 +33,7 @@ pub enum RequestPurpose {
 pub enum EventHome {
     /// At home. This also covers events that feed only counters, or nothing.
     Home,
-    /// At the request's location, where it stays. A visitor's data there is called a slice.
+    /// In the domain of the request's location, which it may not leave. A visitor's data there is called a slice.
     Location,
 }
 
@@ -45,7 +46,7 @@ pub struct RoutingContext<'a> {
     pub home: Option<&'a DomainId>,
     /// The domain of the request's location, or `None` if the location has no pack.
     pub location: Option<&'a DomainId>,
-    /// Other domains where both laws allow the request to be processed, nearest first.
+    /// Other domains where the policies of both home and location allow processing the request, nearest first.
     pub processors: &'a [DomainId],
     /// Domains with at least one node that answers.
     pub reachable: &'a BTreeSet<DomainId>,
@@ -77,26 +78,27 @@ pub fn route_request(purpose: RequestPurpose, context: &RoutingContext<'_>) -> R
         RequestPurpose::Events { place: EventHome::Location } => {
             pin_to(context.location.unwrap_or(context.local_domain), context)
         }
-        // A home without a domain stores nothing. A node in the local domain gives that answer.
+        // If the user's home has no domain, nothing is stored, and a local node can say so.
         RequestPurpose::Events { place: EventHome::Home } | RequestPurpose::UserData => {
             pin_to(context.home.unwrap_or(context.local_domain), context)
         }
-        RequestPurpose::Shared => forward_in_order(
-            std::iter::once(context.local_domain).chain(context.processors),
-            context,
-        ),
+        RequestPurpose::Shared => {
+            forward_in_order(iter::once(context.local_domain).chain(context.processors), context)
+        }
     }
 }
 
+/// Routes a recommendation. Home comes first if only a node there may read the profile. Otherwise the request stays
+/// close to the user, and home is a fallback.
 fn route_recommendation(read: ProfileRead, context: &RoutingContext<'_>) -> RequestRoute {
-    let at_home = match read {
+    let first_choice = match read {
         ProfileRead::Home => context.home,
         ProfileRead::Location | ProfileRead::Nowhere => None,
     };
-    let order = at_home
+    let order = first_choice
         .into_iter()
         .chain(context.location)
-        .chain(std::iter::once(context.local_domain))
+        .chain(iter::once(context.local_domain))
         .chain(context.home)
         .chain(context.processors);
     forward_in_order(order, context)
@@ -109,35 +111,41 @@ fn pin_to(target: &DomainId, context: &RoutingContext<'_>) -> RequestRoute {
     if !context.reachable.contains(target) {
         RequestRoute::Unavailable
     } else if target == context.local_domain {
-        forward_in_order(std::iter::once(target), context)
+        forward_in_order(iter::once(target), context)
     } else {
         RequestRoute::Redirect(target.clone())
     }
 }
 
+/// Routes a request to the reachable domains of `order`, each at its first occurrence.
 fn forward_in_order<'a>(
     order: impl Iterator<Item = &'a DomainId>,
     context: &RoutingContext<'_>,
 ) -> RequestRoute {
     let mut seen = BTreeSet::new();
-    let mut asked_home = false;
+    let mut is_after_home = false;
     let mut targets = Vec::new();
-    for domain in order.filter(|domain| context.reachable.contains(*domain)) {
-        if seen.insert(domain) {
-            targets.push(RouteTarget {
-                domain: domain.clone(),
-                home_status: home_status(domain, asked_home, context),
-            });
-            asked_home |= context.home == Some(domain);
+    for domain in order {
+        if !context.reachable.contains(domain) || !seen.insert(domain) {
+            continue;
+        }
+        targets.push(RouteTarget {
+            domain: domain.clone(),
+            home_status: home_status(domain, is_after_home, context),
+        });
+        if context.home == Some(domain) {
+            is_after_home = true;
         }
     }
+
     if targets.is_empty() { RequestRoute::Unavailable } else { RequestRoute::Forward(targets) }
 }
 
-/// Returns the state of the home domain for a target. A target after home is asked only if home did not answer.
-fn home_status(domain: &DomainId, asked_home: bool, context: &RoutingContext<'_>) -> HomeStatus {
+/// Returns what a node in `domain` is told about the user's home. A target that comes after home in the route is only
+/// called if home didn't answer, so for that target home is unreachable.
+fn home_status(domain: &DomainId, is_after_home: bool, context: &RoutingContext<'_>) -> HomeStatus {
     match context.home {
-        Some(home) if home != domain && (asked_home || !context.reachable.contains(home)) => {
+        Some(home) if home != domain && (is_after_home || !context.reachable.contains(home)) => {
             HomeStatus::Unreachable
         }
         _ => HomeStatus::Reachable,
@@ -158,13 +166,15 @@ mod tests {
         text.split_whitespace().map(domain).collect()
     }
 
+    fn optional_domain(text: &str) -> Option<DomainId> {
+        if text == "-" { None } else { Some(domain(text)) }
+    }
+
     /// Checks one route. `places` are the local domain, home, location (`-`: none), processors and reachable domains.
-    /// Every domain but `cn` has a public router.
     fn check(purpose: RequestPurpose, places: [&str; 5], expected: &str) {
         let [local, home, location, processors, up] = places;
-        let named = |text: &str| (text != "-").then(|| domain(text));
-        let home = named(home);
-        let location = named(location);
+        let home = optional_domain(home);
+        let location = optional_domain(location);
         let processors: Vec<_> = processors.split_whitespace().map(domain).collect();
         let found = route_request(
             purpose,
@@ -182,14 +192,17 @@ mod tests {
     fn show(route: &RequestRoute) -> String {
         match route {
             RequestRoute::Forward(targets) => {
-                let target = |s: &RouteTarget| match s.home_status {
-                    HomeStatus::Reachable => s.domain.to_string(),
-                    HomeStatus::Unreachable => format!("{}!", s.domain),
-                };
-                targets.iter().map(target).collect::<Vec<_>>().join(" ")
+                targets.iter().map(show_target).collect::<Vec<_>>().join(" ")
             }
             RequestRoute::Redirect(to) => format!("-> {to}"),
             RequestRoute::Unavailable => "unavailable".to_owned(),
+        }
+    }
+
+    fn show_target(target: &RouteTarget) -> String {
+        match target.home_status {
+            HomeStatus::Reachable => target.domain.to_string(),
+            HomeStatus::Unreachable => format!("{}!", target.domain),
         }
     }
 

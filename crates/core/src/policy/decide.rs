@@ -10,8 +10,9 @@ use super::{
     JurisdictionRules, ListPurpose, LocalHour, PackSet, PersonalizationToggle, ProcessingBasis,
     ProfileRead, ReasonCode, ReasonCodeSet, RequestFacts, SensitiveConsent, Signal, SignalSet,
 };
+use crate::ids::DomainId;
 
-/// Decides one request. It never fails, but it can refuse. An unknown place or a missing pack counts as STRICT.
+/// Decides one request. It never fails, but it can refuse. An unknown jurisdiction or a missing pack counts as STRICT.
 pub fn decide(packs: &PackSet, input: &DecisionInput) -> Decision {
     let law = packs.resolve_law(&input.home, &input.location, input.date);
     decide_with(&law, &input.facts)
@@ -23,26 +24,45 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
     let is_basis_met = is_basis_met(terms.basis, facts.consent);
     let (lawful, sensitive_reason) = grant_signals(&terms, is_basis_met, facts);
     let storable_signals = lawful.difference(law.suspended_signals());
+
     let has_stored_signal = !storable_signals.intersection(SignalSet::STORED).is_empty();
-    let ((profile_read, read_reason), (linked_placement, store_reason)) = if has_stored_signal {
-        (choose_profile_read(law, facts.home_status), place_linked_event(law, facts.home_status))
+    let (profile_read, read_reason) = if has_stored_signal {
+        choose_profile_read(law, facts.home_status)
     } else {
-        ((ProfileRead::Nowhere, None), (EventPlacement::None, None))
+        (ProfileRead::Nowhere, None)
     };
+    let (linked_placement, store_reason) = if has_stored_signal {
+        place_linked_event(law, facts.home_status)
+    } else {
+        (EventPlacement::None, None)
+    };
+
     let granted_signals = match profile_read {
         ProfileRead::Nowhere => storable_signals.difference(SignalSet::STORED),
         ProfileRead::Location | ProfileRead::Home => storable_signals,
     };
     let variant = AlgorithmVariant::from_granted_signals(granted_signals);
-    let step_reasons = [
-        Some(basis_reason(&terms, is_basis_met, facts.consent)),
-        sensitive_reason,
-        (storable_signals != lawful).then_some(ReasonCode::Suspended),
-        read_reason,
-        (variant == AlgorithmVariant::Silent && terms.has_hours_rule)
-            .then_some(ReasonCode::QuietHours),
-        if storable_signals.contains(Signal::Behavior) { store_reason } else { None },
-    ];
+
+    let mut reasons = request_reasons(law, &terms, facts);
+    reasons.insert(basis_reason(&terms, is_basis_met, facts.consent));
+    if let Some(reason) = sensitive_reason {
+        reasons.insert(reason);
+    }
+    if storable_signals != lawful {
+        reasons.insert(ReasonCode::Suspended);
+    }
+    if let Some(reason) = read_reason {
+        reasons.insert(reason);
+    }
+    if variant == AlgorithmVariant::Silent && terms.has_hours_rule {
+        reasons.insert(ReasonCode::QuietHours);
+    }
+    if let Some(reason) = store_reason
+        && storable_signals.contains(Signal::Behavior)
+    {
+        reasons.insert(reason);
+    }
+
     Decision {
         granted_signals,
         variant,
@@ -54,8 +74,7 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
         ),
         linked_placement,
         facts: *facts,
-        reasons: request_reasons(law, &terms, facts)
-            .union(step_reasons.into_iter().flatten().collect()),
+        reasons,
         packs: Arc::clone(&law.packs),
         home_domain: law.home.domain.clone(),
         location_domain: law.location.domain.clone(),
@@ -69,20 +88,29 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
     }
 }
 
-/// Returns where the profile may be read with any consent, purpose and hour. Routers know none of these.
+/// Returns where the profile may be read under the most permissive consent, for any purpose and hour. A router picks
+/// the route before it reads the body, so it knows none of the three.
 pub fn find_possible_profile_read(law: &ApplicableLaw, facts: &RequestFacts) -> ProfileRead {
-    let hours = || law.policy.select_distinct_hours(LocalHour::all());
-    let others = ListPurpose::ALL.iter().flat_map(|&purpose| {
-        hours().into_iter().map(move |local_hour| RequestFacts { purpose, local_hour, ..*facts })
-    });
-    let mut reads = std::iter::once(*facts)
-        .chain(others)
-        .map(|facts| decide_with(law, &facts.most_permissive()).profile_read);
-    reads.find(|read| *read != ProfileRead::Nowhere).unwrap_or(ProfileRead::Nowhere)
+    let read = decide_with(law, &facts.most_permissive()).profile_read;
+    if read != ProfileRead::Nowhere {
+        return read;
+    }
+
+    let hours = law.policy.select_distinct_hours(LocalHour::all());
+    for &purpose in ListPurpose::ALL {
+        for &local_hour in &hours {
+            let other_facts = RequestFacts { purpose, local_hour, ..*facts };
+            let read = decide_with(law, &other_facts.most_permissive()).profile_read;
+            if read != ProfileRead::Nowhere {
+                return read;
+            }
+        }
+    }
+    ProfileRead::Nowhere
 }
 
-/// Returns whether step 8 sends linked events to a home that can be reached. Lists are then ranked there too, also
-/// where step 6 would allow the location: the profile has those events, and it does not travel.
+/// Returns whether step 8 stores linked events at the user's home while it is reachable. If so, recommendations are
+/// ranked there too, even where step 6 would allow the location, because the profile with those events stays at home.
 pub fn are_events_linked_at_home(law: &ApplicableLaw) -> bool {
     let (placement, _) = place_linked_event(law, HomeStatus::Reachable);
     matches!(placement, EventPlacement::Linked(domain) if law.home.domain.as_ref() == Some(&domain))
@@ -95,7 +123,7 @@ fn assume_age(law: &ApplicableLaw, terms: &CombinedTerms, facts: &RequestFacts) 
     facts.age_band.lower_bound().unwrap_or(if is_doubted { UNKNOWN_MINOR_AGE } else { ADULT_AGE })
 }
 
-/// Returns the codes that describe the places, the age and the user's switches.
+/// Returns the reason codes about the jurisdictions, the user's age and the user's opt-outs.
 fn request_reasons(
     law: &ApplicableLaw,
     terms: &CombinedTerms,
@@ -113,7 +141,7 @@ fn request_reasons(
     codes.into_iter().filter_map(|(applies, code)| applies.then_some(code)).collect()
 }
 
-/// Step 4. A switch that is on is not consent.
+/// Step 4: checks the legal basis. Turning the personalization toggle on doesn't count as consent.
 fn is_basis_met(basis: ProcessingBasis, consent: Consent) -> bool {
     match consent {
         Consent::Parental => true,
@@ -123,7 +151,7 @@ fn is_basis_met(basis: ProcessingBasis, consent: Consent) -> bool {
     }
 }
 
-/// Returns the one code about the basis.
+/// Returns the reason code about the legal basis. Every decision has exactly one.
 fn basis_reason(terms: &CombinedTerms, is_met: bool, consent: Consent) -> ReasonCode {
     match (is_met, terms.basis, consent) {
         _ if terms.without == terms.at_most => ReasonCode::ConsentNoEffect,
@@ -154,6 +182,7 @@ fn grant_signals(
     if facts.gpc == GlobalPrivacyControl::Sent {
         granted = granted.without(&[Signal::ThirdParty]);
     }
+
     if facts.sensitive_consent == SensitiveConsent::Yes {
         return (granted, None);
     }
@@ -194,15 +223,14 @@ pub(super) fn place_event(
 }
 
 /// Step 8: decides where a linked event may be stored.
-fn place_linked_event<'a>(
-    law: &'a ApplicableLaw,
+fn place_linked_event(
+    law: &ApplicableLaw,
     home_status: HomeStatus,
 ) -> (EventPlacement, Option<ReasonCode>) {
-    let allowed = |place: &'a JurisdictionRules| {
-        let domain = place.domain.as_ref()?;
-        (law.home.can_reach(place) && law.location.can_reach(place)).then_some(domain)
-    };
-    match (allowed(&law.home), home_status, allowed(&law.location)) {
+    let home_domain = find_storage_domain(law, &law.home);
+    let location_domain = find_storage_domain(law, &law.location);
+
+    match (home_domain, home_status, location_domain) {
         (Some(home), HomeStatus::Reachable, _) => (EventPlacement::Linked(home.clone()), None),
         (Some(_), HomeStatus::Unreachable, Some(location)) => {
             (EventPlacement::Buffer(location.clone()), Some(ReasonCode::StoreBuffered))
@@ -211,5 +239,17 @@ fn place_linked_event<'a>(
             (EventPlacement::Linked(location.clone()), Some(ReasonCode::StoredAtLocation))
         }
         _ => (EventPlacement::None, Some(ReasonCode::StoreBarred)),
+    }
+}
+
+/// Returns the domain of a jurisdiction, if the policies of both home and location allow storing data there.
+fn find_storage_domain<'a>(
+    law: &ApplicableLaw,
+    jurisdiction: &'a JurisdictionRules,
+) -> Option<&'a DomainId> {
+    if law.home.can_reach(jurisdiction) && law.location.can_reach(jurisdiction) {
+        jurisdiction.domain.as_ref()
+    } else {
+        None
     }
 }

@@ -11,15 +11,15 @@ use crate::policy::{DomainSet, EffectivePolicy, PackFile, SignalSet, Strictness 
 /// The law of the home or of the location on a day.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JurisdictionRules {
-    /// The pack of the place, or STRICT.
+    /// The pack of the jurisdiction, or STRICT.
     pub resolution: PackResolution,
-    /// The versions that hold beside it: the one that starts tomorrow, and the old one of a roll-out.
+    /// The versions that apply at the same time: the one that starts tomorrow, and the old one of a roll-out.
     pub other_versions: Vec<PackResolution>,
-    /// The domain of the place, or `None` for STRICT.
+    /// The data residency domain of the jurisdiction, or `None` for STRICT.
     pub domain: Option<DomainId>,
     /// The domains where its data may be read and stored.
     pub reach: DomainSet,
-    /// The signals that suspensions take away.
+    /// The signals that are currently suspended.
     pub suspended_signals: SignalSet,
 }
 
@@ -32,6 +32,7 @@ impl JurisdictionRules {
             other_versions: Vec::new(),
             suspended_signals: SignalSet::EMPTY,
         };
+
         for other in others {
             if rules.versions().all(|known| *known != other) {
                 rules.reach = rules.reach.intersection(&other.reach_on(day));
@@ -45,29 +46,32 @@ impl JurisdictionRules {
         std::iter::once(&self.resolution).chain(&self.other_versions)
     }
 
-    /// Iterates over all files that hold. An ancestor of two versions comes twice.
+    /// Iterates over all pack files that apply. An ancestor of two versions appears twice.
     pub fn files(&self) -> impl Iterator<Item = &Arc<PackFile>> {
         self.versions().flat_map(PackResolution::files)
     }
 
-    /// Returns whether another domain stands for the pack's own.
+    /// Returns whether the pack's users are hosted in a domain other than the pack's own.
     pub fn is_hosted(&self) -> bool {
         self.domain.as_ref() != self.resolution.domain()
     }
 
-    /// Returns whether the domain of `other` is in the reach.
+    /// Returns whether this jurisdiction's data may be read and stored in the domain of `other`.
     pub fn can_reach(&self, other: &Self) -> bool {
         other.domain.as_ref().is_some_and(|domain| self.reach.contains(domain))
     }
 
+    /// Returns the strictest combination of all versions that apply.
     pub(super) fn to_policy(&self) -> EffectivePolicy {
-        self.other_versions
-            .iter()
-            .fold(self.resolution.to_policy(), |met, other| met.meet(&other.to_policy()))
+        let mut policy = self.resolution.to_policy();
+        for other in &self.other_versions {
+            policy = policy.meet(&other.to_policy());
+        }
+        policy
     }
 }
 
-/// The law that applies between two places on a day.
+/// The law that applies between two jurisdictions on a day.
 ///
 /// Resolving it is the expensive half of a decision. A caller may cache it as long as the set and the day stay the
 /// same.
@@ -88,7 +92,7 @@ pub struct ApplicableLaw {
 }
 
 impl ApplicableLaw {
-    /// Returns the law between two places that are resolved already.
+    /// Returns the law between two jurisdictions that are already resolved.
     pub fn new(home: JurisdictionRules, location: JurisdictionRules) -> Self {
         Self {
             policy: Arc::new(home.to_policy().meet(&location.to_policy())),
@@ -116,27 +120,33 @@ impl PackSet {
         ApplicableLaw::new(self.resolve_place(home, date), self.resolve_place(location, date))
     }
 
-    /// Resolves the law of one place.
+    /// Resolves the rules of one jurisdiction.
     pub fn resolve_place(&self, place: &Jurisdiction, day: Date) -> JurisdictionRules {
         let mut current = Vec::new();
         let mut upcoming = Vec::new();
         for timeline in &self.timelines {
             let today = timeline.find_pack(place, day);
-            // A law must be in force everywhere on earth when its day begins there.
+
+            // Days are in UTC, and a law's first day starts earlier in some time zones. So tomorrow's version applies too.
             let tomorrow = timeline.find_pack(place, day.tomorrow().unwrap_or(day));
-            upcoming.extend((tomorrow != today).then_some(tomorrow));
-            let has_expired =
-                today.files().iter().filter_map(|file| file.expires_on()).any(|first| first <= day);
-            current.push(if has_expired {
-                PackResolution::Strict(StrictReason::Expired)
+            if tomorrow != today {
+                upcoming.push(tomorrow);
+            }
+
+            if has_expired(&today, day) {
+                current.push(PackResolution::Strict(StrictReason::Expired));
             } else {
-                today
-            });
+                current.push(today);
+            }
         }
-        let mut rules =
-            JurisdictionRules::new(choose_resolution(&current), [current, upcoming].concat(), day);
+
+        let resolution = choose_resolution(&current);
+        let mut rules = JurisdictionRules::new(resolution, [current, upcoming].concat(), day);
+
         let host = rules.resolution.files().iter().find_map(|file| self.hosts.get(file.pack()));
-        if let Some(host) = host.filter(|host| rules.reach.contains(host)) {
+        if let Some(host) = host
+            && rules.reach.contains(host)
+        {
             rules.domain = Some(host.clone());
         }
         rules.suspended_signals = self.find_suspended_signals(place, &rules);
@@ -144,37 +154,58 @@ impl PackSet {
     }
 }
 
-/// Returns the pack in the newest set. The place is STRICT if it is so in any set, or if their domains differ.
+/// Returns whether the pack or one of its ancestors has expired by `day`.
+fn has_expired(resolution: &PackResolution, day: Date) -> bool {
+    resolution.files().iter().any(|file| file.expires_on().is_some_and(|expiry| expiry <= day))
+}
+
+/// Returns the pack from the newest set, which comes first. The jurisdiction is STRICT if it is so in any set, or if
+/// the sets put it into different domains.
 fn choose_resolution(by_set: &[PackResolution]) -> PackResolution {
-    let agreed = by_set
-        .first()
-        .filter(|newest| by_set.iter().all(|other| other.domain() == newest.domain()));
-    by_set
-        .iter()
-        .find(|found| found.is_strict())
-        .or(agreed)
-        .cloned()
-        .unwrap_or(PackResolution::Strict(StrictReason::Moving))
+    if let Some(strict) = by_set.iter().find(|resolution| resolution.is_strict()) {
+        return strict.clone();
+    }
+
+    match by_set.split_first() {
+        Some((newest, older)) if older.iter().all(|other| other.domain() == newest.domain()) => {
+            newest.clone()
+        }
+        _ => PackResolution::Strict(StrictReason::Moving),
+    }
 }
 
 /// Returns whether neither pack is an ancestor of the other. STRICT counts as a pack that is related to no other.
 fn is_unrelated(home: &PackResolution, location: &PackResolution) -> bool {
     match (home.as_pack(), location.as_pack()) {
-        (Some(h), Some(l)) => !h.descends_from(l) && !l.descends_from(h),
+        (Some(home), Some(location)) => {
+            !home.descends_from(location) && !location.descends_from(home)
+        }
         (None, None) => false,
         _ => true,
     }
 }
 
+/// Lists each pack that applies once: first those of home and location, then their ancestors.
 fn collect_pack_refs(home: &JurisdictionRules, location: &JurisdictionRules) -> Arc<[PackRef]> {
-    let chains = || home.versions().chain(location.versions()).map(PackResolution::files);
-    let ancestors = chains().flat_map(|chain| chain.iter().skip(1).map(Some));
-    let mut found: Vec<PackRef> = Vec::new();
-    for file in chains().map(<[_]>::first).chain(ancestors) {
-        let reference = file.map_or_else(PackRef::strict, |file| PackRef::from_file(file));
-        if !found.contains(&reference) {
-            found.push(reference);
+    let mut packs = Vec::new();
+    for version in home.versions().chain(location.versions()) {
+        let pack = match version.files().first() {
+            Some(file) => PackRef::from_file(file),
+            None => PackRef::strict(),
+        };
+        push_distinct(&mut packs, pack);
+    }
+
+    for version in home.versions().chain(location.versions()) {
+        for ancestor in version.files().iter().skip(1) {
+            push_distinct(&mut packs, PackRef::from_file(ancestor));
         }
     }
-    found.into()
+    packs.into()
+}
+
+fn push_distinct(packs: &mut Vec<PackRef>, pack: PackRef) {
+    if !packs.contains(&pack) {
+        packs.push(pack);
+    }
 }
