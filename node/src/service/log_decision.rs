@@ -1,9 +1,10 @@
-//! The log of decisions. Each decision is logged before the answer goes out.
+//! Writes policy decisions to the decision log. Each decision is logged before the response is sent.
 
 use bailiwick_core::ids::Jurisdiction;
-use bailiwick_core::policy::{Decision, GlobalPrivacyControl, HomeStatus, LimitKind, RequestFacts};
-use bailiwick_node_users::decision_log;
-use bailiwick_node_users::decision_log::PendingRecord;
+use bailiwick_core::policy::{
+    Decision, GlobalPrivacyControl, HomeStatus, LimitKind, PackRef, RequestFacts,
+};
+use bailiwick_node_users::decision_log::{self, PendingRecord};
 use bailiwick_node_users::read::read_decision_subjects;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, ExploredItem, ListLabel};
@@ -14,17 +15,25 @@ use super::caller::VerifiedCaller;
 use super::user::access::LocalUser;
 use super::user::context::UserContext;
 
-/// The user, the places and the name of what was decided.
+/// The id of a decision in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LogId {
+    id: [u8; 16],
+    /// The retention period of the decision, in days.
+    log_days: u32,
+}
+
+/// The request that a decision is about: its operation, user and jurisdictions.
 pub(super) struct DecisionSubject<'a> {
     pub(super) operation: &'a str,
-    /// Only the log at the user's home names the user.
+    /// `None` outside the user's home domain, because only the log there may identify the user.
     pub(super) user: Option<&'a LocalUser>,
     pub(super) home: &'a Jurisdiction,
     pub(super) location: &'a Jurisdiction,
 }
 
 impl UserAccess {
-    /// Logs the decision about a list. Also returns the `log_id` that the answer names.
+    /// Logs the decision for a recommendation. Returns its id, and the text that the response carries as `log_id`.
     pub(super) fn log_list(
         &self,
         caller: &VerifiedCaller,
@@ -35,16 +44,19 @@ impl UserAccess {
         label: &ListLabel,
     ) -> Result<(LogId, String), Failure> {
         let keys = self.context.keys.cluster.current_keys();
-        let key = &keys.log_ids;
-        let label = label.encode_to_vec();
-        let id = key.derive_id(nonce, &label);
-        let text = key.format_id(&id, &label);
-        let home = caller.home();
-        let location = &caller.location;
-        let subject =
-            DecisionSubject { operation: "recommend", user: user.at_home.as_ref(), home, location };
-        let row_key = find_open_subject(user);
-        Ok((self.write_decision(subject, row_key, facts, decision, id, label)?, text))
+        let encoded_label = label.encode_to_vec();
+        let id = keys.log_ids.derive_id(nonce, &encoded_label);
+        let id_text = keys.log_ids.format_id(&id, &encoded_label);
+
+        let subject = DecisionSubject {
+            operation: "recommend",
+            user: user.at_home.as_ref(),
+            home: caller.home(),
+            location: &caller.location,
+        };
+        let pseudonym = find_cached_pseudonym(user);
+        let log_id = self.write_decision(subject, pseudonym, facts, decision, id, encoded_label)?;
+        Ok((log_id, id_text))
     }
 
     /// Logs a decision about a user's events.
@@ -56,14 +68,16 @@ impl UserAccess {
     ) -> Result<(), Failure> {
         let mut id = [0; 16];
         self.context.entropy.fill(&mut id)?;
-        let row_key = subject.user.and_then(find_subject);
-        self.write_decision(subject, row_key, facts, decision, id, Vec::new()).map(drop)
+
+        let pseudonym = subject.user.and_then(find_pseudonym);
+        self.write_decision(subject, pseudonym, facts, decision, id, Vec::new())?;
+        Ok(())
     }
 
     fn write_decision(
         &self,
-        DecisionSubject { operation, home, location, .. }: DecisionSubject<'_>,
-        row_key: Option<Vec<u8>>,
+        subject: DecisionSubject<'_>,
+        pseudonym: Option<Vec<u8>>,
         facts: &RequestFacts,
         decision: &Decision,
         id: [u8; 16],
@@ -74,10 +88,10 @@ impl UserAccess {
             format: decision_log::FORMAT,
             at_ms: self.context.now().0,
             log_id: log_id.id.to_vec(),
-            operation: operation.to_owned(),
-            row_key: row_key.unwrap_or_default(),
-            home: home.to_string(),
-            location: location.to_string(),
+            operation: subject.operation.to_owned(),
+            row_key: pseudonym.unwrap_or_default(),
+            home: subject.home.to_string(),
+            location: subject.location.to_string(),
             service: facts.service.to_string(),
             age_band: facts.age_band.to_string(),
             purpose: Some(facts.purpose.to_string()),
@@ -96,12 +110,13 @@ impl UserAccess {
             explored: Vec::new(),
             label,
         };
+
         self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })?;
         Ok(log_id)
     }
 
-    /// Logs the explored items of an answer before the answer goes out. Only this log holds the probability of each
-    /// explored item.
+    /// Logs the items that a response shows for exploration. This must happen before it is sent, because the
+    /// probability of each item is stored nowhere else.
     pub(super) fn log_explored(
         &self,
         log_id: &LogId,
@@ -110,35 +125,37 @@ impl UserAccess {
         if explored.is_empty() {
             return Ok(());
         }
+
         let record = explored_record(log_id, self.context.now().0, explored);
         self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })
     }
 }
 
-/// A user whose key can't be read is still served by context, and the record names no user.
-fn find_subject(LocalUser { key, shard }: &LocalUser) -> Option<Vec<u8>> {
-    Some(read_decision_subjects(shard.group.reader(), &shard.cipher, key).ok()?.current.into())
+/// Returns the user's pseudonym in the decision log, or `None` if the user's key can't be read. Such a user still gets
+/// contextual recommendations, which are logged without a user.
+fn find_pseudonym(user: &LocalUser) -> Option<Vec<u8>> {
+    let shard = &user.shard;
+    let subjects = read_decision_subjects(shard.group.reader(), &shard.cipher, &user.key).ok()?;
+    Some(subjects.current.into())
 }
 
-/// Does the same once for an open user. A new key changes the user's rows, and so closes the user.
-fn find_open_subject(user: &UserContext) -> Option<Vec<u8>> {
-    let at_home = user.at_home.as_ref()?;
-    let Some(open) = &user.person else { return find_subject(at_home) };
-    if open.decision_subject.get().is_none() {
-        let _ = open.decision_subject.set(find_subject(at_home)?);
+/// Like [`find_pseudonym`], but caches the result with the user's decrypted records. It can't become stale, because a
+/// new key rewrites those records, which evicts the user from the cache.
+fn find_cached_pseudonym(user: &UserContext) -> Option<Vec<u8>> {
+    let local_user = user.at_home.as_ref()?;
+    let Some(cached) = &user.person else {
+        return find_pseudonym(local_user);
+    };
+    if let Some(pseudonym) = cached.decision_subject.get() {
+        return Some(pseudonym.clone());
     }
-    open.decision_subject.get().cloned()
+
+    let pseudonym = find_pseudonym(local_user)?;
+    Some(cached.decision_subject.get_or_init(|| pseudonym).clone())
 }
 
-/// The id of a decision in the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct LogId {
-    id: [u8; 16],
-    /// The days that the decision is kept.
-    log_days: u32,
-}
-
-/// Returns the record of explored items. It names no user: the decision's own record does that where it may.
+/// Builds the record of explored items. It doesn't identify the user, since the decision's own record does that where
+/// it is allowed.
 fn explored_record(log_id: &LogId, at_ms: i64, explored: Vec<ExploredItem>) -> DecisionRecord {
     DecisionRecord {
         format: decision_log::FORMAT,
@@ -150,6 +167,6 @@ fn explored_record(log_id: &LogId, at_ms: i64, explored: Vec<ExploredItem>) -> D
     }
 }
 
-pub(super) fn decided_pack(pack: &bailiwick_core::policy::PackRef) -> DecidedPack {
+pub(super) fn decided_pack(pack: &PackRef) -> DecidedPack {
     DecidedPack { pack: pack.pack.to_string(), version: pack.version, hash: pack.hash.to_string() }
 }

@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use prost::Message as _;
 
 use super::erasure::ErasureTarget;
-use super::events::EventsWay;
+use super::events::WritePath;
 use super::{
     AuditService, ClusterService, ErasureService, LawService, RecommendService, UserService,
 };
@@ -75,7 +75,7 @@ impl PeerCallHandler {
             RecordEventsRequest::METHOD => {
                 let events = &self.users.events;
                 let request = decode_call(request)?;
-                Ok(events.record_for(&caller, request, EventsWay::Group).await?.encode_to_vec())
+                Ok(events.record_for(&caller, request, WritePath::Group).await?.encode_to_vec())
             }
             RecordEventsBatchRequest::METHOD => {
                 let answer = self.users.events.answer_batch(&caller, None, decode_call(request)?);

@@ -1,10 +1,10 @@
-//! Recording of events. A decision says where an event may be stored. The event is sealed, and a quorum has it on
-//! disk before the node acknowledges it.
+//! Event ingestion. A policy decision says where an event may be stored. The event is then encrypted, and the node
+//! acknowledges it once a quorum has it on disk.
 //!
-//! Before events are dropped or only counted, the leader is asked for the newest consent. A replica may be one second
-//! behind, and a user who has just consented would lose these events for good.
+//! Before events are dropped or only counted, the node asks the Raft leader for the latest consent. A replica may be
+//! one second behind, and a user who has just consented would otherwise lose these events for good.
 //!
-//! Events about items that the catalog lacks are stored, but not counted.
+//! Events about items that are not in the catalog are stored, but not counted.
 
 mod batch;
 mod buffered;
@@ -27,10 +27,18 @@ use std::time::Duration;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     ApplicableLaw, Decision, EventPlacement, HomeStatus, PersonalizationToggle, RequestFacts,
     decide_with,
+};
+use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
+use bailiwick_node_ranking::catalog::ItemCatalog;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::event_buffer::EventBuffer;
+use bailiwick_node_users::{
+    CommandOutcome, Datum, DatumFate, DatumSource, EventKind, StoredRequestFacts, UserClaim,
+    UserEvent, is_younger,
 };
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
@@ -47,35 +55,25 @@ use tokio::time::{Instant, timeout};
 use tonic::{Request, Response};
 
 pub use self::import::ImportService;
-use super::CatalogService;
-use crate::service::grpc_service::grpc_service;
-use crate::service::log_decision::DecisionSubject;
-use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
-use bailiwick_node_ranking::catalog::ItemCatalog;
-use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::event_buffer::EventBuffer;
-use bailiwick_node_users::{
-    CommandOutcome, Datum, DatumFate, DatumSource, EventKind, StoredRequestFacts, UserClaim,
-    UserEvent, is_younger,
-};
-
 use super::caller::VerifiedCaller;
 use super::degraded::Degradation;
 use super::grpc::RpcResult;
+use super::grpc_service::grpc_service;
+use super::log_decision::DecisionSubject;
 use super::user::access::LocalUser;
 use super::user::context::ContextUse;
-use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
+use super::{CatalogService, RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::shards::ForwardOutcome;
 
-/// The pause before an app sends events again that a late home has held up.
+/// How long an app should wait before it retries events that failed because the user's home was slow to answer.
 const HOME_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The party that states events.
+/// The party that sent events.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EventSender {
     /// Anybody with a user's token.
     Browser,
-    /// The shop, with a server key.
+    /// The shop's backend, with an API key.
     Backend,
     /// The shop, in an import.
     Import,
@@ -88,9 +86,9 @@ struct PendingEvents {
     shard: UserShard,
     events: Vec<UserEvent>,
     sender: EventSender,
-    /// True for a guest's token, and for a browser's batch from a buffer, which keeps no token.
+    /// True for a guest's token. Also true for a browser's buffered events, because the buffer doesn't keep the token.
     may_be_guest: bool,
-    /// The user's sealed id, if retractions are to reach other domains.
+    /// The user's encrypted id, if retractions must be sent on to other domains.
     name: Option<Sealed>,
     facts: StoredRequestFacts,
     /// The time when the router received the events.
@@ -101,7 +99,7 @@ struct PendingEvents {
     is_buffered: bool,
     /// The time before which an event is too old to be linked. Only an import has one.
     linked_from: Option<UnixMillis>,
-    /// The time in which the group must take each command.
+    /// The timeout for each Raft proposal.
     timeout: Duration,
 }
 
@@ -110,18 +108,18 @@ impl PendingEvents {
         LocalUser { key: self.key, shard: self.shard.clone() }
     }
 
-    /// Returns the question about an event of this request, by its time.
+    /// Describes an event of this request that happened at `at`, so that `KnownUser::judge` can decide about it.
     fn to_datum(&self, at: UnixMillis) -> Datum {
         let Self { asked_at, issued_by, is_buffered, .. } = *self;
         Datum { at, source: DatumSource::Request { asked_at, issued_by, is_buffered } }
     }
 
-    /// Returns whether the user's group knows an order by itself.
+    /// Returns whether the user's shard deduplicates the lines of an order itself.
     fn has_order_lines(&self) -> bool {
         self.shard.group.require_log_version(LogVersion::ORDER_CLAIMS).is_ok()
     }
 
-    /// Checks that all members of the group know the kinds of the events.
+    /// Checks that all replicas of the shard support the kinds of the events.
     fn check_kinds(&self) -> Result<(), Failure> {
         for event in &self.events {
             let version = match event.kind {
@@ -135,15 +133,17 @@ impl PendingEvents {
     }
 }
 
-/// The first destination of a user's events.
+/// Where a user's events are written first.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum EventsWay {
+pub(super) enum WritePath {
+    /// The user's Raft group.
     Group,
     /// The group, for an entry of a batch. This replica has caught up with the leader since the batch arrived.
     Batch,
-    /// A holder may have stored them. The group drops such repeats when the buffer delivers them.
+    /// The buffer, because forwarding had an unknown outcome and a replica may have stored the events. The group drops
+    /// such duplicates when the buffer delivers them.
     Buffer,
-    /// The buffer, because an earlier entry of the same user and batch waits there.
+    /// The buffer, because an earlier entry of the same user and batch is waiting there.
     BehindBuffered,
 }
 
@@ -171,7 +171,7 @@ pub struct EventService {
     /// The released counts that steer A/B tests and rankings.
     pub(crate) steering: super::report::Steering,
     pub(crate) offload: BlockingExecutor,
-    /// Tells the time of events and of buffered batches.
+    /// The clock for the timestamps of events and buffered batches.
     pub(crate) clock_monitor: ClockMonitor,
     /// The items that may have counters.
     pub(crate) item_catalog: Arc<ItemCatalog>,
@@ -188,18 +188,19 @@ grpc_service!(
             &self,
             request: Request<v1::RecordEventsRequest>,
         ) -> RpcResult<v1::RecordEventsResponse> {
-            let stated = read_caller(request.metadata())?;
+            let claimed = read_caller(request.metadata())?;
             let (_, connection, request) = request.into_parts();
             let caller =
-                self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
-            let within = self.context.time_limits.events_timeout;
-            let answer = match self.users.forward_call(&caller, stated, &request, within).await {
+                self.context.admit_caller(v1::RecordEventsRequest::METHOD, claimed.clone())?;
+
+            let timeout = self.context.time_limits.events_timeout;
+            let answer = match self.users.forward_call(&caller, claimed, &request, timeout).await {
                 ForwardOutcome::Answered(answer) => answer,
                 ForwardOutcome::Declined => {
-                    self.record_for(&caller, request, EventsWay::Group).await?
+                    self.record_for(&caller, request, WritePath::Group).await?
                 }
                 ForwardOutcome::Uncertain => {
-                    self.record_for(&caller, request, EventsWay::Buffer).await?
+                    self.record_for(&caller, request, WritePath::Buffer).await?
                 }
             };
             Ok(self.users.attach_hint(&caller, &connection, answer))
@@ -209,9 +210,9 @@ grpc_service!(
             &self,
             request: Request<v1::RecordEventsBatchRequest>,
         ) -> RpcResult<v1::RecordEventsBatchResponse> {
-            let stated = read_caller(request.metadata())?;
+            let claimed = read_caller(request.metadata())?;
             let (backend, batch) = self.context.accept(request)?;
-            Ok(Response::new(self.answer_batch(&backend, Some(&stated), batch).await?))
+            Ok(Response::new(self.answer_batch(&backend, Some(&claimed), batch).await?))
         }
 
         async fn record_feedback(
@@ -225,118 +226,120 @@ grpc_service!(
 );
 
 impl EventService {
-    /// Records a user's events, and counts their reactions to lists.
+    /// Records a user's events, and counts their reactions to recommendations for the report.
     pub(super) async fn record_for(
         &self,
         caller: &VerifiedCaller,
         request: v1::RecordEventsRequest,
-        way: EventsWay,
+        path: WritePath,
     ) -> Result<v1::RecordEventsResponse, Failure> {
         if caller.verified.is_none() {
             return Box::pin(self.record_guest_events(caller, request)).await;
         }
 
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut batch = validate::validate_events(request.clone())?;
-        let errors = std::mem::take(&mut batch.errors);
-        let mut response = match self.record_events(caller, batch, way).await {
-            Err(failure) if way == EventsWay::Buffer => {
+        let validation_errors = std::mem::take(&mut batch.errors);
+        let mut response = match self.record_events(caller, batch, path).await {
+            Ok(response) => response,
+            // The replica that didn't answer may have stored the events.
+            Err(failure) if path == WritePath::Buffer => {
                 return Err(Failure { kind: ErrorKind::Uncertain, ..failure });
             }
-            recorded => recorded?,
+            Err(failure) => return Err(failure),
         };
-        response.errors.extend(errors);
-        // The events are safe. If the report misses them, sending them again would only find duplicates.
+        response.errors.extend(validation_errors);
+
+        // Counting is best effort, because the events are already safe and a retry would only find duplicates. It is
+        // skipped if waiting for the group has used up the request's time.
         let limits = &self.context.time_limits;
-        // Events that have waited in vain for their group leave no time to count.
-        let is_late = response.revision.is_none() && began.elapsed() >= limits.events_timeout;
+        let is_late = response.revision.is_none() && started_at.elapsed() >= limits.events_timeout;
         if response.accepted > 0 && !is_late {
-            let counted = self.count_reactions(caller, &request.events, &response.errors);
-            if !matches!(timeout(limits.read_timeout, counted).await, Ok(Ok(_))) {
+            let counting = self.count_reactions(caller, &request.events, &response.errors);
+            if !matches!(timeout(limits.read_timeout, counting).await, Ok(Ok(_))) {
                 tracing::debug!("the report may miss some reactions");
             }
         }
         Ok(response)
     }
 
-    /// Stores the events where the decision allows it, or buffers them.
+    /// Stores the events where the policy decision allows it, or buffers them if that isn't possible right now.
     async fn record_events(
         &self,
         caller: &VerifiedCaller,
         batch: EventBatch,
-        way: EventsWay,
+        path: WritePath,
     ) -> Result<v1::RecordEventsResponse, Failure> {
-        let verified = caller.require_scope(TokenScope::Events)?;
-        verified.role.check_events(batch.events.iter().map(|event| event.kind))?;
+        let token = caller.require_scope(TokenScope::Events)?;
+        token.role.check_events(batch.events.iter().map(|event| event.kind))?;
+
         if let Err(failure) = self.context.require_policy_lease() {
             return Box::pin(self.buffer_undecided(caller, batch.events, failure)).await;
         }
-        let law = match self.context.require_law(&verified.home, &caller.location) {
-            // Home keeps a user's instructions, also under a location that is STRICT.
-            Err(_) if batch.events.iter().all(|event| event.kind.is_instruction()) => {
-                self.context.require_law(&verified.home, &verified.home)?;
-                let known = self.context.resolve_law(&verified.home, &caller.location);
-                self.context.policy.apply_leases(&known, &verified.home, &caller.location)
-            }
-            law => law?,
-        };
+        let law = self.resolve_events_law(&token.home, &caller.location, &batch.events)?;
         self.users.require_known_domain(caller, &law)?;
-        let located = match self.users.locate_user(caller).await {
+
+        let local_user = match self.users.locate_user(caller).await {
+            Ok(user) => user,
             Err(failure) if failure.kind == ErrorKind::Unavailable => {
                 return Box::pin(self.buffer_undecided(caller, batch.events, failure)).await;
             }
-            located => located?,
+            Err(failure) => return Err(failure),
         };
-        let mut pending = self.prepare_events(caller, located.clone(), batch.events)?;
+        let mut pending = self.prepare_events(caller, local_user.clone(), batch.events)?;
         pending.check_kinds()?;
-        if way == EventsWay::Batch {
+        if path == WritePath::Batch {
             pending.timeout = self.context.time_limits.write_timeout;
         }
 
         let receipt = batch.receipt.as_deref();
-        let usage = ContextUse::Events(&located);
+        let usage = ContextUse::Events(&local_user);
         let user = self.users.load_user_context(caller, usage, receipt, &law).await?;
         let mut facts = user.request_facts(caller, self.context.anonymous_service);
-        let is_for_buffer = matches!(way, EventsWay::Buffer | EventsWay::BehindBuffered);
-        if (is_for_buffer || user.home_status == HomeStatus::Unreachable) && self.is_home(&law) {
+        let is_home_unreachable = user.home_status == HomeStatus::Unreachable;
+        let is_for_buffer = matches!(path, WritePath::Buffer | WritePath::BehindBuffered);
+        if (is_for_buffer || is_home_unreachable) && self.is_home(&law) {
             return self.buffer_events(caller, &law, pending, facts).await;
         }
+
         self.follow_renamed_targets(&mut pending)?;
-        // Only the shop reads marks. While their group is down, the events keep their ids.
+        // Only the shop's events are matched against stored orders. If the shard with the orders is down, the events
+        // keep their item ids.
         if pending.sender != EventSender::Browser {
             let _ = self.follow_renamed_lines(pending.events.iter_mut().collect()).await;
         }
+
         facts = self.add_stored_facts(&pending, facts)?;
-        if user.home_status == HomeStatus::Unreachable && self.could_link(&law, facts, &pending) {
+        if is_home_unreachable && self.could_link(&law, facts, &pending) {
             self.context.degraded_answers.count_answer(Degradation::EventsWithoutHome);
-            // No app repeats a success, so an answer without the consent would lose the link for good.
+            // Apps don't retry after a success, so deciding without the consent would unlink the events for good.
             if user.is_home_late {
-                let message = "the person's home did not tell their consent in time; nothing was stored, so send the events again";
+                let message = "the user's home domain did not return their consent in time; nothing was stored, so send the events again";
                 return Err(Failure::unavailable(message).with_retry_after(HOME_RETRY_DELAY));
             }
         }
+
         let mut decision = decide_with(&law, &facts);
-        let is_linked = pending
-            .events
-            .iter()
-            .all(|event| matches!(self.place_event(&decision, event), EventPlacement::Linked(_)));
-        // This replica may not know yet that the user has just consented. The leader does.
-        let is_confirmed = way == EventsWay::Batch && pending.shard.group.replica().is_some();
-        if !is_linked
-            && !is_confirmed
+        let links_all = pending.events.iter().all(|event| self.is_linked(&decision, event));
+        // This replica may not know yet that the user has just consented, so ask the leader before dropping anything.
+        let is_caught_up = path == WritePath::Batch && pending.shard.group.replica().is_some();
+        if !links_all
+            && !is_caught_up
             && self.is_home(&law)
-            && let Some(newest) = self.refreshed_facts(caller, receipt, &law, &pending).await
+            && let Some(latest) = self.refreshed_facts(caller, receipt, &law, &pending).await
         {
-            facts = self.add_stored_facts(&pending, newest)?;
+            facts = self.add_stored_facts(&pending, latest)?;
             decision = decide_with(&law, &facts);
         }
-        let logged = DecisionSubject {
+
+        let subject = DecisionSubject {
             operation: "events",
             user: user.at_home.as_ref(),
             home: caller.home(),
             location: &caller.location,
         };
-        self.users.log_user_decision(logged, &facts, &decision)?;
+        self.users.log_user_decision(subject, &facts, &decision)?;
+
         match self.store_events(caller, &law, &pending, &decision).await {
             Ok(response) => Ok(response),
             Err(RecordError::Failed(failure)) => Err(failure),
@@ -344,7 +347,30 @@ impl EventService {
         }
     }
 
-    /// Returns whether some choices of the user would link one of the events.
+    /// Resolves the law for a request's events. The user's home stores instructions, such as blocked items, even if
+    /// the location counts as STRICT. So a request that has nothing else only needs a valid policy for the home.
+    fn resolve_events_law(
+        &self,
+        home: &Jurisdiction,
+        location: &Jurisdiction,
+        events: &[CheckedEvent],
+    ) -> Result<Arc<ApplicableLaw>, Failure> {
+        match self.context.require_law(home, location) {
+            Ok(law) => Ok(law),
+            Err(_) if events.iter().all(|event| event.kind.is_instruction()) => {
+                self.context.require_law(home, home)?;
+                let last_known = self.context.resolve_law(home, location);
+                Ok(self.context.policy.apply_leases(&last_known, home, location))
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    fn is_linked(&self, decision: &Decision, event: &UserEvent) -> bool {
+        matches!(self.place_event(decision, event), EventPlacement::Linked(_))
+    }
+
+    /// Returns whether any of the events would be linked to the user under the most permissive privacy choices.
     fn could_link(
         &self,
         law: &ApplicableLaw,
@@ -353,34 +379,39 @@ impl EventService {
     ) -> bool {
         let facts = RequestFacts { home_status: HomeStatus::Reachable, ..facts };
         let decision = decide_with(law, &facts.most_permissive());
-        // A block that misses home waits in the outbox.
-        let mut signals = pending
+
+        // Blocks can't be lost this way, because the outbox delivers them to the home later.
+        pending
             .events
             .iter()
-            .filter(|event| !matches!(event.meant_kind(), EventKind::Block | EventKind::Unblock));
-        signals.any(|event| matches!(self.place_event(&decision, event), EventPlacement::Linked(_)))
+            .filter(|event| !matches!(event.meant_kind(), EventKind::Block | EventKind::Unblock))
+            .any(|event| self.is_linked(&decision, event))
     }
 
     fn prepare_events(
         &self,
         caller: &VerifiedCaller,
-        LocalUser { key, shard }: LocalUser,
+        user: LocalUser,
         events: Vec<CheckedEvent>,
     ) -> Result<PendingEvents, Failure> {
         let now = self.clock_monitor.now()?;
+
         let needs_name = events.iter().any(|event| retractions::is_retraction(event.kind))
             && self.users.find_other_domain(caller.home()).is_none();
+        let name = if needs_name { Some(self.users.seal_caller(caller)?) } else { None };
+        let sender = if caller.server_key.is_some() || is_planted(Mutant::BrowserIsShop) {
+            EventSender::Backend
+        } else {
+            EventSender::Browser
+        };
+
         Ok(PendingEvents {
-            name: needs_name.then(|| self.users.seal_caller(caller)).transpose()?,
-            shard,
-            key,
+            key: user.key,
+            shard: user.shard,
             events: events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
-            sender: if caller.server_key.is_some() || is_planted(Mutant::BrowserIsShop) {
-                EventSender::Backend
-            } else {
-                EventSender::Browser
-            },
+            sender,
             may_be_guest: caller.is_guest(),
+            name,
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),
@@ -390,8 +421,8 @@ impl EventService {
         })
     }
 
-    /// Returns the facts with the age and the opt-out signal that hold, if the token is late or knows no age. At home
-    /// the switch is off for a token from before an erasure. Abroad the receipt says so.
+    /// Corrects the request's facts with the stored age and opt-out signal, because a token can be outdated or lack an
+    /// age.
     fn add_stored_facts(
         &self,
         pending: &PendingEvents,
@@ -399,20 +430,24 @@ impl EventService {
     ) -> Result<RequestFacts, Failure> {
         let known = self.users.recall_known(&pending.user())?;
         let merged = known.merge(UserClaim::Token(&pending.facts))?;
-        let held = merged.facts().unwrap_or(&pending.facts);
-        if !is_younger(facts.age_band, held.age_band) {
-            facts.age_band = held.age_band;
-            facts.age_assurance = held.age_assurance;
+        let effective = merged.facts().unwrap_or(&pending.facts);
+
+        facts.gpc = effective.gpc;
+        if !is_younger(facts.age_band, effective.age_band) {
+            facts.age_band = effective.age_band;
+            facts.age_assurance = effective.age_assurance;
         }
+
+        // A token from before an erasure turns personalization off. In other domains the consent receipt does that.
         if self.users.find_other_domain(&pending.facts.home).is_none()
             && known.judge(Datum::from_request(pending.issued_by)).fate == DatumFate::Ownerless
         {
             facts.toggle = PersonalizationToggle::Off;
         }
-        Ok(RequestFacts { gpc: held.gpc, ..facts })
+        Ok(facts)
     }
 
-    /// Reads the user's choices again as the group's leader has them; `None` if it can't confirm them.
+    /// Reads the user's privacy choices again after catching up with the leader. Returns `None` if that fails.
     async fn refreshed_facts(
         &self,
         caller: &VerifiedCaller,
@@ -421,16 +456,23 @@ impl EventService {
         pending: &PendingEvents,
     ) -> Option<RequestFacts> {
         pending.shard.group.read_barrier(self.context.time_limits.read_timeout).await.ok()?;
+
         let usage = ContextUse::Events(&pending.user());
         let user = self.users.load_user_context(caller, usage, receipt, law).await.ok()?;
-        let is_confirmed = user.home_status == HomeStatus::Reachable;
-        is_confirmed.then(|| user.request_facts(caller, self.context.anonymous_service))
+        match user.home_status {
+            HomeStatus::Reachable => {
+                Some(user.request_facts(caller, self.context.anonymous_service))
+            }
+            HomeStatus::Unreachable => None,
+        }
     }
 
-    /// Converts a checked event. An event about a SKU becomes one about its item.
-    fn to_user_event(&self, event: CheckedEvent, now: UnixMillis) -> UserEvent {
-        let item = self.item_catalog.view().find_sku_owner(&event.item).cloned();
-        new_event(CheckedEvent { item: item.unwrap_or(event.item), ..event }, now)
+    /// Converts a validated event. An event about a SKU becomes one about the SKU's item.
+    fn to_user_event(&self, mut event: CheckedEvent, now: UnixMillis) -> UserEvent {
+        if let Some(item) = self.item_catalog.view().find_sku_owner(&event.item) {
+            event.item = item.clone();
+        }
+        new_event(event, now)
     }
 
     fn is_home(&self, law: &ApplicableLaw) -> bool {
@@ -458,7 +500,7 @@ impl EventService {
             }
             EventPlacement::Linked(domain) if !self.context.policy.has_domain(domain) => {
                 let message = format!(
-                    "the law keeps these events in domain {domain}, which this cluster lacks: add it, or host the router's place"
+                    "the policy requires storing these events in domain {domain}, which this cluster lacks: add it, or host the router's jurisdiction"
                 );
                 return Err(Failure::new(ErrorKind::Refused, message).into());
             }
@@ -466,6 +508,7 @@ impl EventService {
                 return Err(wrong_domain(domain).into());
             }
         }
+
         let mut stored = self.store_or_follow(pending, decision, None).await?;
         if is_guest_slice
             && let Err(failure) = Box::pin(self.users.mark_guest_slice(&pending.user())).await
@@ -473,6 +516,7 @@ impl EventService {
             tracing::debug!(%failure, "a guest's slice counts until its next event");
         }
         self.send_instructions_home(caller, pending, decision, &mut stored).await;
+
         let (outcome, log_index) = stored.total();
         let revision = if log_index > 0 {
             self.revisions.mint(pending.shard.group.id(), log_index)
@@ -482,9 +526,10 @@ impl EventService {
         if let Some(late_placement) = stored.late_placement.take() {
             placement = placement.max(late_placement);
         }
+
         let mut response = build_response(&placement, &outcome, revision);
         if stored.has_lost_instructions {
-            let error = "blocks and dislikes did not reach the home's store; \
+            let error = "blocks and dislikes did not reach the user's home domain; \
                 send them to `home_edge`, or name their items in `exclude`"
                 .to_owned();
             response.errors.push(v1::EventError { field: "events".to_owned(), error });
@@ -492,21 +537,18 @@ impl EventService {
         Ok(response)
     }
 
-    /// Reports a visitor's slice to the user's home before the slice exists. So an export or erasure at home always
-    /// covers it.
+    /// Tells the user's home about a visitor's slice before the slice is created, so that an export or erasure at home
+    /// always covers it.
     async fn notify_home(
         &self,
         caller: &VerifiedCaller,
         law: &ApplicableLaw,
     ) -> Result<SliceNoticeAnswer, Failure> {
-        let unavailable = || {
-            Failure::unavailable("the person's home can't be told of this event")
-                .with_retry_after(HOME_RETRY_DELAY)
-        };
-        let home = law.home.domain.as_ref().ok_or_else(unavailable)?;
-        let token = caller.token.as_deref().ok_or_else(unavailable)?;
+        let home = law.home.domain.as_ref().ok_or_else(home_not_notified)?;
+        let token = caller.token.as_deref().ok_or_else(home_not_notified)?;
+
         let client = self.users.remote_domains.for_caller(caller);
-        client.report_visitor_slice(home, token).await.ok_or_else(unavailable)
+        client.report_visitor_slice(home, token).await.ok_or_else(home_not_notified)
     }
 }
 
@@ -547,6 +589,11 @@ fn build_response(
         home_edge: None,
         error: None,
     }
+}
+
+fn home_not_notified() -> Failure {
+    Failure::unavailable("the user's home domain can't be notified of this event")
+        .with_retry_after(HOME_RETRY_DELAY)
 }
 
 fn wrong_domain(domain: &DomainId) -> Failure {

@@ -1,8 +1,9 @@
-//! The user's consent, choices and profile for one request. They come from the user's home or from a consent receipt.
+//! Loads a user's privacy choices and profile for one request, from the user's home domain or from a consent receipt.
 //!
-//! `HOME_UNREACHABLE` is also reported if the user's consent could not be read. The switch then counts as off, so no
-//! stored signal is granted and none is dropped. The decision itself would give no reason for the poorer answer.
+//! If neither is available, personalization counts as switched off. The policy decision then sees an ordinary opt-out,
+//! and gives no reason for the less personal result. So [`UserContext::annotate`] adds `HOME_UNREACHABLE`.
 
+use std::iter;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -12,7 +13,9 @@ use bailiwick_core::policy::{
     PersonalizationToggle, ReasonCode, RequestFacts, Service, Signal, SignalSet,
 };
 use bailiwick_node_ranking::recommend::{InterestProfile, PastInteraction, UserHistory};
-use bailiwick_node_users::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
+use bailiwick_node_users::consent_receipt::{
+    ExpectedSubject, ReceiptClaims, ReceiptFreshness, ReceiptKeys,
+};
 use bailiwick_node_users::{
     ChoicesInForce, Datum, EventKind, KnownUser, ProfileEntry, UserRecord, is_younger,
 };
@@ -25,7 +28,7 @@ use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
 use crate::shards::OpenUser;
 
-/// Tells whether the user's choices could be read.
+/// Whether the user's choices could be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::service) enum ConsentSource {
     /// The choices were read at home or from a receipt, or the caller has none.
@@ -37,7 +40,7 @@ pub(in crate::service) enum ConsentSource {
 /// The request for which a context is loaded.
 #[derive(Clone, Copy)]
 pub(in crate::service) enum ContextUse<'a> {
-    /// A list needs the user's profile and blocks, and carries a receipt.
+    /// A recommendation needs the user's profile and blocked items, and its response carries a consent receipt.
     List,
     /// The events of this user need only the choices.
     Events(&'a LocalUser),
@@ -49,15 +52,15 @@ pub(in crate::service) struct UserContext {
     /// The age that home has stored, if it is a child's.
     child_age: Option<(AgeBand, AgeAssurance)>,
     pub(in crate::service) home_status: HomeStatus,
-    /// Tells whether the choices above are the user's own.
+    /// Whether `choices` are the user's own, or a strict fallback.
     pub(in crate::service) consent_source: ConsentSource,
-    /// True if home lives, but did not tell the choices in time. It may do so at the next request.
+    /// True if the home domain is up, but didn't return the choices in time. A retry may succeed.
     pub(in crate::service) is_home_late: bool,
     /// The items that the user has blocked. They are never shown.
     pub(in crate::service) blocked: Vec<ItemId>,
-    /// The user at home, if some holder of the rows answers.
+    /// The user's key and shard, if this is the home domain and a replica of the shard answers.
     pub(in crate::service) at_home: Option<LocalUser>,
-    /// The user's rows; `None` away from home, and for events.
+    /// The user's decrypted records; `None` away from home, and for events.
     pub(in crate::service) person: Option<Arc<OpenUser>>,
     /// A fresh consent receipt; `None` away from home, and for events.
     pub(in crate::service) receipt: Option<String>,
@@ -91,22 +94,19 @@ impl UserContext {
         }
     }
 
-    fn from_receipt(facts: ReceiptClaims, home_status: HomeStatus) -> Self {
+    fn from_receipt(claims: ReceiptClaims, home_status: HomeStatus) -> Self {
         Self {
-            choices: facts.to_choices(),
-            child_age: facts.child_age.map(|band| (band, AgeAssurance::Declared)),
+            choices: claims.to_choices(),
+            child_age: claims.child_age.map(|band| (band, AgeAssurance::Declared)),
             home_status,
-            consent_source: ConsentSource::Read,
-            is_home_late: false,
-            blocked: facts.blocked_items,
-            at_home: None,
-            person: None,
-            receipt: None,
+            blocked: claims.blocked_items,
+            ..Self::anonymous()
         }
     }
 
     fn from_home(known: &KnownUser) -> Self {
-        // A list stores nothing, and events are judged again, so the age of the token does not matter.
+        // It doesn't matter here when the token was issued: a recommendation stores nothing, and events are judged
+        // again before they are stored.
         let mut choices = known.judge(Datum::from_request(None)).choices;
         if is_planted(Mutant::StaleConsent) && choices.consent != Consent::None {
             choices.consent = Consent::Granted;
@@ -114,15 +114,17 @@ impl UserContext {
         Self { choices, child_age: known.child_age(), ..Self::anonymous() }
     }
 
-    /// Returns the facts that a decision reads, with the younger of the stated and the stored age.
+    /// Returns the input of the policy decision. Of the caller's age and the stored one, the younger counts.
     pub(in crate::service) fn request_facts(
         &self,
         caller: &VerifiedCaller,
         anonymous_service: Service,
     ) -> RequestFacts {
-        let stored = self.child_age.filter(|(band, _)| is_younger(*band, caller.age_band()));
-        let (age_band, age_assurance) =
-            stored.unwrap_or((caller.age_band(), caller.age_assurance()));
+        let (age_band, age_assurance) = match self.child_age {
+            Some((band, assurance)) if is_younger(band, caller.age_band()) => (band, assurance),
+            _ => (caller.age_band(), caller.age_assurance()),
+        };
+
         RequestFacts {
             age_band,
             age_assurance,
@@ -135,8 +137,8 @@ impl UserContext {
         }
     }
 
-    /// Adds the reason `HOME_UNREACHABLE` to a decision if the user's choices could not be read. The decision may
-    /// then grant less than the user chose. It names this reason itself only if it drops stored signals.
+    /// Adds the reason `HOME_UNREACHABLE` to a decision if the user's choices could not be read, because the decision
+    /// may then grant less than the user chose. On its own, it only gives this reason when it drops stored signals.
     pub(in crate::service) fn annotate(&self, mut decision: Decision) -> Decision {
         if is_planted(Mutant::WidenPack) {
             decision.variant = AlgorithmVariant::ProfileFull;
@@ -149,8 +151,10 @@ impl UserContext {
 }
 
 impl UserAccess {
-    /// Loads the caller's context. Consent that is not fresh counts as `none`. At home, the replica may lag by at
-    /// most `consent_age_max`. Elsewhere, consent comes from a receipt, which home sends or the app carries.
+    /// Loads the caller's context.
+    ///
+    /// Stale consent counts as `none`. In the home domain, the replica may lag by at most `consent_age_max`. Elsewhere,
+    /// consent comes from a receipt, which is fetched from home or sent by the app.
     pub(in crate::service) async fn load_user_context(
         &self,
         caller: &VerifiedCaller,
@@ -161,68 +165,71 @@ impl UserAccess {
         if caller.verified.is_none() {
             return Ok(UserContext::anonymous());
         }
-        match &law.home.domain {
-            None => Ok(UserContext::anonymous()),
-            Some(home) if home == self.context.domain() => {
-                let at_home = match usage {
-                    ContextUse::Events(user) => Some(user.clone()),
-                    ContextUse::List => match self.locate_user(caller).await {
-                        Err(failure) if failure.kind == ErrorKind::Unavailable => None,
-                        found => Some(found?),
-                    },
-                };
-                let context = match (&at_home, usage) {
-                    (Some(user), ContextUse::List) => {
-                        self.load_home_context(caller, user, receipt, home).await?
-                    }
-                    (Some(user), ContextUse::Events(_)) => {
-                        self.load_home_choices(caller, user, receipt, home).await?
-                    }
-                    (None, _) => None,
-                };
-                if let Some(user) = &at_home
-                    && context.is_some()
-                {
-                    self.recheck_user(caller, user)?;
-                }
-                let context = context
-                    .unwrap_or_else(|| self.consent_from_receipt(caller, receipt, Some(home)));
-                Ok(UserContext { at_home, ..context })
-            }
-            Some(home) => Ok(self.load_visitor_context(caller, receipt, home).await),
+        let Some(home) = &law.home.domain else {
+            return Ok(UserContext::anonymous());
+        };
+        if home != self.context.domain() {
+            return Ok(self.load_visitor_context(caller, receipt, home).await);
         }
+
+        let user = match usage {
+            ContextUse::Events(user) => user.clone(),
+            ContextUse::List => match self.locate_user(caller).await {
+                Ok(user) => user,
+                Err(failure) if failure.kind == ErrorKind::Unavailable => {
+                    return Ok(self.consent_from_receipt(caller, receipt, home));
+                }
+                Err(failure) => return Err(failure),
+            },
+        };
+
+        let stored = match usage {
+            ContextUse::List => self.load_home_context(caller, &user, receipt, home).await?,
+            ContextUse::Events(_) => self.load_home_choices(caller, &user, receipt, home).await?,
+        };
+        let context = match stored {
+            Some(context) => {
+                self.recheck_user(caller, &user)?;
+                context
+            }
+            None => self.consent_from_receipt(caller, receipt, home),
+        };
+        Ok(UserContext { at_home: Some(user), ..context })
     }
 
-    /// Asks another domain for the choices of its user. Without its answer, the app's receipt counts.
+    /// Fetches a visitor's choices from their home domain. If that fails, falls back to the receipt that the app sent.
     async fn load_visitor_context(
         &self,
         caller: &VerifiedCaller,
         receipt: Option<&str>,
         home: &DomainId,
     ) -> UserContext {
-        let is_home_late = match &caller.token {
-            None => false,
-            // Home is gone only if neither the router nor this node hears it.
-            Some(_) if caller.home_unreachable => self.remote_domains.has_link(home),
-            Some(token) => {
-                match self.remote_domains.for_caller(caller).fetch_receipt(home, token).await {
-                    Ok(text) => match self.read_receipt(caller, &text, home) {
-                        Some(facts) => {
-                            return UserContext::from_receipt(facts, HomeStatus::Reachable);
-                        }
-                        None => false,
-                    },
-                    Err(failure) => matches!(
-                        failure.kind,
-                        ErrorKind::Unavailable | ErrorKind::Uncertain | ErrorKind::Overloaded
-                    ),
+        let Some(token) = &caller.token else {
+            return self.consent_from_receipt(caller, receipt, home);
+        };
+
+        let is_home_late = if caller.home_unreachable {
+            // The router couldn't reach home. It only counts as down if this node has no link to it either.
+            self.remote_domains.has_link(home)
+        } else {
+            match self.remote_domains.for_caller(caller).fetch_receipt(home, token).await {
+                Ok(fetched) => {
+                    if let Some(claims) = self.read_receipt(caller, &fetched, home) {
+                        return UserContext::from_receipt(claims, HomeStatus::Reachable);
+                    }
+                    false
                 }
+                Err(failure) => matches!(
+                    failure.kind,
+                    ErrorKind::Unavailable | ErrorKind::Uncertain | ErrorKind::Overloaded
+                ),
             }
         };
-        UserContext { is_home_late, ..self.consent_from_receipt(caller, receipt, Some(home)) }
+
+        UserContext { is_home_late, ..self.consent_from_receipt(caller, receipt, home) }
     }
 
-    /// Loads the context of a list from this replica; `None` if the replica may be out of date.
+    /// Loads the context for a recommendation from this replica. Returns `None` if the replica may be stale.
     async fn load_home_context(
         &self,
         caller: &VerifiedCaller,
@@ -233,25 +240,34 @@ impl UserAccess {
         if self.ensure_fresh(user).await.is_err() {
             return Ok(None);
         }
-        let mut record = self.open_user(user)?;
-        // A receipt that was made of these very rows names no later revision, so it needs no check.
-        if let Some(text) = receipt.filter(|text| !record.last_receipt.has_text(text)) {
-            if !self.catch_up_with_receipt(caller, user, text, home).await {
+
+        let mut cached = self.open_user(user)?;
+        // A receipt that was issued from the cached records can't be newer than they are, so it needs no check.
+        if let Some(receipt) = receipt
+            && !cached.last_receipt.has_text(receipt)
+        {
+            if !self.catch_up_with_receipt(caller, user, receipt, home).await {
                 return Ok(None);
             }
-            record = self.open_user(user)?;
+            cached = self.open_user(user)?;
         }
 
-        let open = self.context.open_local(&record.record)?;
-        let known = self.note_caller(caller, user, &open.known).await?;
-        let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
-        let receipt = self.issue_receipt(caller, &known, &open.blocked_items, &record.last_receipt);
-        self.shards.open_users.recount_bytes(&record);
-        let context = UserContext::from_home(&known);
-        Ok(Some(UserContext { blocked, person: Some(record), receipt, ..context }))
+        let record = self.context.open_local(&cached.record)?;
+        let known = self.note_caller(caller, user, &record.known).await?;
+        let blocked = record.blocked_items.iter().map(|block| block.item.clone()).collect();
+        let new_receipt =
+            self.issue_receipt(caller, &known, &record.blocked_items, &cached.last_receipt);
+        self.shards.open_users.recount_bytes(&cached);
+
+        Ok(Some(UserContext {
+            blocked,
+            person: Some(cached),
+            receipt: new_receipt,
+            ..UserContext::from_home(&known)
+        }))
     }
 
-    /// Does the same for events. It decodes no profile, and signs no receipt.
+    /// Like [`Self::load_home_context`], but for events, which need neither the profile nor a new receipt.
     async fn load_home_choices(
         &self,
         caller: &VerifiedCaller,
@@ -262,8 +278,8 @@ impl UserAccess {
         if self.ensure_fresh(user).await.is_err() {
             return Ok(None);
         }
-        if let Some(text) = receipt
-            && !self.catch_up_with_receipt(caller, user, text, home).await
+        if let Some(receipt) = receipt
+            && !self.catch_up_with_receipt(caller, user, receipt, home).await
         {
             return Ok(None);
         }
@@ -272,25 +288,26 @@ impl UserAccess {
         Ok(Some(UserContext::from_home(&known)))
     }
 
-    /// Waits for the revision that a fresh receipt names, so that the choice in it always counts. Returns false if the
-    /// replica stays behind.
+    /// Waits until this replica has applied the revision in a fresh receipt, so that users read their own writes.
+    /// Returns `false` if it doesn't catch up in time.
     async fn catch_up_with_receipt(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
-        text: &str,
+        receipt: &str,
         home: &DomainId,
     ) -> bool {
-        match self.read_receipt(caller, text, home) {
-            Some(facts) if facts.freshness == ReceiptFreshness::Fresh => {
-                let within = self.context.time_limits.read_timeout;
-                user.shard.group.wait_applied(facts.revision, within).await.is_ok()
+        match self.read_receipt(caller, receipt, home) {
+            Some(claims) if claims.freshness == ReceiptFreshness::Fresh => {
+                let timeout = self.context.time_limits.read_timeout;
+                user.shard.group.wait_applied(claims.revision, timeout).await.is_ok()
             }
             _ => true,
         }
     }
 
-    /// Stores what the caller's token newly says about a stored user. Returns all that is known then.
+    /// Merges the facts in the caller's token into what is known about the user. New facts are also stored, but only
+    /// for a user who has records already.
     async fn note_caller(
         &self,
         caller: &VerifiedCaller,
@@ -303,7 +320,7 @@ impl UserAccess {
         self.merge_caller(caller, known)
     }
 
-    /// Returns a user's record, which stays open until it changes.
+    /// Returns a user's decrypted records, which are cached until they change.
     pub(in crate::service) fn open_user(&self, user: &LocalUser) -> Result<Arc<OpenUser>, Failure> {
         self.shards.open_users.open_user(&user.shard, &user.key, &self.context.local_domain)
     }
@@ -313,36 +330,43 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
         receipt: Option<&str>,
-        home: Option<&DomainId>,
+        home: &DomainId,
     ) -> UserContext {
-        let facts =
-            receipt.zip(home).and_then(|(text, home)| self.read_receipt(caller, text, home));
-        match facts {
-            Some(facts) => UserContext::from_receipt(facts, HomeStatus::Unreachable),
+        match receipt.and_then(|receipt| self.read_receipt(caller, receipt, home)) {
+            Some(claims) => UserContext::from_receipt(claims, HomeStatus::Unreachable),
             None => UserContext::home_unreachable(),
         }
     }
 
+    /// Verifies a consent receipt. Returns `None` unless it is valid, and was issued to this caller by `home`.
     fn read_receipt(
         &self,
         caller: &VerifiedCaller,
-        text: &str,
+        receipt: &str,
         home: &DomainId,
     ) -> Option<ReceiptClaims> {
         let (user_digest, audience) = caller.receipt_subject()?;
-        let holder = ExpectedSubject { user_digest: &user_digest, home, audience };
+        let subject = ExpectedSubject { user_digest: &user_digest, home, audience };
+
+        match self.collect_receipt_keys().verify(receipt, &subject, self.context.now()) {
+            Ok(claims) => Some(claims),
+            Err(refusal) => {
+                tracing::debug!(%refusal, "a receipt was rejected");
+                None
+            }
+        }
+    }
+
+    /// Collects each domain's public keys for receipts: the first from the trust bundle, and later ones from the ledger.
+    fn collect_receipt_keys(&self) -> ReceiptKeys {
         let bundle = self.trust.current();
         let ledger = self.context.policy.read_ledger();
+
         let keys = bundle.domains.iter().map(|(domain, trust)| {
-            let later = ledger.list_key_changes(domain).map(|change| change.key.0);
-            (domain.clone(), [trust.receipt_key].into_iter().chain(later).collect())
+            let rotated = ledger.list_key_changes(domain).map(|change| change.key.0);
+            (domain.clone(), iter::once(trust.receipt_key).chain(rotated).collect())
         });
-        let read = bailiwick_node_users::consent_receipt::ReceiptKeys::new(keys.collect()).verify(
-            text,
-            &holder,
-            self.context.now(),
-        );
-        read.inspect_err(|refusal| tracing::debug!(%refusal, "a receipt was rejected")).ok()
+        ReceiptKeys::new(keys.collect())
     }
 }
 
@@ -353,9 +377,13 @@ pub(in crate::service) fn build_history(
     granted: SignalSet,
 ) -> UserHistory {
     let mut history = UserHistory { blocked: blocked.to_vec(), ..UserHistory::default() };
-    let Some(record) = record else { return history };
+    let Some(record) = record else {
+        return history;
+    };
+
     // A visitor's slice may have blocks that never reached home.
     history.blocked.extend(record.blocked_items.iter().map(|block| block.item.clone()));
+
     if granted.contains(Signal::Follows) {
         history.follows.clone_from(&record.profile.follows);
     }
@@ -377,15 +405,18 @@ pub(in crate::service) fn build_history(
 }
 
 fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
-    let touch = |entry: &ProfileEntry| PastInteraction {
-        item: entry.item.clone(),
-        kind: entry.kind.parse().unwrap_or(EventKind::View),
-        weight: entry.weight,
-        at: entry.at,
-        other_kinds: entry.other_kinds,
-        purchase_times: entry.purchase_times.clone(),
-        progress: entry.progress,
-    };
-    // Profiles from before log version 4 hold blocks. A block only takes its own item away.
-    entries.iter().filter(|entry| entry.kind != EventKind::Block.as_str()).map(touch).collect()
+    entries
+        .iter()
+        // Profiles from before log version 4 contain blocks. A block only hides its item, and says nothing about taste.
+        .filter(|entry| entry.kind != EventKind::Block.as_str())
+        .map(|entry| PastInteraction {
+            item: entry.item.clone(),
+            kind: entry.kind.parse().unwrap_or(EventKind::View),
+            weight: entry.weight,
+            at: entry.at,
+            other_kinds: entry.other_kinds,
+            purchase_times: entry.purchase_times.clone(),
+            progress: entry.progress,
+        })
+        .collect()
 }
