@@ -1,4 +1,4 @@
-//! Functions that read a user's rows of one group. Their results are pinned to the domain.
+//! Reads of a user shard's records. Personal data is returned as [`Pinned`], so that it can't leave the domain.
 
 mod baskets;
 mod cases;
@@ -16,8 +16,6 @@ mod scan;
 mod shop;
 mod tallies;
 mod user_rows;
-
-use std::mem::take;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
@@ -49,22 +47,21 @@ pub use self::outbox::{
     OutboxPage, read_forwarding, read_last_home, read_move_notes, read_outbox_page,
     read_sealed_name, read_user_outbox,
 };
-pub use self::row_reader::RowReader;
-pub use self::row_reader::{copy_rows, prefix_to_end};
+pub use self::row_reader::{RowReader, copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
 pub use self::shop::{StoredShop, read_shop, read_shop_history};
 pub use self::tallies::{
     StoredExposure, read_census, read_exposure, read_revenue, read_tallies, read_test_state,
 };
 use self::user_rows::UserRows;
-use super::last_choice::TombstoneTimes;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
 use super::rows::facts::StoredRequestFacts;
 use super::rows::outcome::CommandRefusal;
+use super::rows::profile::last_purchase_ms;
 use super::rows::record::RecordDetail;
 use super::rows::row_cipher::{RowCipher, decode_row};
-use super::rows::schema::UsersRowKind;
+use super::rows::schema::{UsersRowKind, VersionedRow};
 use super::rows::tombstone::{
     ErasureRecord, tombstone_key, tombstone_to_choices, tombstone_to_times,
 };
@@ -74,13 +71,13 @@ use crate::{Datum, DatumFate, DatumSource, KnownUser};
 /// The number of rows read at once.
 const ROWS_PER_PAGE: usize = 1024;
 
-/// The error for user rows that could not be read. A failed read is never taken for missing data.
+/// The error for a user's records that could not be read. A failed read is never treated as missing data.
 #[derive(Debug, thiserror::Error)]
 pub enum UserReadError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A row could not be opened.
+    /// A record could not be decrypted.
     #[error(transparent)]
     Seal(#[from] SealError),
     /// A row holds a value that this version doesn't know.
@@ -116,7 +113,7 @@ pub struct ProfileEntry {
     pub kind: String,
     /// The kinds of the item's other events.
     pub other_kinds: EventKindSet,
-    /// The time of each purchase, oldest first. The last stands twice if only the fact of an earlier one is known.
+    /// The time of each purchase, oldest first. The last one is repeated for an earlier purchase whose time is unknown.
     pub purchase_times: Vec<UnixMillis>,
     /// The furthest progress of the item's plays.
     pub progress: Option<f64>,
@@ -131,9 +128,9 @@ pub struct UserProfile {
     pub behavior: Vec<ProfileEntry>,
     /// Items whose entries were pushed out of both lists by newer ones.
     pub older_items: Vec<ItemId>,
-    /// Items whose creators the user follows. One may stand twice.
+    /// Items whose creators the user follows. It may contain duplicates.
     pub follows: Vec<ItemId>,
-    /// The times at which lists have last shown each item.
+    /// The times at which each item was last recommended.
     pub showings: Vec<(ItemId, Vec<UnixMillis>)>,
 }
 
@@ -143,22 +140,25 @@ impl UserProfile {
         self.explicit.iter().chain(&self.behavior)
     }
 
-    /// Returns the items of all parts. One may come several times.
+    /// Returns the items of all parts of the profile, possibly with duplicates.
     pub fn list_items(&self) -> impl Iterator<Item = &ItemId> {
+        // Destructured, so that a new field can't be forgotten here.
         let Self { explicit, behavior, older_items, follows, showings } = self;
-        let entries = explicit.iter().chain(behavior).map(|entry| &entry.item);
-        entries.chain(older_items).chain(follows).chain(showings.iter().map(|(item, _)| item))
+        explicit
+            .iter()
+            .chain(behavior)
+            .map(|entry| &entry.item)
+            .chain(older_items)
+            .chain(follows)
+            .chain(showings.iter().map(|(item, _)| item))
     }
 
-    /// Keeps the entries of the wanted times, and drops the parts that could be of any time.
-    fn retain_times(&mut self, is_wanted: impl Fn(UnixMillis) -> bool) {
-        self.explicit.retain(|entry| is_wanted(entry.at));
-        self.behavior.retain(|entry| is_wanted(entry.at));
-        *self = Self {
-            explicit: take(&mut self.explicit),
-            behavior: take(&mut self.behavior),
-            ..Self::default()
-        };
+    /// Keeps the entries whose time passes `keep`. Drops all other parts, because they could be from any time.
+    fn retain_times(&mut self, keep: impl Fn(UnixMillis) -> bool) {
+        let Self { mut explicit, mut behavior, .. } = std::mem::take(self);
+        explicit.retain(|entry| keep(entry.at));
+        behavior.retain(|entry| keep(entry.at));
+        *self = Self { explicit, behavior, ..Self::default() };
     }
 }
 
@@ -177,7 +177,7 @@ pub struct UserRecord {
     pub known: KnownUser,
     /// Declared interests.
     pub interests: DeclaredInterests,
-    /// The time at which they were declared. Releases up to 0.4 noted none.
+    /// The time at which they were declared. Releases up to 0.4 didn't store it.
     pub interests_at: Option<UnixMillis>,
     /// The profile used for recommendations.
     pub profile: UserProfile,
@@ -190,30 +190,36 @@ pub struct UserRecord {
 }
 
 impl UserRecord {
-    /// Returns the part that the user's account may see.
+    /// Returns the part of a guest's data that the account into which the guest was merged may see.
     #[must_use]
     pub fn trim_for_account(&self) -> Self {
-        let mut shown = self.clone();
+        let mut visible = self.clone();
         if self.known.shown_until.is_none() {
-            return shown;
+            return visible;
         }
-        let is_shown = |at| {
-            self.known.judge(Datum { at, source: DatumSource::AccountExport }).fate
-                == DatumFate::Kept
-        };
-        shown.profile.retain_times(is_shown);
-        shown.blocked_items.retain(|block| is_shown(block.at));
-        shown.known.facts.take_if(|facts| !is_shown(facts.stated_at));
-        if !self.interests_at.is_some_and(is_shown) {
-            shown.interests = DeclaredInterests::default();
+
+        visible.profile.retain_times(|at| self.is_visible_to_account(at));
+        visible.blocked_items.retain(|block| self.is_visible_to_account(block.at));
+        if let Some(facts) = &self.known.facts
+            && !self.is_visible_to_account(facts.stated_at)
+        {
+            visible.known.facts = None;
         }
-        // A later refusal holds for the account too.
-        if !is_shown(self.known.choices.asked_at) {
-            shown.known.choices.end_permissions();
+        if !self.interests_at.is_some_and(|at| self.is_visible_to_account(at)) {
+            visible.interests = DeclaredInterests::default();
         }
-        // Slices have no time.
-        shown.slices.clear();
-        shown
+
+        // Only later permissions are hidden, because a later refusal applies to the account too.
+        if !self.is_visible_to_account(self.known.choices.asked_at) {
+            visible.known.choices.end_permissions();
+        }
+        // Slices have no timestamp, so any of them could be too recent.
+        visible.slices.clear();
+        visible
+    }
+
+    fn is_visible_to_account(&self, at: UnixMillis) -> bool {
+        self.known.judge(Datum { at, source: DatumSource::AccountExport }).fate == DatumFate::Kept
     }
 }
 
@@ -230,7 +236,7 @@ pub struct TrainingProfile {
     pub role: UserRole,
     /// The id to which an import has renamed this one.
     pub newest_id: Option<UserKey>,
-    /// The time at which the user's rows were made; 0 if an earlier release made them.
+    /// The time at which the user was first stored; 0 if an earlier release did that.
     pub created_at: UnixMillis,
     /// The time at which the role or the facts last changed, while the user had a history.
     pub restated_at: Option<UnixMillis>,
@@ -247,39 +253,47 @@ impl TrainingProfile {
 /// facts that decide about training.
 ///
 /// # Errors
-/// [`UserReadError`]. A failed read is not taken for missing data.
+/// [`UserReadError`]. A failed read is not treated as missing data.
 pub fn read_training_profile(
     reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
-    UserRows::open(reader, cipher, user, RecordDetail::Profile)?
-        .map_or(Ok(None), UserRows::into_training_profile)
+    match UserRows::open(reader, cipher, user, RecordDetail::Profile)? {
+        Some(records) => records.into_training_profile(),
+        None => Ok(None),
+    }
 }
 
-/// The names of a user in the decision log.
+/// The pseudonyms of a user in the decision log.
 pub struct DecisionSubjects {
-    /// The name in new records. It is made with the user's data key, if there is one, so an erasure unlinks them.
+    /// The pseudonym for new decisions. It is derived from the user's data key, if there is one, so that an erasure
+    /// unlinks them.
     pub current: [u8; 8],
-    /// The name in the records from before anything was stored.
+    /// The pseudonym in the decisions from before the user had a data key.
     pub unstored: [u8; 8],
 }
 
-/// Derives the names of a user in the decision log.
+/// Derives the pseudonyms of a user in the decision log.
 pub fn read_decision_subjects(
     reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<DecisionSubjects, UserReadError> {
-    let shorten = |hash: &[u8]| hash.first_chunk().copied().unwrap_or_default();
-    let key = read_wrapped_key(reader, user)?
-        .map(|wrapped| cipher.unwrap_data_key(user, &wrapped))
-        .transpose()?;
-    let unstored = shorten(user.as_bytes());
-    Ok(DecisionSubjects {
-        current: key.map_or(unstored, |key| shorten(&key.keyed_hash("decisions", &[]))),
-        unstored,
-    })
+    let unstored = truncate_hash(user.as_bytes());
+    let current = match read_wrapped_key(reader, user)? {
+        Some(wrapped_key) => {
+            let key = cipher.unwrap_data_key(user, &wrapped_key)?;
+            truncate_hash(&key.keyed_hash("decisions", &[]))
+        }
+        None => unstored,
+    };
+    Ok(DecisionSubjects { current, unstored })
+}
+
+#[expect(clippy::expect_used, reason = "user keys have 32 bytes, and keyed hashes 16")]
+fn truncate_hash(hash: &[u8]) -> [u8; 8] {
+    *hash.first_chunk().expect("a hash has at least 8 bytes")
 }
 
 /// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
@@ -289,58 +303,70 @@ pub fn read_known_user(
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    let known = join_known(
-        cipher,
-        user,
-        tombstone,
-        UserRows::open(reader, cipher, user, RecordDetail::Choices)?.as_ref(),
-    )?;
+    let records = UserRows::open(reader, cipher, user, RecordDetail::Choices)?;
+    let known = build_known_user(cipher, user, tombstone, records.as_ref())?;
     Ok(Pinned::new(cipher.home().clone(), known))
 }
 
-fn join_known(
+/// Combines a user's tombstone and records. If there are no records, the choices and facts come from the tombstone.
+fn build_known_user(
     cipher: &RowCipher,
     user: &UserKey,
     tombstone: Option<TombstoneRow>,
-    rows: Option<&UserRows<'_>>,
+    records: Option<&UserRows<'_>>,
 ) -> Result<KnownUser, UserReadError> {
     let mut known = tombstone.as_ref().map(tombstone_to_times).unwrap_or_default();
     let tombstone = tombstone.unwrap_or_default();
+
     let mut link = MergedRow::default();
-    if let Some(rows) = rows {
+    if let Some(records) = records {
         known.has_rows = true;
-        known.role = rows.record.role;
-        known.newest_id = rows.record.newest_id;
-        known.choices = rows.read_consent()?;
-        known.facts = rows.read_facts()?;
+        known.role = records.record.role;
+        known.newest_id = records.record.newest_id;
+        known.choices = records.read_consent()?;
+        known.facts = records.read_facts()?;
         if known.role == UserRole::Guest {
-            link = rows.read_row(UsersRowKind::Merged)?.unwrap_or_default();
+            link = records.read_row(UsersRowKind::Merged)?.unwrap_or_default();
         }
     } else {
         known.choices = tombstone_to_choices(cipher, user, &tombstone)?;
-        let facts = cipher.open_kept(user, tombstone.facts.as_ref())?;
-        known.facts =
-            facts.as_ref().map(StoredRequestFacts::from_proto::<UserReadError>).transpose()?;
+        known.facts = match cipher.open_kept(user, tombstone.facts.as_ref())? {
+            Some(facts) => Some(StoredRequestFacts::from_proto::<UserReadError>(&facts)?),
+            None => None,
+        };
     }
+
     let merged_at = link.merged_ms.map(UnixMillis);
-    known.shown_until = merged_at.filter(|_| link.is_unmarked);
-    let moved_at = known.tombstone.and_then(|it| it.moved_at);
-    // Without the choices of that time, no late event can be decided.
-    if moved_at.is_some() && !known.has_rows && known.choices.earlier.is_empty() {
-        known.tombstone = known.tombstone.map(|it| TombstoneTimes { moved_at: None, ..it });
+    known.shown_until = if link.is_unmarked { merged_at } else { None };
+
+    // A late event can only follow a login or a move if the choices of that time are still known.
+    if let Some(times) = &mut known.tombstone
+        && times.moved_at.is_some()
+        && !known.has_rows
+        && known.choices.earlier.is_empty()
+    {
+        times.moved_at = None;
         return Ok(known);
     }
-    let is_elsewhere =
-        known.has_left() || link.account.is_some() || tombstone.merged_into.is_some();
-    let forwarded_at = tombstone.forwarding.and_then(|it| it.moved_ms).map(UnixMillis);
-    let left_at = known.choices.left_at.max(forwarded_at).filter(|_| !link.is_unmarked);
-    known.handed_over_at = moved_at.filter(|_| is_elsewhere).max(merged_at).max(left_at);
+
+    // The handover is the latest of a merge, an erasure by a login or a move, and a departure.
+    known.handed_over_at = merged_at;
+    if known.has_left() || link.account.is_some() || tombstone.merged_into.is_some() {
+        let moved_at = known.tombstone.and_then(|times| times.moved_at);
+        known.handed_over_at = known.handed_over_at.max(moved_at);
+    }
+    if !link.is_unmarked {
+        let forwarded_at =
+            tombstone.forwarding.and_then(|forwarding| forwarding.moved_ms).map(UnixMillis);
+        known.handed_over_at = known.handed_over_at.max(known.choices.left_at).max(forwarded_at);
+    }
     Ok(known)
 }
 
-/// Returns a hash that changes with each change of the user's record; `None` without one.
+/// Returns a hash that changes whenever the user's head does, or `None` if the user is not stored.
 pub fn hash_record(reader: &RowReader, user: &UserKey) -> Result<Option<[u8; 32]>, UserReadError> {
-    Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.map(|row| sha256_of(&row)))
+    let value = reader.get(&UsersRowKind::Key.user_row_key(user))?;
+    Ok(value.map(|value| sha256_of(&value)))
 }
 
 /// Reads the time at which the user last asked for an erasure. A tombstone from before log version 9 does not count,
@@ -349,8 +375,10 @@ pub fn read_erased_at(
     reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<UnixMillis>, UserReadError> {
-    let wished_ms = read_tombstone(reader, user)?.and_then(|row| row.wished_ms);
-    Ok(wished_ms.filter(|ms| *ms > 0).map(UnixMillis))
+    match read_tombstone(reader, user)?.and_then(|tombstone| tombstone.wished_ms) {
+        Some(asked_ms) if asked_ms > 0 => Ok(Some(UnixMillis(asked_ms))),
+        _ => Ok(None),
+    }
 }
 
 /// Reads the tombstone of a user whose rows were erased.
@@ -358,15 +386,23 @@ fn read_tombstone(
     reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<TombstoneRow>, UserReadError> {
-    Ok(read_any_tombstone(reader, user)?.filter(|row| row.life != 0))
+    Ok(read_any_tombstone(reader, user)?.filter(|tombstone| tombstone.life != 0))
 }
 
-/// Also reads the one that a reset alone has written.
+/// Reads a user's tombstone, even if it only notes a reset and no erasure.
 fn read_any_tombstone(
     reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<TombstoneRow>, UserReadError> {
-    Ok(reader.get(&tombstone_key(user))?.map(|row| decode_row(&row)).transpose()?)
+    read_plain(reader, &tombstone_key(user))
+}
+
+/// Reads a record that is not encrypted.
+fn read_plain<M: VersionedRow>(reader: &RowReader, key: &[u8]) -> Result<Option<M>, UserReadError> {
+    match reader.get(key)? {
+        Some(value) => Ok(Some(decode_row(&value)?)),
+        None => Ok(None),
+    }
 }
 
 /// Returns whether the group has rows of the user.
@@ -379,61 +415,75 @@ pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadEr
     Ok(has_rows(reader, user)? || read_tombstone(reader, user)?.is_some())
 }
 
-/// Reads a user's rows. Without any, the record has only what a tombstone tells.
+/// Reads all of a user's data except the events. If the user has no records, the result only has what the tombstone
+/// keeps.
 ///
 /// # Errors
-/// [`UserReadError`]. A failed read is not taken for missing data.
+/// [`UserReadError`]. A failed read is not treated as missing data.
 pub fn read_user(
     reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Pinned<UserRecord>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    let rows = UserRows::open(reader, cipher, user, RecordDetail::Profile)?;
-    let known = join_known(cipher, user, tombstone, rows.as_ref())?;
-    let mut found = UserRecord { known, ..UserRecord::default() };
-    if let Some(rows) = rows {
-        let slices: SlicesRow = rows.read_row(UsersRowKind::Slices)?.unwrap_or_default();
-        let interests: InterestsRow = rows.read_row(UsersRowKind::Interests)?.unwrap_or_default();
-        found.interests = interests.into();
-        found.interests_at = rows.record.interests_ms.map(UnixMillis);
-        found.slices = slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?;
-        found.new_home = slices.new_home.map(DomainId::new).transpose()?;
-        found.blocked_items = rows.read_blocked_items()?;
-        found.profile = rows.record.profile.try_into()?;
-    }
-    Ok(Pinned::new(cipher.home().clone(), found))
+    let records = UserRows::open(reader, cipher, user, RecordDetail::Profile)?;
+    let known = build_known_user(cipher, user, tombstone, records.as_ref())?;
+    let Some(records) = records else {
+        let data = UserRecord { known, ..UserRecord::default() };
+        return Ok(Pinned::new(cipher.home().clone(), data));
+    };
+
+    let slices: SlicesRow = records.read_row(UsersRowKind::Slices)?.unwrap_or_default();
+    let interests: InterestsRow = records.read_row(UsersRowKind::Interests)?.unwrap_or_default();
+    let data = UserRecord {
+        known,
+        interests: interests.into(),
+        interests_at: records.record.interests_ms.map(UnixMillis),
+        slices: slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?,
+        new_home: slices.new_home.map(DomainId::new).transpose()?,
+        blocked_items: records.read_blocked_items()?,
+        profile: records.record.profile.try_into()?,
+    };
+    Ok(Pinned::new(cipher.home().clone(), data))
 }
 
-/// Reads, without opening them, the rows that a request needs before its first command. So one call fetches them all.
+/// Reads, without decrypting them, the records that a request needs before its first command.
+///
+/// On a node without a replica these reads fail, and the reader remembers the keys that it has missed. The caller can
+/// then fetch all of them in one round trip.
 pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
-    use UsersRowKind as Kind;
     let _ = read_salt(reader);
-    let Some(user) = user else { return };
-    let get = |kind: Kind| reader.get(&kind.user_row_key(user));
+    let Some(user) = user else {
+        return;
+    };
+
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
-    let [_, key_row, ..] = [
-        Kind::Tombstone,
-        Kind::Key,
-        Kind::LongProfile,
-        Kind::Interests,
-        Kind::Slices,
-        Kind::Merged,
-    ]
-    .map(get);
-    if key_row.is_ok_and(|row| row.is_some_and(|row| has_no_record(&row))) {
-        let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
+    let _ = reader.get(&UsersRowKind::Tombstone.user_row_key(user));
+    let key_record = reader.get(&UsersRowKind::Key.user_row_key(user));
+    for kind in [
+        UsersRowKind::LongProfile,
+        UsersRowKind::Interests,
+        UsersRowKind::Slices,
+        UsersRowKind::Merged,
+    ] {
+        let _ = reader.get(&kind.user_row_key(user));
     }
-    let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
+
+    // A user from before log version 10 has separate records in place of a head.
+    if let Ok(Some(value)) = key_record
+        && decode_row::<KeyRow>(&value).is_ok_and(|key| key.head.is_none())
+    {
+        for kind in [UsersRowKind::Consent, UsersRowKind::Facts, UsersRowKind::Profile] {
+            let _ = reader.get(&kind.user_row_key(user));
+        }
+    }
+
+    let _ = scan_all(reader, &UsersRowKind::Blocks.user_row_key(user));
 }
 
-fn has_no_record(key_row: &[u8]) -> bool {
-    decode_row(key_row).is_ok_and(|row: KeyRow| row.head.is_none())
-}
-
-/// Reads the descent of a group. `None` unless a restore has divided the domain's groups.
+/// Reads which shard this one was split from. Returns `None` unless a restore has split the domain's shards.
 pub fn read_lineage(reader: &RowReader) -> Result<Option<LineageRow>, UserReadError> {
-    Ok(reader.get(&UsersRowKind::Lineage.prefix())?.map(|row| decode_row(&row)).transpose()?)
+    read_plain(reader, &UsersRowKind::Lineage.prefix())
 }
 
 /// Reads the user's wrapped data key, if there is one.
@@ -441,8 +491,10 @@ pub(super) fn read_wrapped_key(
     reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<WrappedKey>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
-    Ok(row.map(|row| RowCipher::decode_wrapped_key(&row)).transpose()?)
+    match reader.get(&UsersRowKind::Key.user_row_key(user))? {
+        Some(value) => Ok(Some(RowCipher::decode_wrapped_key(&value)?)),
+        None => Ok(None),
+    }
 }
 
 /// Reads the record of the user's last erasure.
@@ -452,7 +504,8 @@ pub(super) fn read_erasure_record(
     user: &UserKey,
     now: UnixMillis,
 ) -> Result<ErasureRecord, UserReadError> {
-    Ok(ErasureRecord::from_row(cipher, user, read_any_tombstone(reader, user)?, now)?)
+    let tombstone = read_any_tombstone(reader, user)?;
+    Ok(ErasureRecord::from_row(cipher, user, tombstone, now)?)
 }
 
 /// Reads all rows under a prefix.
@@ -460,65 +513,77 @@ fn scan_all(reader: &RowReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Us
     scan_after(reader, prefix, None)
 }
 
+/// Reads the records under a prefix whose keys come after `after`.
 fn scan_after(
     reader: &RowReader,
     prefix: &[u8],
     after: Option<&[u8]>,
 ) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
-    let mut found: Vec<(Bytes, Bytes)> = Vec::new();
+    let mut records: Vec<(Bytes, Bytes)> = Vec::new();
     loop {
-        let after = found.last().map(|(key, _)| &**key).or(after);
-        let page = reader.scan_prefix(prefix, after, ROWS_PER_PAGE)?;
-        let last_page = page.len() < ROWS_PER_PAGE;
-        found.extend(page.into_iter().map(|row| (row.key, row.value)));
-        if last_page {
-            return Ok(found);
+        let cursor = records.last().map(|(key, _)| &**key).or(after);
+        let page = reader.scan_prefix(prefix, cursor, ROWS_PER_PAGE)?;
+        let is_last_page = page.len() < ROWS_PER_PAGE;
+
+        records.extend(page.into_iter().map(|entry| (entry.key, entry.value)));
+        if is_last_page {
+            return Ok(records);
         }
     }
 }
 
 /// Reads the newest day with a salt, and its wrapped salt.
 pub(super) fn read_salt(reader: &RowReader) -> Result<Option<SaltRow>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Salt.prefix())?;
-    Ok(row.map(|row| decode_row(&row)).transpose()?)
+    read_plain(reader, &UsersRowKind::Salt.prefix())
 }
 
 impl TryFrom<ProfileRow> for UserProfile {
     type Error = IdError;
 
-    fn try_from(row: ProfileRow) -> Result<Self, IdError> {
-        let part = |entries: Vec<store::Interaction>| {
-            entries.into_iter().map(ProfileEntry::try_from).collect::<Result<Vec<_>, _>>()
-        };
-        let older = row.older.into_iter().map(ItemId::new).collect::<Result<_, _>>()?;
-        let mut showings = Vec::with_capacity(row.showings.len());
-        for store::ItemShowings { item, at_ms } in row.showings {
+    fn try_from(stored: ProfileRow) -> Result<Self, IdError> {
+        let older_items = stored.older.into_iter().map(ItemId::new).collect::<Result<_, _>>()?;
+
+        let mut showings = Vec::with_capacity(stored.showings.len());
+        for store::ItemShowings { item, at_ms } in stored.showings {
             showings.push((ItemId::new(item)?, at_ms.into_iter().map(UnixMillis).collect()));
         }
-        // Before log version 4, follows stand among the opinions alone.
-        let opinions = row.explicit.iter().filter(|entry| entry.kind == EventKind::Follow.as_str());
-        let follows = row.follows.iter().chain(opinions).map(|entry| entry.item.parse());
+
+        // Before log version 4, follows were only stored among the explicit opinions.
+        let old_follows =
+            stored.explicit.iter().filter(|entry| entry.kind == EventKind::Follow.as_str());
+        let follows = stored
+            .follows
+            .iter()
+            .chain(old_follows)
+            .map(|entry| entry.item.parse())
+            .collect::<Result<_, _>>()?;
+
         Ok(Self {
-            follows: follows.collect::<Result<_, _>>()?,
-            explicit: part(row.explicit)?,
-            behavior: part(row.behaviour)?,
-            older_items: older,
+            explicit: parse_entries(stored.explicit)?,
+            behavior: parse_entries(stored.behaviour)?,
+            older_items,
+            follows,
             showings,
         })
     }
+}
+
+fn parse_entries(entries: Vec<store::Interaction>) -> Result<Vec<ProfileEntry>, IdError> {
+    entries.into_iter().map(ProfileEntry::try_from).collect()
 }
 
 impl TryFrom<store::Interaction> for ProfileEntry {
     type Error = IdError;
 
     fn try_from(entry: store::Interaction) -> Result<Self, IdError> {
-        let last = super::rows::profile::last_purchase_ms(&entry);
-        let mut times = entry.earlier_bought_ms;
-        if times.is_empty() && entry.is_bought_again {
-            times.extend(last);
+        let last_ms = last_purchase_ms(&entry);
+        let mut earlier_ms = entry.earlier_bought_ms;
+        if earlier_ms.is_empty() && entry.is_bought_again {
+            earlier_ms.extend(last_ms);
         }
+
         Ok(Self {
-            purchase_times: times.into_iter().chain(last).map(UnixMillis).collect(),
+            purchase_times: earlier_ms.into_iter().chain(last_ms).map(UnixMillis).collect(),
             other_kinds: EventKindSet(entry.other_kinds),
             progress: entry.play.map(|play| play.progress),
             item: ItemId::new(entry.item)?,

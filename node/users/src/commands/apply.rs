@@ -1,4 +1,4 @@
-//! Applies one command of a users group: from its bytes to the rows it writes.
+//! Applies one command of a user shard: decodes it, and computes the records to write.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::person_body::Change as Body;
@@ -22,31 +22,35 @@ use crate::PurposeSwitches;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::rows::command_batch::{CommandBatch, CommandWrites};
 use crate::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
-use crate::rows::event::UserEvent;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind};
 use crate::rows::tombstone::{ErasureRecord, EventArrival, tombstone_key};
 
-/// Decodes a command, and checks that this version knows its format and tenant.
-pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefusal> {
-    let command = UsersCommand::decode(command)
+/// Decodes a command, and checks that this version supports its format and tenant.
+pub(crate) fn decode_command(bytes: &[u8]) -> Result<UsersCommand, CommandRefusal> {
+    let command = UsersCommand::decode(bytes)
         .map_err(|_| CommandRefusal::malformed("the command could not be read"))?;
-    match command.format {
-        0 => Err(CommandRefusal::malformed("the command has no format")),
-        found if found > FORMAT => Err(CommandRefusal::newer_format(found, FORMAT)),
-        _ if command.tenant != DEFAULT_TENANT => {
-            Err(CommandRefusal::malformed(format!("tenant {} is not known", command.tenant)))
-        }
-        _ if command.change.is_none() => Err(CommandRefusal::unknown_change()),
-        _ if command.at_ms < 0 => {
-            Err(CommandRefusal::malformed("the command's time is before 1970"))
-        }
-        _ => Ok(command),
+
+    if command.format == 0 {
+        return Err(CommandRefusal::malformed("the command has no format"));
     }
+    if command.format > FORMAT {
+        return Err(CommandRefusal::newer_format(command.format, FORMAT));
+    }
+    if command.tenant != DEFAULT_TENANT {
+        return Err(CommandRefusal::malformed(format!("tenant {} is not known", command.tenant)));
+    }
+    if command.change.is_none() {
+        return Err(CommandRefusal::unknown_change());
+    }
+    if command.at_ms < 0 {
+        return Err(CommandRefusal::malformed("the command's time is before 1970"));
+    }
+    Ok(command)
 }
 
-/// Decodes a part of a shared command. It gets the time of the whole.
+/// Decodes one part of a shared command. `at_ms` is the time of the shared command, which replaces the part's own.
 pub(crate) fn decode_part(part: &[u8], at_ms: i64) -> Result<UsersCommand, CommandRefusal> {
     let command = decode_command(part)?;
     match command.change {
@@ -55,7 +59,7 @@ pub(crate) fn decode_part(part: &[u8], at_ms: i64) -> Result<UsersCommand, Comma
     }
 }
 
-/// Computes the writes and the outcome of a command. It reads rows and changes none.
+/// Computes the writes and the outcome of a command. It only reads the state, and leaves the writing to the caller.
 pub(crate) fn apply_command(
     cipher: &RowCipher,
     at: CommandPosition,
@@ -64,101 +68,124 @@ pub(crate) fn apply_command(
     part: AppliedPart,
 ) -> Result<(CommandWrites, Result<CommandOutcome, CommandRefusal>), ApplyError> {
     let now = UnixMillis(command.at_ms);
-    let mut batch = CommandBatch::new(cipher, view, at);
     let restored_until = match part {
         AppliedPart::WishesAfter(time) if now > time => Some(time),
         _ => None,
     };
-    let only_wishes = restored_until.is_some();
-    let has_records = at.log_version >= LogVersion::EXPIRY;
-    let has_audits = at.log_version >= LogVersion::RIGHTS;
-    let has_order = at.log_version >= LogVersion::DOMAIN_ORDER;
-    let outcome = match &command.change {
-        Some(Change::Aggregate(_) | Change::Census(_) | Change::Orders(_)) if only_wishes => {
-            Ok(CommandOutcome::default())
-        }
-        Some(Change::Expire(change)) if only_wishes && !change.is_reset => {
-            // The former keys may be stolen.
-            key_renewal::renew_keys(&mut batch, &change.renewals).map(|_| CommandOutcome::default())
-        }
-        Some(Change::Reset(change)) if at.log_version >= LogVersion::CHOICE_RECORD => {
-            reset::apply(&mut batch, change, now)
-        }
-        Some(Change::Person(change)) => change_user(&mut batch, change, now, restored_until),
-        Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, change, now),
-        Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
-        Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
-        Some(Change::Expire(change)) if has_records => expire::apply(&mut batch, change, now),
-        Some(Change::Outbox(change)) if at.log_version >= LogVersion::OUTBOX => {
-            outbox::apply(&mut batch, change, now)
-        }
-        Some(Change::Forwarding(change)) if at.log_version >= LogVersion::CHOICE_RECORD => {
-            links::change_forwarding(&mut batch, change)
-        }
-        Some(Change::DropSlice(change)) if at.log_version >= LogVersion::ROW_OWNERS => {
-            slices::drop_slice(&mut batch, change, now)
-        }
-        Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
-        Some(Change::LogHead(chain_head)) if has_audits => {
-            log_heads::extend_head(&mut batch, chain_head)
-        }
-        Some(Change::Census(change)) if has_audits => {
-            tallies::add_to_census(&mut batch, &change.cells)
-        }
-        Some(Change::Statement(row)) if has_order => {
-            domain_order::append_statement(&mut batch, row)
-        }
-        Some(Change::HomeLearning(row)) if has_order => {
-            domain_order::replace_learning(&mut batch, row)
-        }
-        Some(Change::Shop(new)) if at.log_version >= LogVersion::SHOP => {
-            shop::replace_shop(&mut batch, new)
-        }
-        Some(Change::Orders(change)) if at.log_version >= LogVersion::SALES => {
-            orders::apply(&mut batch, change, now)
-        }
-        Some(
-            Change::Expire(_)
-            | Change::Reset(_)
-            | Change::Orders(_)
-            | Change::Outbox(_)
-            | Change::Forwarding(_)
-            | Change::DropSlice(_)
-            | Change::DeskCase(_)
-            | Change::LogHead(_)
-            | Change::Census(_)
-            | Change::Shop(_)
-            | Change::Statement(_)
-            | Change::HomeLearning(_)
-            | Change::Shared(_),
-        )
-        | None => Err(CommandRefusal::unknown_change().into()),
+
+    let mut batch = CommandBatch::new(cipher, view, at);
+    let refusal = match apply_change(&mut batch, command, now, restored_until) {
+        Ok(outcome) => return Ok((batch.into_writes(), Ok(outcome))),
+        Err(ApplyError::Refused(refusal)) => refusal,
+        Err(error) => return Err(error),
     };
-    let is_newer = matches!(&outcome, Err(ApplyError::Refused(refusal)) if refusal.code == UsersRefusal::Newer);
-    if is_newer && at.log_version >= LogVersion::INSTRUCTIONS {
+
+    if refusal.code == UsersRefusal::Newer && at.log_version >= LogVersion::INSTRUCTIONS {
         CommandDecodeError::Newer.halt_if_newer(at, view);
     }
-    match (outcome, &command.change) {
-        (Err(ApplyError::Refused(refusal)), Some(Change::Person(change)))
-            if has_records && refusal.code == UsersRefusal::Erased =>
-        {
-            note_refused_key(&mut batch, &parse_user_key(&change.row_key)?)?;
-            Ok((batch.into_writes(), Err(refusal)))
+
+    // This is the only refusal that writes anything.
+    if let Some(Change::Person(change)) = &command.change
+        && refusal.code == UsersRefusal::Erased
+        && at.log_version >= LogVersion::EXPIRY
+    {
+        note_refused_key(&mut batch, &parse_user_key(&change.row_key)?)?;
+        return Ok((batch.into_writes(), Err(refusal)));
+    }
+    Err(ApplyError::Refused(refusal))
+}
+
+/// Dispatches a command by the kind of its change. A change that is newer than the log's version is refused.
+///
+/// `restored_until` is the time of a point-in-time restore, if the command is later than that. Only the user's privacy
+/// requests and key renewals are then applied.
+fn apply_change(
+    batch: &mut CommandBatch<'_, '_>,
+    command: &UsersCommand,
+    now: UnixMillis,
+    restored_until: Option<UnixMillis>,
+) -> Result<CommandOutcome, ApplyError> {
+    let Some(change) = &command.change else {
+        return Err(CommandRefusal::unknown_change().into());
+    };
+    let version = batch.log_version();
+    let is_rolled_back = restored_until.is_some();
+
+    match change {
+        Change::Aggregate(_) | Change::Census(_) | Change::Orders(_) if is_rolled_back => {
+            Ok(CommandOutcome::default())
         }
-        (outcome, _) => Ok((batch.into_writes(), Ok(outcome?))),
+        Change::Expire(change) if is_rolled_back && !change.is_reset => {
+            // A restore must not bring back old keys, because they may have been stolen.
+            key_renewal::renew_keys(batch, &change.renewals)?;
+            Ok(CommandOutcome::default())
+        }
+        Change::Reset(change) if version >= LogVersion::CHOICE_RECORD => {
+            reset::apply(batch, change, now)
+        }
+        Change::Person(change) => change_user(batch, change, now, restored_until),
+        Change::Aggregate(change) => anonymous_events::apply(batch, change, now),
+        Change::Erase(change) => erase::apply(batch, change, now),
+        Change::Erased(change) => erase::record_slice_erasure(batch, change, now),
+        Change::Expire(change) if version >= LogVersion::EXPIRY => {
+            expire::apply(batch, change, now)
+        }
+        Change::Outbox(change) if version >= LogVersion::OUTBOX => {
+            outbox::apply(batch, change, now)
+        }
+        Change::Forwarding(change) if version >= LogVersion::CHOICE_RECORD => {
+            links::change_forwarding(batch, change)
+        }
+        Change::DropSlice(change) if version >= LogVersion::ROW_OWNERS => {
+            slices::drop_slice(batch, change, now)
+        }
+        Change::DeskCase(change) if version >= LogVersion::RIGHTS => {
+            cases::record_case(batch, change)
+        }
+        Change::LogHead(chain_head) if version >= LogVersion::RIGHTS => {
+            log_heads::extend_head(batch, chain_head)
+        }
+        Change::Census(change) if version >= LogVersion::RIGHTS => {
+            tallies::add_to_census(batch, &change.cells)
+        }
+        Change::Statement(statement) if version >= LogVersion::DOMAIN_ORDER => {
+            domain_order::append_statement(batch, statement)
+        }
+        Change::HomeLearning(learning) if version >= LogVersion::DOMAIN_ORDER => {
+            domain_order::replace_learning(batch, learning)
+        }
+        Change::Shop(change) if version >= LogVersion::SHOP => shop::replace_shop(batch, change),
+        Change::Orders(change) if version >= LogVersion::SALES => orders::apply(batch, change, now),
+        Change::Expire(_)
+        | Change::Reset(_)
+        | Change::Orders(_)
+        | Change::Outbox(_)
+        | Change::Forwarding(_)
+        | Change::DropSlice(_)
+        | Change::DeskCase(_)
+        | Change::LogHead(_)
+        | Change::Census(_)
+        | Change::Shop(_)
+        | Change::Statement(_)
+        | Change::HomeLearning(_)
+        | Change::Shared(_) => Err(CommandRefusal::unknown_change().into()),
     }
 }
 
-/// A command from before an erasure brings the erased key into the log again. The erasure must outlast that entry too.
+/// Notes in the tombstone that a refused command has put the user's erased key into the Raft log again. The erasure is
+/// only complete once that log entry is gone too.
 pub(super) fn note_refused_key(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
 ) -> Result<(), ApplyError> {
-    let at = tombstone_key(user);
-    let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
-    batch.put_plain(at, &TombstoneRow { refused_index: batch.log_index(), ..row })
+    let key = tombstone_key(user);
+    let Some(tombstone) = batch.get_plain::<TombstoneRow>(&key)? else {
+        return Ok(());
+    };
+    batch.put_plain(key, &TombstoneRow { refused_index: batch.log_index(), ..tombstone })
 }
 
+/// Decrypts and applies a change of one user's data.
 fn change_user(
     batch: &mut CommandBatch<'_, '_>,
     change: &PersonChange,
@@ -166,76 +193,107 @@ fn change_user(
     restored_until: Option<UnixMillis>,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
-    let erasure =
-        ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
+    let tombstone = batch.get_plain(&tombstone_key(&user))?;
+    let erasure = ErasureRecord::from_row(batch.cipher, &user, tombstone, now)?;
     erasure.check_epoch(change)?;
-    let (proposed_key, body) = unseal_change(batch.cipher, &user, change)?;
-    let asked_at = UnixMillis(change.asked_ms);
-    let missing = || ApplyError::from(CommandRefusal::unknown_change());
-    let mut body = body.change.ok_or_else(missing)?;
-    let has_origins = batch.log_version() >= LogVersion::PERSONS;
-    let origin = if has_origins { change.origin() } else { ChangeOrigin::Request };
-    let is_undone = restored_until
-        .is_some_and(|at| !keep_wishes(&mut body, change.origin(), at, batch.log_version()));
-    let is_stored = || batch.contains_key(&UsersRowKind::Key.user_row_key(&user));
-    if is_undone || origin == ChangeOrigin::Link && !is_stored() {
+
+    let (proposed_key, decrypted) = decrypt_change(batch.cipher, &user, change)?;
+    let mut body = decrypted.change.ok_or_else(CommandRefusal::unknown_change)?;
+    let version = batch.log_version();
+    if let Some(until) = restored_until {
+        let has_remainder = keep_wishes(&mut body, change.origin(), until, version);
+        if !has_remainder {
+            return Ok(CommandOutcome::default());
+        }
+    }
+
+    // A change that is passed on from a linked id never creates a user.
+    let origin =
+        if version >= LogVersion::PERSONS { change.origin() } else { ChangeOrigin::Request };
+    if origin == ChangeOrigin::Link && !is_user_stored(batch, &user) {
         return Ok(CommandOutcome::default());
     }
-    if let Body::Events(linked) = &body {
+
+    let asked_at = UnixMillis(change.asked_ms);
+    if let Body::Events(events) = &body {
         let context = ChangeContext { proposed_key, origin, erasure: &erasure, asked_at };
-        return record_events(batch, &user, linked, context, now);
+        return record_events(batch, &user, events, context, now);
     }
+
     erasure.check_not_erased_since(asked_at)?;
     let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, origin, None, now)?;
-    // An answer of staff is no use by the user.
-    if !matches!(&body, Body::Complaint(row) if row.complaint.iter().all(|it| it.text.is_empty())) {
+    if !is_staff_reply(&body) {
         writer.note_use(now);
     }
+
     let outcome = match body {
-        Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
-        Body::Interests(row) => put_interests(batch, &mut writer, row, now),
-        Body::Profile(moving) if batch.log_version() >= LogVersion::CHOICE_RECORD => {
-            transfer::add_profile(batch, &mut writer, moving, erasure.forgotten_at(), now)
+        Body::Consent(change) => put_consent(batch, &mut writer, &change, now)?,
+        Body::Interests(interests) => put_interests(batch, &mut writer, interests, now)?,
+        Body::Profile(profile) if version >= LogVersion::CHOICE_RECORD => {
+            transfer::add_profile(batch, &mut writer, profile, erasure.forgotten_at(), now)?
         }
         Body::Slice(note) => {
-            links::record_slice(batch, &writer, &note).map(|()| CommandOutcome::default())
+            links::record_slice(batch, &writer, &note)?;
+            CommandOutcome::default()
         }
-        Body::Merged(others) if batch.log_version() >= LogVersion::MERGES => {
-            links::record_merge(batch, &mut writer, others, now).map(|()| CommandOutcome::default())
+        Body::Merged(others) if version >= LogVersion::MERGES => {
+            links::record_merge(batch, &mut writer, others, now)?;
+            CommandOutcome::default()
         }
-        Body::Complaint(row) if batch.log_version() >= LogVersion::RIGHTS => {
-            cases::record_complaint(batch, &writer, row)
+        Body::Complaint(complaint) if version >= LogVersion::RIGHTS => {
+            cases::record_complaint(batch, &writer, complaint)?
         }
-        Body::ResidentHome(change) if batch.log_version() >= LogVersion::ROW_OWNERS => {
-            slices::correct_home(batch, &mut writer, change)
+        Body::ResidentHome(change) if version >= LogVersion::ROW_OWNERS => {
+            slices::correct_home(batch, &mut writer, change)?
         }
         Body::Merged(_) | Body::Complaint(_) | Body::Profile(_) | Body::ResidentHome(_) => {
-            Err(missing())
+            return Err(CommandRefusal::unknown_change().into());
         }
-        Body::Events(_) => Ok(CommandOutcome::default()),
-    }?;
-    writer.finish(batch, now).map(|()| outcome)
+        // Handled above.
+        Body::Events(_) => CommandOutcome::default(),
+    };
+
+    writer.finish(batch, now)?;
+    Ok(outcome)
+}
+
+fn is_user_stored(batch: &CommandBatch<'_, '_>, user: &UserKey) -> bool {
+    batch.contains_key(&UsersRowKind::Key.user_row_key(user))
+}
+
+/// Returns whether a change is only staff's reply to a complaint, which doesn't count as activity of the user.
+fn is_staff_reply(body: &Body) -> bool {
+    match body {
+        Body::Complaint(change) => {
+            change.complaint.iter().all(|complaint| complaint.text.is_empty())
+        }
+        _ => false,
+    }
 }
 
 pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
-    let bytes: Result<[u8; 32], _> = bytes.try_into();
-    bytes.map(UserKey::from_bytes).map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
+    bytes
+        .try_into()
+        .map(UserKey::from_bytes)
+        .map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
 }
 
-/// Unwraps the command's data key, and opens the body with it.
-fn unseal_change(
+/// Unwraps the command's data key, and decrypts the body with it.
+fn decrypt_change(
     cipher: &RowCipher,
     user: &UserKey,
     change: &PersonChange,
 ) -> Result<(ProposedKey, PersonBody), ApplyError> {
-    let wrapped = change.key.clone().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
-    let sealed =
+    let wrapped_key =
+        change.key.clone().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+    let ciphertext =
         change.body.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no body"))?;
-    let key = cipher.unwrap_data_key(user, &wrapped)?;
-    let plain = key.open_body(&cipher.body_context(user), sealed)?;
-    let body = PersonBody::decode(plain.as_slice())
+
+    let key = cipher.unwrap_data_key(user, &wrapped_key)?;
+    let plaintext = key.open_body(&cipher.body_context(user), ciphertext)?;
+    let body = PersonBody::decode(plaintext.as_slice())
         .map_err(|_| CommandRefusal::malformed("the body could not be read"))?;
-    Ok((ProposedKey { wrapped_key: wrapped, key }, body))
+    Ok((ProposedKey { wrapped_key, key }, body))
 }
 
 /// The facts that decide whether a change may create its user, and how.
@@ -250,27 +308,30 @@ struct ChangeContext<'a> {
 fn record_events(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-    events: &LinkedEvents,
-    ChangeContext { proposed_key, origin, erasure, asked_at }: ChangeContext<'_>,
+    command: &LinkedEvents,
+    context: ChangeContext<'_>,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let events_sent = user_events::parse_events(events, batch.log_version(), now)?;
-    let sent = events_sent.len();
-    let arrival = EventArrival { origin, asked_at, log_version: batch.log_version() };
-    let remaining = user_events::without_erased(batch, erasure, events_sent, arrival)?;
-    let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);
+    let ChangeContext { proposed_key, origin, erasure, asked_at } = context;
+    let log_version = batch.log_version();
+
+    let parsed = user_events::parse_events(command, log_version, now)?;
+    let parsed_count = parsed.len();
+    let arrival = EventArrival { origin, asked_at, log_version };
+    let events = user_events::without_erased(batch, erasure, parsed, arrival)?;
+    let erased = u32::try_from(parsed_count.saturating_sub(events.len())).unwrap_or(u32::MAX);
+
     // Events or facts from before the erasure must not create the user again.
-    let is_late =
-        batch.log_version() >= LogVersion::ERASURE_CAUSES && erasure.is_erased_after(asked_at);
-    if remaining.is_empty() && (erased > 0 || is_late) {
+    let is_late = log_version >= LogVersion::ERASURE_CAUSES && erasure.is_erased_after(asked_at);
+    if events.is_empty() && (erased > 0 || is_late) {
         return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
     }
-    // Nor must an undo create a user of whom nothing is stored.
-    let is_stored = batch.contains_key(&UsersRowKind::Key.user_row_key(user));
-    let needs_user =
-        |event: &UserEvent| event.undo.is_some() && !is_moved_undo(batch, origin, event);
-    if !is_stored && !remaining.is_empty() && remaining.iter().all(needs_user) {
-        let undos = u32::try_from(remaining.len()).unwrap_or(u32::MAX);
+
+    // Undos alone must not create a user either, since there is nothing to take back.
+    let has_only_undos = !events.is_empty()
+        && events.iter().all(|event| event.undo.is_some() && !is_moved_undo(batch, origin, event));
+    if has_only_undos && !is_user_stored(batch, user) {
+        let undos = u32::try_from(events.len()).unwrap_or(u32::MAX);
         return Ok(CommandOutcome {
             accepted: undos,
             unmatched: undos,
@@ -278,13 +339,14 @@ fn record_events(
             ..CommandOutcome::default()
         });
     }
-    let items = user_events::list_added_items(&remaining);
+
+    let items = user_events::list_added_items(&events);
     let mut writer = UserWriter::open_or_create(batch, user, proposed_key, origin, items, now)?;
-    // Facts alone are a use too, or nothing would ever end them.
-    if remaining.is_empty() {
+    // Facts without events count as activity too. Otherwise their retention period would never start.
+    if events.is_empty() {
         writer.note_use(now);
     }
-    let outcome = user_events::apply(batch, &mut writer, &remaining, events, now)?;
+    let outcome = user_events::apply(batch, &mut writer, &events, command, now)?;
     writer.finish(batch, now)?;
     Ok(CommandOutcome { erased, ..outcome })
 }
@@ -295,50 +357,58 @@ fn put_consent(
     change: &ConsentChange,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let has_times = batch.log_version() >= LogVersion::ANSWER_TIMES;
+    let version = batch.log_version();
     let mut patch = ConsentPatch::from_change(change)?;
-    if !has_times {
+    if version < LogVersion::ANSWER_TIMES {
         patch.merged = None;
     }
-    if batch.log_version() < LogVersion::ROW_OWNERS {
+    if version < LogVersion::ROW_OWNERS {
         patch.purposes = PurposeSwitches::default();
     }
-    let row = writer.read_consent(batch)?;
-    let before = row.as_ref().map(ConsentState::from_row).transpose();
-    let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
-    let before = before.unwrap_or_default();
-    let after = before.apply_patch(&patch, batch.log_index(), batch.log_version(), now)?;
-    let to_row = |state: &ConsentState| {
-        if has_times {
-            state.to_row()
-        } else {
-            ConsentRow { answered_ms: Vec::new(), ..state.to_row() }
-        }
+
+    let before = match writer.read_consent(batch)? {
+        Some(stored) => ConsentState::from_row(&stored)
+            .map_err(|error| CommandRefusal::malformed(error.to_string()))?,
+        None => ConsentState::default(),
     };
-    if to_row(&after) != to_row(&before) {
-        writer.put_consent(batch, to_row(&after))?;
+    let after = before.apply_patch(&patch, batch.log_index(), version, now)?;
+    let encoded = encode_consent(&after, version);
+    if encoded != encode_consent(&before, version) {
+        writer.put_consent(batch, encoded)?;
     }
-    if after.left_at.is_some() && before.left_at.is_none() {
+
+    // A user who has moved to another domain no longer counts in this one.
+    if before.left_at.is_none() && after.left_at.is_some() {
         event_rows::uncount_events(batch, writer, usize::MAX)?;
         if let Some(record) = &mut writer.record {
             record.counted_days.clear();
         }
     }
-    let is_back = before.left_at.is_some() && after.left_at.is_none();
-    if is_back && batch.log_version() >= LogVersion::PERSONS {
+    let has_returned = before.left_at.is_some() && after.left_at.is_none();
+    if has_returned && version >= LogVersion::PERSONS {
         links::record_return(batch, writer)?;
     }
+
     Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })
+}
+
+/// Encodes the user's choices, without the fields that are newer than the log's version.
+fn encode_consent(state: &ConsentState, version: LogVersion) -> ConsentRow {
+    let mut encoded = state.to_row();
+    if version < LogVersion::ANSWER_TIMES {
+        encoded.answered_ms.clear();
+    }
+    encoded
 }
 
 fn put_interests(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
-    row: InterestsRow,
+    interests: InterestsRow,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let row = DeclaredInterests::from(row).to_row()?;
-    batch.put_sealed(&writer.key, writer.row_key(UsersRowKind::Interests), &row)?;
+    let validated = DeclaredInterests::from(interests).to_row()?;
+    batch.put_sealed(&writer.key, writer.row_key(UsersRowKind::Interests), &validated)?;
     if let Some(record) = &mut writer.record
         && batch.log_version() >= LogVersion::CHOICE_RECORD
     {

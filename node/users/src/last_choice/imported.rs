@@ -40,7 +40,7 @@ impl KnownUser {
 
     /// A permission counts only for a user who has never answered. A refusal answers an open question, and replaces the
     /// answer of an earlier row.
-    pub(super) fn take_import(&mut self, stated: &StoredRequestFacts, choices: ConsentChange) {
+    pub(super) fn merge_import(&mut self, stated: &StoredRequestFacts, choices: ConsentChange) {
         let facts = self.facts.get_or_insert_with(|| stated.clone());
         facts.keep_younger_age(stated);
         if facts.age_band == AgeBand::Unknown && stated.age_band == AgeBand::Adult {
@@ -58,15 +58,15 @@ impl KnownUser {
         let can_permit = self.choices == ConsentState::default() && !is_erased;
         let own = &mut self.choices;
         let at = &mut own.answered_at;
-        take_answer(&mut own.consent, &mut at.consent, choices.consent, can_permit);
-        take_answer(&mut own.sensitive, &mut at.sensitive, choices.sensitive, can_permit);
-        take_answer(&mut own.toggle, &mut at.toggle, choices.toggle, can_permit);
+        merge_answer(&mut own.consent, &mut at.consent, choices.consent, can_permit);
+        merge_answer(&mut own.sensitive, &mut at.sensitive, choices.sensitive, can_permit);
+        merge_answer(&mut own.toggle, &mut at.toggle, choices.toggle, can_permit);
         for (purpose, stated) in [
             (ListPurpose::Advertising, choices.advertising),
             (ListPurpose::Notification, choices.notification),
         ] {
             let mut switch = own.purposes.get(purpose).unwrap_or(DatedSwitch::UNSET);
-            take_answer(&mut switch.toggle, &mut switch.at, stated, can_permit);
+            merge_answer(&mut switch.toggle, &mut switch.at, stated, can_permit);
             if switch != DatedSwitch::UNSET {
                 own.purposes.set(purpose, switch);
             }
@@ -75,21 +75,21 @@ impl KnownUser {
     }
 }
 
-fn take_answer<T: UserAnswer>(
+fn merge_answer<T: UserAnswer>(
     own: &mut T,
     answered_at: &mut UnixMillis,
     stated: Option<T>,
     can_permit: bool,
 ) {
     let Some(stated) = stated else { return };
-    let is_taken = match stated.meaning() {
+    let applies = match stated.meaning() {
         AnswerMeaning::Open => false,
         AnswerMeaning::Permits => can_permit,
         AnswerMeaning::Refuses => {
             own.meaning() == AnswerMeaning::Open || *answered_at <= BEFORE_ANY_CHOICE
         }
     };
-    if is_taken {
+    if applies {
         *own = stated;
         *answered_at = BEFORE_ANY_CHOICE.max(*answered_at);
     }

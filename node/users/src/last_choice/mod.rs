@@ -1,8 +1,10 @@
-//! The record of a user's word. Consent, refusal, age, reset and erasure reach a user by an app, a token, the buffer, an
-//! import, another home, or another id of the same person. Each way calls [`KnownUser::merge`], and each use of a user's
-//! data asks [`KnownUser::judge`].
+//! A user's privacy choices, and the rules for merging them.
 //!
-//! The user's last choice holds. Where the order of two choices is unknown, the stricter one does.
+//! Consent, refusals, ages, resets and erasures arrive from many sources and in any order: an app, a token, the event
+//! buffer, an import, another home domain, or another id of the same person. All of them go through
+//! [`KnownUser::merge`], and every use of a user's data is checked with [`KnownUser::judge`].
+//!
+//! The user's last choice wins. If the order of two choices is unknown, the stricter one wins.
 
 mod imported;
 mod in_force;
@@ -28,7 +30,7 @@ use super::{
 };
 use crate::crypto::UserKey;
 
-/// The time of a consent in an import's row. It is older than any choice or erasure of its user.
+/// The timestamp of imported consent. It is older than any choice or erasure that the user has made here.
 pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
 
 /// The choices, facts and erasure of a user, as one domain knows them.
@@ -37,7 +39,7 @@ pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
 /// # use bailiwick_node_users::{Datum, KnownUser};
 /// let _ = KnownUser::default().judge(Datum::from_request(None)).choices.consent;
 /// ```
-/// No other crate reads a field, and so none can judge by itself:
+/// The fields are private, so that no other crate can bypass [`KnownUser::judge`]:
 /// ```compile_fail,E0616
 /// let _ = bailiwick_node_users::KnownUser::default().choices;
 /// ```
@@ -66,7 +68,8 @@ pub struct KnownUser {
     pub(crate) shown_until: Option<UnixMillis>,
 }
 
-/// The times of a user's last erasure and reset in this domain. A login and a move erase too.
+/// The times of a user's last erasure and reset in this domain. A login erases the guest, and a move erases the
+/// user at the former home, so these leave a tombstone too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct TombstoneTimes {
     /// By the edge's clock; 0 after a reset alone.
@@ -76,44 +79,46 @@ pub(crate) struct TombstoneTimes {
     pub(crate) reset_until: Option<UnixMillis>,
     /// False before log version 9, which did not note why a user was erased.
     pub(crate) has_cause: bool,
+    /// Whether the user asked for the erasure.
     pub(crate) is_wished: bool,
     /// The later of both times, for an erasure by a login or a move.
     pub(crate) moved_at: Option<UnixMillis>,
 }
 
-/// The commands that store a merge.
+/// The changes that must be stored after a merge.
 pub struct RecordChange {
     pub patch: Option<ConsentPatch>,
-    /// The time up to which the history must go.
+    /// The time up to which the history must be deleted.
     pub reset_until: Option<UnixMillis>,
 }
 
-/// News about a user.
+/// New information about a user, by its source.
 #[derive(Debug, Clone, Copy)]
 pub enum UserClaim<'a> {
     /// A choice in an app.
     App(&'a ConsentPatch),
     /// The facts of a token. They may have waited in the buffer.
     Token(&'a StoredRequestFacts),
-    /// The facts from a caller who may not correct them, such as a mailing list. Only what is stricter counts.
+    /// The facts from a caller who may not correct them, such as a mailing list. They can only make things stricter.
     Hint(&'a StoredRequestFacts),
-    /// The facts and the choices in the rows of an import.
+    /// The facts and the choices from an import.
     Import(&'a StoredRequestFacts, ConsentChange),
-    /// The knowledge of a former home, when the user moves here.
+    /// What the former home knows, when the user moves here.
     Arrival(&'a KnownUser),
-    /// The knowledge of another home, without a move. No permission comes with it.
+    /// What another home knows, without a move. Its permissions are ignored.
     OtherHome(&'a KnownUser),
     /// The time at which the user moved away, and left rows behind.
     Departure(UnixMillis),
-    /// The knowledge about this guest's account. Its refusals, age, reset and departure hold, whatever the guest says.
+    /// The state of this guest's account. Its refusals, age, reset and departure override the guest's choices.
     Account(&'a KnownUser),
-    /// The knowledge about one of this account's guests. The app has dropped that id, so a later choice of the account holds.
+    /// The state of one of this account's guests. The app no longer uses that id, so a later choice of the account wins.
     Guest(&'a KnownUser),
-    /// The knowledge about a guest who joins this account at this time. All its refusals hold.
+    /// The state of a guest who joins this account at the given time. All its refusals apply.
     NewGuest(&'a KnownUser, UnixMillis),
-    /// The knowledge about the id that an import has renamed to this one. The later answer holds, also a permission.
+    /// The state of the id that an import has renamed to this one. The later answer wins, even if it is a permission.
     FormerId(&'a KnownUser),
-    /// The user was linked with a stranger. So each permission may be the stranger's, and may have replaced a refusal.
+    /// The user was wrongly linked with another person, so any permission may be that person's, and may have replaced a
+    /// refusal.
     FalseLink,
     /// An erasure from another home. It may be months old.
     Erasure {
@@ -124,23 +129,23 @@ pub enum UserClaim<'a> {
 }
 
 impl KnownUser {
-    /// Returns the knowledge after a claim.
+    /// Returns the user's state after merging a claim into it.
     ///
     /// # Errors
-    /// [`CommandRefusal`] for a choice from before the user's last choice. An app may not know the outcome of
-    /// a request that was held up, and that request must not undo a later one.
+    /// [`CommandRefusal`] for a choice or an erasure that is older than the user's last choice. A request can be
+    /// delayed until after the app has given up on it, and it must not undo a later one.
     pub fn merge(&self, claim: UserClaim<'_>) -> Result<Self, CommandRefusal> {
         let mut merged = self.clone();
         match claim {
-            UserClaim::App(patch) => merged.take_choice(patch)?,
-            UserClaim::Token(facts) => merged.take_facts(facts),
-            UserClaim::Hint(facts) => merged.take_hint(facts),
-            UserClaim::Import(facts, choices) => merged.take_import(facts, choices),
+            UserClaim::App(patch) => merged.merge_choice(patch)?,
+            UserClaim::Token(facts) => merged.merge_facts(facts),
+            UserClaim::Hint(facts) => merged.merge_hint(facts),
+            UserClaim::Import(facts, choices) => merged.merge_import(facts, choices),
             UserClaim::Arrival(former) => {
-                merged.take_all_answers(former, self.has_left());
+                merged.merge_all_answers(former, self.has_left());
                 merged.choices.left_at = None;
             }
-            UserClaim::FormerId(former) => merged.take_all_answers(former, true),
+            UserClaim::FormerId(former) => merged.merge_all_answers(former, true),
             UserClaim::FalseLink => merged.withdraw_permissions(),
             UserClaim::Erasure { asked_at, is_known_slice } => {
                 self.check_erasure(asked_at, is_known_slice)?;
@@ -148,15 +153,15 @@ impl KnownUser {
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
             UserClaim::Guest(guest) => {
-                merged.take_later_choice(guest);
+                merged.merge_later_choice(guest);
                 merged.answer_open_consent(guest);
             }
             UserClaim::OtherHome(other) => {
-                merged.take_later_choice(other);
-                merged.take_forgetting(other);
+                merged.merge_later_choice(other);
+                merged.merge_forgotten_at(other);
             }
             UserClaim::NewGuest(guest, joined_at) => {
-                merged.take_refusals(&guest.choices, |_, at| Some(at.max(joined_at)));
+                merged.merge_refusals(&guest.choices, RefusalRule::Since(joined_at));
             }
         }
         Ok(merged)
@@ -169,14 +174,15 @@ impl KnownUser {
 
     /// Returns whether the user has left or was erased, and has permitted nothing since.
     pub fn is_gone(&self) -> bool {
-        self.has_left() || self.erased_at.is_some() && !self.choices.has_permission()
+        self.has_left() || (self.erased_at.is_some() && !self.choices.has_permission())
     }
 
-    /// Returns the commands that lead from this record to a merged one.
+    /// Returns the changes that lead from this state to `merged`.
     pub fn plan_change(&self, merged: &Self) -> RecordChange {
+        let has_new_reset = merged.forgotten_at > self.forgotten_at;
         RecordChange {
             patch: self.choices.derive_patch(&merged.choices),
-            reset_until: merged.forgotten_at.filter(|_| merged.forgotten_at > self.forgotten_at),
+            reset_until: if has_new_reset { merged.forgotten_at } else { None },
         }
     }
 
@@ -210,135 +216,137 @@ impl KnownUser {
         self.choices.revision
     }
 
-    /// Returns whether the user has answered since a request. The group would refuse it.
+    /// Returns whether the user has made a choice after `asked_at`. The shard would refuse a request from that time.
     pub fn has_chosen_after(&self, asked_at: UnixMillis) -> bool {
         self.choices.asked_at > asked_at
     }
 
-    /// Returns whether no merge may take the user as a guest. Facts without a time are from an import, unless the
-    /// user has chosen in an app. Releases before 0.3 gave no facts a time.
+    /// Returns whether the user is an account, and so can't be merged into another user as a guest.
+    ///
+    /// Imported users count as accounts. Their facts have no timestamp, but neither have those from releases before
+    /// 0.3, so a user who has made a choice in an app doesn't count as imported.
     pub fn is_account(&self) -> bool {
-        let is_imported = self.facts.as_ref().is_some_and(|facts| facts.stated_at.0 == 0);
-        self.role == UserRole::Account || is_imported && self.choices.asked_at <= BEFORE_ANY_CHOICE
+        let has_undated_facts = self.facts.as_ref().is_some_and(|facts| facts.stated_at.0 == 0);
+        let is_imported = has_undated_facts && self.choices.asked_at <= BEFORE_ANY_CHOICE;
+        self.role == UserRole::Account || is_imported
     }
 
     /// Returns the stored age, if it is a child's.
     pub fn child_age(&self) -> Option<(AgeBand, AgeAssurance)> {
-        let facts = self.facts.as_ref().filter(|facts| facts.is_minor());
-        facts.map(|facts| (facts.age_band, facts.age_assurance))
+        match &self.facts {
+            Some(facts) if facts.is_minor() => Some((facts.age_band, facts.age_assurance)),
+            _ => None,
+        }
     }
 
-    /// Refuses an erasure if the user has chosen, settled or been erased here since.
+    fn facts_stated_at(&self) -> Option<UnixMillis> {
+        self.facts.as_ref().map(|facts| facts.stated_at)
+    }
+
+    /// Refuses an outdated erasure: one from before the user made a choice here, became a resident, or was erased.
     fn check_erasure(&self, asked_at: UnixMillis, is_slice: bool) -> Result<(), CommandRefusal> {
-        let has_settled = !is_slice && self.facts().is_some_and(|it| it.stated_at > asked_at);
-        let is_overtaken = match self.choices.left_at {
+        let became_resident = !is_slice && self.facts_stated_at().is_some_and(|at| at > asked_at);
+        let is_outdated = match self.choices.left_at {
             Some(left_at) => left_at > asked_at.plus_ms(limits::CLOCK_SKEW_MS_MAX),
-            None => has_settled || self.has_chosen_after(asked_at),
+            None => became_resident || self.has_chosen_after(asked_at),
         };
-        if is_overtaken || self.tombstone.is_some_and(|it| it.asked_ms > asked_at.0) {
+        let is_erased_since = self.tombstone.is_some_and(|times| times.asked_ms > asked_at.0);
+
+        if is_outdated || is_erased_since {
             return Err(CommandRefusal::too_late());
         }
         Ok(())
     }
 
     fn follow_account(&mut self, account: &Self) {
-        self.take_refusals(&account.choices, |_, at| Some(at));
-        self.take_child_age(account);
-        self.take_forgetting(account);
+        self.merge_refusals(&account.choices, RefusalRule::Always);
+        self.merge_child_age(account);
+        self.merge_forgotten_at(account);
         if let Some(left_at) = account.choices.left_at {
             self.end_permissions(left_at);
         }
     }
 
-    fn take_later_choice(&mut self, other: &Self) {
-        self.take_refusals(&other.choices, |own_at, at| (at >= own_at).then_some(at));
-        let stated_at = |user: &Self| user.facts.as_ref().map(|facts| facts.stated_at);
-        if stated_at(other) > stated_at(self) {
-            self.take_child_age(other);
+    /// Merges the refusals and the child's age of `other`, unless this user's own are more recent.
+    fn merge_later_choice(&mut self, other: &Self) {
+        self.merge_refusals(&other.choices, RefusalRule::UnlessOlder);
+        if other.facts_stated_at() > self.facts_stated_at() {
+            self.merge_child_age(other);
         }
     }
 
-    /// An erasure can date an open question, and an import's refusal has no time. The refusal still answers it.
+    /// Applies a guest's undated refusal if the account has not answered yet. Comparing timestamps would miss it,
+    /// because an imported refusal has none, while an erasure gives one even to an unanswered question.
     fn answer_open_consent(&mut self, guest: &Self) {
         let is_open = self.choices.consent == Consent::None && !self.has_left();
         let is_undated =
             guest.choices.answered_at.consent <= guest.erased_at.unwrap_or(BEFORE_ANY_CHOICE);
+
         if is_open && is_undated && guest.choices.consent.meaning() == AnswerMeaning::Refuses {
             self.choices.consent = guest.choices.consent;
             self.choices.asked_at = self.choices.asked_at.max(BEFORE_ANY_CHOICE);
         }
     }
 
-    fn take_forgetting(&mut self, other: &Self) {
+    fn merge_forgotten_at(&mut self, other: &Self) {
         self.forgotten_at = self.forgotten_at.max(other.forgotten_at);
     }
 
-    /// Takes each refusal that `date_refusal` gives a time. It gets the times of the own answer and of the refusal.
-    fn take_refusals(
-        &mut self,
-        other: &ConsentState,
-        date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis> + Copy,
-    ) {
+    /// Merges the refusals of `other` that `rule` accepts. Its permissions are ignored.
+    fn merge_refusals(&mut self, other: &ConsentState, rule: RefusalRule) {
         let own = &mut self.choices;
         let own_at = &mut own.answered_at;
         let other_at = other.answered_at;
-        take_refusal(
-            &mut own.consent,
-            &mut own_at.consent,
-            other.consent,
-            other_at.consent,
-            date_refusal,
-        );
-        take_refusal(
-            &mut own.sensitive,
-            &mut own_at.sensitive,
-            other.sensitive,
-            other_at.sensitive,
-            date_refusal,
-        );
-        take_refusal(
-            &mut own.toggle,
-            &mut own_at.toggle,
-            other.toggle,
-            other_at.toggle,
-            date_refusal,
-        );
+
+        rule.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
+        rule.merge(&mut own.sensitive, &mut own_at.sensitive, other.sensitive, other_at.sensitive);
+        rule.merge(&mut own.toggle, &mut own_at.toggle, other.toggle, other_at.toggle);
         own.merge_purposes(other, |own, other| {
-            take_refusal(&mut own.toggle, &mut own.at, other.toggle, other.at, date_refusal);
+            rule.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
         });
+
         own.asked_at = own.asked_at.max(own.find_last_answer());
     }
 
-    fn take_child_age(&mut self, other: &Self) {
-        if let Some(child) = other.facts.as_ref().filter(|facts| facts.is_minor()) {
-            self.take_hint(&StoredRequestFacts {
+    fn merge_child_age(&mut self, other: &Self) {
+        if let Some(facts) = &other.facts
+            && facts.is_minor()
+        {
+            self.merge_hint(&StoredRequestFacts {
                 gpc: GlobalPrivacyControl::Absent,
-                ..child.clone()
+                ..facts.clone()
             });
         }
     }
 
-    fn take_hint(&mut self, stated: &StoredRequestFacts) {
+    /// Merges only what makes the facts stricter: a younger age, and an opt-out signal.
+    fn merge_hint(&mut self, hint: &StoredRequestFacts) {
         let Some(own) = &mut self.facts else {
-            self.facts = stated.is_minor().then(|| stated.clone());
+            if hint.is_minor() {
+                self.facts = Some(hint.clone());
+            }
             return;
         };
-        if is_younger(stated.age_band, own.age_band) {
-            own.keep_younger_age(stated);
-            own.stated_at = own.stated_at.max(stated.stated_at);
+
+        if is_younger(hint.age_band, own.age_band) {
+            own.keep_younger_age(hint);
+            own.stated_at = own.stated_at.max(hint.stated_at);
         }
-        if stated.gpc == GlobalPrivacyControl::Sent {
-            own.gpc = stated.gpc;
+        if hint.gpc == GlobalPrivacyControl::Sent {
+            own.gpc = hint.gpc;
         }
     }
 
-    fn take_choice(&mut self, patch: &ConsentPatch) -> Result<(), CommandRefusal> {
+    /// Applies the choices that the user made in an app, unless there are later ones.
+    fn merge_choice(&mut self, patch: &ConsentPatch) -> Result<(), CommandRefusal> {
         let own = &mut self.choices;
-        // The merge of a move brings its own times, which may be older than a departure.
-        let left_at = if patch.merged.is_none() { own.left_at } else { None };
-        if patch.asked_at < own.asked_at || Some(patch.asked_at) < left_at {
+        // A patch that results from a move brings its own timestamps, which may be older than a departure.
+        let is_before_departure =
+            patch.merged.is_none() && own.left_at.is_some_and(|left_at| patch.asked_at < left_at);
+        if patch.asked_at < own.asked_at || is_before_departure {
             return Err(CommandRefusal::too_late());
         }
+
         own.asked_at = patch.asked_at;
         if let Some(consent) = patch.consent {
             own.consent = consent;
@@ -356,39 +364,52 @@ impl KnownUser {
             let at = if patch.merged.is_some() { switch.at } else { patch.asked_at };
             own.purposes.set(purpose, DatedSwitch { at, ..switch });
         }
-        let left_at = if patch.has_permission() { None } else { left_at };
-        (own.answered_at, own.left_at) = patch.merged.unwrap_or((own.answered_at, left_at));
+
+        if let Some((answered_at, left_at)) = patch.merged {
+            own.answered_at = answered_at;
+            own.left_at = left_at;
+        } else if patch.has_permission() {
+            // A user who gives a permission here has come back.
+            own.left_at = None;
+        }
         Ok(())
     }
 
-    fn take_facts(&mut self, stated: &StoredRequestFacts) {
-        // The age of a guest may be that of its account.
+    /// Merges the facts of a token. Newer facts replace the stored ones, and older ones can only make them stricter.
+    fn merge_facts(&mut self, claimed: &StoredRequestFacts) {
+        // A guest may have got a child's age from its account, and the guest's token must not raise it.
         if self.role == UserRole::Guest && self.child_age().is_some() {
-            return self.take_hint(stated);
+            self.merge_hint(claimed);
+            return;
         }
-        let own = self.facts.get_or_insert_with(|| stated.clone());
-        if stated.stated_at < own.stated_at {
-            own.keep_younger_age(stated);
-            if stated.gpc == GlobalPrivacyControl::Sent {
-                own.gpc = stated.gpc;
+
+        let own = self.facts.get_or_insert_with(|| claimed.clone());
+        if claimed.stated_at < own.stated_at {
+            own.keep_younger_age(claimed);
+            if claimed.gpc == GlobalPrivacyControl::Sent {
+                own.gpc = claimed.gpc;
             }
             return;
         }
-        let mut newer = StoredRequestFacts { stated_at: own.stated_at, ..stated.clone() };
-        // An app that knows no age does not make a child an adult.
+
+        let mut newer = StoredRequestFacts { stated_at: own.stated_at, ..claimed.clone() };
+        // A token without an age doesn't turn a child into an adult.
         if newer.age_band == AgeBand::Unknown {
             newer.keep_younger_age(own);
         }
-        // A late token could only take a child's age away, so an adult's row stays as it is.
-        if newer != *own || stated.is_minor() {
-            newer.stated_at = stated.stated_at;
+        // The timestamp protects a child's age from a delayed token. An adult's unchanged facts don't need a new one,
+        // which saves a write.
+        if newer != *own || claimed.is_minor() {
+            newer.stated_at = claimed.stated_at;
         }
         *own = newer;
     }
 
-    fn take_all_answers(&mut self, former: &Self, is_return: bool) {
+    /// Merges both the refusals and the permissions of a former home or id. [`AnswerOrder`] has the rules.
+    fn merge_all_answers(&mut self, former: &Self, is_return: bool) {
         self.erased_at = self.erased_at.max(former.erased_at);
-        self.take_forgetting(former);
+        self.merge_forgotten_at(former);
+
         let own = &mut self.choices;
         let other = &former.choices;
         let order = AnswerOrder {
@@ -396,6 +417,7 @@ impl KnownUser {
             has_chosen_since: own.asked_at > other.asked_at,
             is_return,
         };
+
         let own_at = &mut own.answered_at;
         let other_at = other.answered_at;
         order.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
@@ -404,41 +426,38 @@ impl KnownUser {
         own.merge_purposes(other, |own, other| {
             order.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
         });
+
         own.asked_at = own.asked_at.max(own.find_last_answer());
     }
 
-    /// The answers keep their times, so every later answer of the user wins.
+    /// Turns every answer that may have come from another person into a refusal. The timestamps stay as they are, so
+    /// that any later answer of the user wins.
     fn withdraw_permissions(&mut self) {
         // A move has ended the permissions already.
         if self.has_left() {
             return;
         }
-        // An answer that opens a question again lifts a refusal too. An erasure only dates the question.
-        let opened_after = self.erased_at.unwrap_or(BEFORE_ANY_CHOICE);
-        let is_doubtful = |meaning, at| match meaning {
-            AnswerMeaning::Permits => true,
-            AnswerMeaning::Open => at > opened_after,
-            AnswerMeaning::Refuses => false,
-        };
+
+        let erased_at = self.erased_at.unwrap_or(BEFORE_ANY_CHOICE);
         let own = &mut self.choices;
-        if is_doubtful(own.consent.meaning(), own.answered_at.consent) {
+        if may_hide_refusal(own.consent, own.answered_at.consent, erased_at) {
             own.consent = Consent::Withdrawn;
         }
-        if is_doubtful(own.sensitive.meaning(), own.answered_at.sensitive) {
+        if may_hide_refusal(own.sensitive, own.answered_at.sensitive, erased_at) {
             own.sensitive = SensitiveConsent::No;
         }
-        if is_doubtful(own.toggle.meaning(), own.answered_at.toggle) {
+        if may_hide_refusal(own.toggle, own.answered_at.toggle, erased_at) {
             own.toggle = PersonalizationToggle::Off;
         }
         for (purpose, switch) in own.purposes.iter() {
-            if is_doubtful(switch.toggle.meaning(), switch.at) {
-                own.purposes
-                    .set(purpose, DatedSwitch { toggle: PersonalizationToggle::Off, ..switch });
+            if may_hide_refusal(switch.toggle, switch.at, erased_at) {
+                let off = DatedSwitch { toggle: PersonalizationToggle::Off, ..switch };
+                own.purposes.set(purpose, off);
             }
         }
     }
 
-    /// A withdrawal at the new home does not get here, so no permission may stay.
+    /// Ends all permissions when the user moves away, because a withdrawal at the new home would not reach this domain.
     fn end_permissions(&mut self, at: UnixMillis) {
         self.choices.end_permissions();
         self.choices.left_at.get_or_insert(at);
@@ -456,7 +475,7 @@ impl ConsentState {
         }
     }
 
-    /// Lets `merge` change each switch of a purpose that `other` has set.
+    /// Calls `merge` with both switches of each purpose that `other` has set, and keeps the result.
     fn merge_purposes(&mut self, other: &Self, merge: impl Fn(&mut DatedSwitch, DatedSwitch)) {
         for (purpose, switch) in other.purposes.iter() {
             let mut own = self.purposes.get(purpose).unwrap_or(DatedSwitch::UNSET);
@@ -491,35 +510,63 @@ pub fn is_younger(age: AgeBand, other: AgeBand) -> bool {
     is_child(age) && (!is_child(other) || age.lower_bound() < other.lower_bound())
 }
 
-fn take_refusal<T: UserAnswer>(
-    own: &mut T,
-    own_at: &mut UnixMillis,
-    other: T,
-    other_at: UnixMillis,
-    date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis>,
-) {
-    if other.meaning() == AnswerMeaning::Refuses
-        && own.meaning() != AnswerMeaning::Refuses
-        && let Some(at) = date_refusal(*own_at, other_at)
-    {
-        *own = other;
-        *own_at = at;
+/// Returns whether an answer may have replaced a refusal. Reopening a question does that just as a permission does. An
+/// erasure also leaves a timestamp on an open question, but it removes no refusal.
+fn may_hide_refusal(answer: impl UserAnswer, at: UnixMillis, erased_at: UnixMillis) -> bool {
+    match answer.meaning() {
+        AnswerMeaning::Permits => true,
+        AnswerMeaning::Open => at > erased_at,
+        AnswerMeaning::Refuses => false,
     }
 }
 
-/// The facts that order an answer at a former home and one at the new home.
+/// The rule for when a refusal from another id or home replaces the user's own answer.
+#[derive(Clone, Copy)]
+enum RefusalRule {
+    /// It always does, and keeps its timestamp.
+    Always,
+    /// It always does, and counts as given at this time at the earliest.
+    Since(UnixMillis),
+    /// It does unless it is older than the user's own answer.
+    UnlessOlder,
+}
+
+impl RefusalRule {
+    fn merge<T: UserAnswer>(
+        self,
+        own: &mut T,
+        own_at: &mut UnixMillis,
+        other: T,
+        other_at: UnixMillis,
+    ) {
+        if other.meaning() != AnswerMeaning::Refuses || own.meaning() == AnswerMeaning::Refuses {
+            return;
+        }
+
+        *own_at = match self {
+            Self::UnlessOlder if other_at < *own_at => return,
+            Self::Always | Self::UnlessOlder => other_at,
+            Self::Since(earliest) => other_at.max(earliest),
+        };
+        *own = other;
+    }
+}
+
+/// The facts that decide between an answer given at a former home and one given at the new home.
 struct AnswerOrder {
     erased_at: UnixMillis,
     /// Whether the user's last choice of any kind was made at the new home.
     has_chosen_since: bool,
-    /// Whether a later permission answers a refusal here. That holds for a user who had moved away from the new home, since
-    /// its refusals went along, and for a renamed id.
+    /// Whether a later permission overrides a refusal that is stored here. It does for a renamed id, and for a user who
+    /// moves back, because the refusal had moved with that user.
     is_return: bool,
 }
 
 impl AnswerOrder {
-    /// A refusal comes along unless the user has permitted since. A permission only answers an open question, unless
-    /// the user returns. An erasure ends all earlier permissions, and no refusal.
+    /// Merges one answer from the former home into the user's own.
+    ///
+    /// A refusal applies unless the user has given permission since. A permission only fills an unanswered question,
+    /// unless the user is moving back. An erasure ends all earlier permissions, but no refusal.
     fn merge<T: UserAnswer>(
         &self,
         own: &mut T,
@@ -527,7 +574,7 @@ impl AnswerOrder {
         former: T,
         former_at: UnixMillis,
     ) {
-        let is_taken = match (own.meaning(), former.meaning()) {
+        let former_wins = match (own.meaning(), former.meaning()) {
             (AnswerMeaning::Open, AnswerMeaning::Refuses) => true,
             (_, AnswerMeaning::Refuses) => former_at >= *own_at,
             (AnswerMeaning::Open, AnswerMeaning::Permits) => {
@@ -541,11 +588,12 @@ impl AnswerOrder {
             }
             _ => false,
         };
-        if is_taken {
+        if former_wins {
             let is_open = former.meaning() == AnswerMeaning::Open;
             *own = if is_open { T::OPEN } else { former };
             *own_at = former_at.max(*own_at);
         }
+
         if *own_at < self.erased_at && own.meaning() != AnswerMeaning::Refuses {
             *own = own.without_permission();
             *own_at = self.erased_at;
