@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, fs, io};
 
-use bailiwick_node_users::schema::UsersRowKind;
+use bailiwick_node_users::schema::UsersRecordKind;
 
 use super::server::{BACKUP_DAYS, ShiftedServer};
 
@@ -23,12 +23,12 @@ const LASTING_FOLDERS: [&str; 2] = ["data/decisions", "backup/eu/decisions"];
 const MODEL_FOLDERS: [&str; 2] = ["data/models", "backup/eu/models"];
 const MODELS_BOUND: GrowthBound = GrowthBound { ratio_max: 4.5, slack: 0 };
 /// The hashes of orders stay for a week, and the other kinds at least as long as the decision log.
-const LASTING_RECORDS: [UsersRowKind; 5] = [
-    UsersRowKind::OrderHash,
-    UsersRowKind::Tombstone,
-    UsersRowKind::Erasure,
-    UsersRowKind::LogHead,
-    UsersRowKind::Census,
+const LASTING_RECORDS: [UsersRecordKind; 5] = [
+    UsersRecordKind::OrderHash,
+    UsersRecordKind::Tombstone,
+    UsersRecordKind::Erasure,
+    UsersRecordKind::LogHead,
+    UsersRecordKind::Census,
 ];
 const SHARD_PREFIX: &str = "users-";
 
@@ -50,7 +50,7 @@ pub(super) struct DayFigures {
     pub(super) peak_memory_bytes: u64,
     pub(super) slowest_withdrawal: Duration,
     pub(super) folder_bytes: BTreeMap<String, u64>,
-    pub(super) records: BTreeMap<UsersRowKind, u64>,
+    pub(super) records: BTreeMap<UsersRecordKind, u64>,
 }
 
 impl DayFigures {
@@ -174,7 +174,7 @@ fn sum_file_bytes(path: &Path) -> io::Result<u64> {
 }
 
 /// Counts the records in the newest snapshots of the user shards.
-pub(super) fn count_records(server: &ShiftedServer) -> io::Result<BTreeMap<UsersRowKind, u64>> {
+pub(super) fn count_records(server: &ShiftedServer) -> io::Result<BTreeMap<UsersRecordKind, u64>> {
     let mut counts = BTreeMap::new();
     for shard in list_shards(&server.root().join("data/snapshots"))? {
         let files = list_folder(&shard)?.into_iter();
@@ -187,13 +187,13 @@ pub(super) fn count_records(server: &ShiftedServer) -> io::Result<BTreeMap<Users
 }
 
 /// Counts the records of a file in the format of [`bailiwick_raft::snapshot`]. Returns `None` for any other file.
-fn add_records(snapshot: &[u8], counts: &mut BTreeMap<UsersRowKind, u64>) -> Option<()> {
+fn add_records(snapshot: &[u8], counts: &mut BTreeMap<UsersRecordKind, u64>) -> Option<()> {
     let mut rest = snapshot.strip_prefix(b"BWSNAP01")?;
     let header_bytes = take_length(&mut rest)?;
     rest = rest.get(header_bytes..)?;
     while let key_bytes @ 1.. = take_length(&mut rest)? {
         let value_bytes = take_length(&mut rest)?;
-        *counts.entry(UsersRowKind::from_key(rest)?).or_default() += 1;
+        *counts.entry(UsersRecordKind::from_key(rest)?).or_default() += 1;
         rest = rest.get(key_bytes + value_bytes..)?;
     }
     Some(())
@@ -262,8 +262,8 @@ mod tests {
             ]
             .into(),
             records: [
-                (UsersRowKind::Basket, 8000),
-                (UsersRowKind::Tombstone, 1000 * u64::from(day)),
+                (UsersRecordKind::Basket, 8000),
+                (UsersRecordKind::Tombstone, 1000 * u64::from(day)),
             ]
             .into(),
         }
@@ -279,7 +279,7 @@ mod tests {
         last.memory_bytes = 700 << 20;
         last.folder_bytes.insert("data/snapshots".to_owned(), 70 << 20);
         last.folder_bytes.insert("data/trainings".to_owned(), 2 << 20);
-        last.records.insert(UsersRowKind::Basket, 9000);
+        last.records.insert(UsersRecordKind::Basket, 9000);
         assert_eq!(last.find_violations(&earlier).len(), 5);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_node_users::read::{RowReader, read_cases, read_outbox_page};
+use bailiwick_node_users::read::{RecordReader, read_cases, read_outbox_page};
 use bailiwick_proto::edge::CloseOrder;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::machine_change::Change;
@@ -14,7 +14,7 @@ use prost::Message as _;
 use super::operator::{OperatorService, to_content, to_failure};
 
 /// Refuses while an erasure or a choice has yet to reach its place. No node would send it afterwards.
-fn require_empty_outbox(rows: &RowReader) -> Result<(), Failure> {
+fn require_empty_outbox(rows: &RecordReader) -> Result<(), Failure> {
     let mut page = read_outbox_page(rows, None)?;
     loop {
         if let Some(row) = page.rows.iter().find(|row| !row.awaits_files) {

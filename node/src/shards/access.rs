@@ -12,7 +12,7 @@ use bailiwick_node_cluster::replication::{
 };
 use bailiwick_node_users::KnownUser;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{RowReader, prefix_to_end, touch_rows};
+use bailiwick_node_users::read::{RecordReader, prefix_to_end, touch_records};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{RowRange, RowsRequest};
 use bailiwick_raft::types::LogVersion;
@@ -27,17 +27,17 @@ use super::HolderClient;
 const READ_TIMEOUT: Duration = Duration::from_millis(300);
 /// The time limit of each page of a scan.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The bytes of a row's key up to the end of its kind and tenant, and up to the end of its user.
+/// The bytes of a record's key up to the end of its kind and tenant, and up to the end of its user.
 const KIND_BYTES: usize = 5;
 const USER_BYTES: usize = KIND_BYTES + 32;
 
-/// Reads a group's rows and proposes its commands.
+/// Reads a group's records and proposes its commands.
 pub struct GroupAccess {
     holders: Arc<HolderClient>,
-    /// The user whose rows each fetch brings along.
+    /// The user whose records each fetch brings along.
     user: Option<UserKey>,
     replica: Option<Arc<RaftGroup>>,
-    reader: RowReader,
+    reader: RecordReader,
     /// `None` until the first fetch.
     last_fetch: Mutex<Option<FetchFacts>>,
     /// The choices and facts of `user` as they were last read, with the log index of that time.
@@ -46,7 +46,7 @@ pub struct GroupAccess {
 
 #[derive(Clone)]
 struct FetchFacts {
-    /// The rows hold all that was committed before this moment.
+    /// The records hold all that was committed before this moment.
     confirmed_at: Option<Instant>,
     leader: Option<NodeId>,
 }
@@ -54,8 +54,9 @@ struct FetchFacts {
 impl GroupAccess {
     pub(super) fn new(holders: Arc<HolderClient>, user: Option<UserKey>) -> Self {
         let replica = holders.groups.get_served(&holders.group);
-        let reader =
-            replica.as_ref().map_or_else(RowReader::without_rows, |it| it.reader().clone().into());
+        let reader = replica
+            .as_ref()
+            .map_or_else(RecordReader::without_records, |it| it.reader().clone().into());
         Self {
             holders,
             user,
@@ -71,14 +72,14 @@ impl GroupAccess {
         &self.holders.group
     }
 
-    /// This node's replica, while the rows come from it.
+    /// This node's replica, while the records come from it.
     pub fn replica(&self) -> Option<&Arc<RaftGroup>> {
         self.replica.as_ref().filter(|group| self.reader.is_replica() && group.is_served())
     }
 
-    /// The rows. After any call that waits, it has the user's rows except events, complaints and merges.
+    /// The records. After any call that waits, it has the user's records except events, complaints and merges.
     /// `read` gets the others.
-    pub fn reader(&self) -> &RowReader {
+    pub fn reader(&self) -> &RecordReader {
         &self.reader
     }
 
@@ -113,7 +114,7 @@ impl GroupAccess {
         require_log_version(self.id(), self.reader.log_version(), version)
     }
 
-    /// Fetches the rows, of any age, unless this node has them.
+    /// Fetches the records, of any age, unless this node has them.
     pub(crate) async fn open(&self) -> Result<(), GroupError> {
         if self.replica().is_some() || self.last_fetch.lock().is_some() {
             Ok(())
@@ -147,7 +148,7 @@ impl GroupAccess {
     /// As [`RaftGroup::read_barrier`].
     ///
     /// # Errors
-    /// [`GroupError`] when no leader confirms the rows in time.
+    /// [`GroupError`] when no leader confirms the records in time.
     pub async fn read_barrier(&self, within: Duration) -> Result<(), GroupError> {
         let request = RowsRequest { wants_barrier: true, ..RowsRequest::default() };
         match self.replica() {
@@ -247,16 +248,16 @@ impl GroupAccess {
     /// Runs `read`, and again after fetching what it has lacked.
     pub(crate) async fn read<T, E: Into<Failure>>(
         &self,
-        read: impl Fn(&RowReader) -> Result<T, E>,
+        read: impl Fn(&RecordReader) -> Result<T, E>,
     ) -> Result<T, Failure> {
         self.read_until_complete(false, |reader| ready(read(&reader).map_err(Into::into))).await
     }
 
-    /// Does the same for a read of many rows. Each fetch reads ahead, and doubles what is here. So all repeats together
+    /// Does the same for a read of many records. Each fetch reads ahead, and doubles what is here. So all repeats together
     /// cost about as much as the last one.
     pub(crate) async fn scan<T, F: Future<Output = Result<T, Failure>>>(
         &self,
-        scan: impl Fn(RowReader) -> F,
+        scan: impl Fn(RecordReader) -> F,
     ) -> Result<T, Failure> {
         self.read_until_complete(true, scan).await
     }
@@ -264,7 +265,7 @@ impl GroupAccess {
     async fn read_until_complete<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         is_scan: bool,
-        read: impl Fn(RowReader) -> F,
+        read: impl Fn(RecordReader) -> F,
     ) -> Result<T, Failure> {
         let mut pages = 1;
         let mut has_mixed_fetches = false;
@@ -305,7 +306,7 @@ impl GroupAccess {
     /// Adds ranges to `reader`, in at most `pages` calls.
     async fn fetch_ranges(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         mut ranges: Vec<RowRange>,
         is_scan: bool,
         pages: usize,
@@ -330,17 +331,17 @@ impl GroupAccess {
         Ok(())
     }
 
-    /// Replaces all rows by newer ones. On the heap, since every request's future would otherwise carry these calls.
+    /// Replaces all records by newer ones. On the heap, since every request's future would otherwise carry these calls.
     fn fetch_again(
         &self,
         request: RowsRequest,
         within: Duration,
     ) -> BoxFuture<'_, Result<(), GroupError>> {
         Box::pin(async move {
-            let fresh = RowReader::without_rows();
+            let fresh = RecordReader::without_records();
             let began = Instant::now();
             let list_missing = || {
-                touch_rows(&fresh, self.user.as_ref());
+                touch_records(&fresh, self.user.as_ref());
                 fresh.take_missed()
             };
             let answer = self

@@ -63,7 +63,7 @@ impl HolderClient {
 }
 
 /// Replies to a forwarded call with what `answer` returns. A replica that is behind declines at once: the peer can
-/// still get newer rows from another holder.
+/// still get newer records from another holder.
 pub(crate) async fn answer_forwarded(
     groups: &RaftGroups,
     cluster_id: u64,

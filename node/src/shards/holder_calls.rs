@@ -1,4 +1,4 @@
-//! The choice of a holder, and both sides of the call that fetches rows from it.
+//! The choice of a holder, and both sides of the call that fetches records from it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
-use bailiwick_node_users::read::copy_rows;
+use bailiwick_node_users::read::copy_records;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::holder_hint::HolderHint;
 use bailiwick_proto::peer::{RowsAnswer, RowsRequest};
@@ -19,13 +19,13 @@ use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// The bytes of rows after which an answer ends.
+/// The bytes of records after which an answer ends.
 const PAGE_BYTES: usize = 512 << 10;
 /// The time for the way to a holder and back.
 const TRAVEL_TIME_MAX: Duration = Duration::from_millis(200);
 /// The next holder is asked too if one is silent for this long.
 const SILENCE_MAX: Duration = Duration::from_millis(100);
-/// The longest wait of a holder for what the caller has already seen. Then it has the leader confirm its rows.
+/// The longest wait of a holder for what the caller has already seen. Then it has the leader confirm its records.
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 /// A holder that has failed is asked last for this long.
 const DOUBT_TIME: Duration = Duration::from_secs(10);
@@ -165,7 +165,7 @@ pub(super) fn find_served_group(
     group.ok_or_else(|| Failure::unavailable("this node does not serve the group"))
 }
 
-/// Answers a peer's call for rows.
+/// Answers a peer's call for records.
 pub(crate) async fn answer_rows(
     groups: &RaftGroups,
     cluster_id: u64,
@@ -187,7 +187,8 @@ pub(crate) async fn answer_rows(
         answer.voting = members.map(|(node, role)| (node.to_string(), role == "voter")).collect();
     }
     let reader = group.reader().clone();
-    let copy = move || copy_rows(&reader, request.ranges, PAGE_BYTES, &mut answer).map(|()| answer);
+    let copy =
+        move || copy_records(&reader, request.ranges, PAGE_BYTES, &mut answer).map(|()| answer);
     let copied = if request.is_scan {
         group.state_machine().blocking_executor().call(copy).await.map_err(Failure::broken)?
     } else {

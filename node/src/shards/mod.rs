@@ -2,10 +2,10 @@
 //!
 //! ```text
 //! service ─┬─ GroupAccess ─┬─ this node's replica, if it serves the group
-//!          │               └─ HolderClient ── sealed rows ──> a holder; commands ──> the leader
+//!          │               └─ HolderClient ── sealed records ──> a holder; commands ──> the leader
 //!          └─ HolderClient ── a whole call for a list or with events ──> a holder
 //! ```
-//! Other calls stay on the node that got them, which fetches rows. So a merge or an import may touch any groups. A call
+//! Other calls stay on the node that got them, which fetches records. So a merge or an import may touch any groups. A call
 //! that no holder takes goes this way too.
 
 mod access;
@@ -34,14 +34,14 @@ pub(crate) use self::open_users::{OpenUser, OpenUsers};
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroups};
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::{DomainSecret, PersonId, UserKey};
-use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserRecord};
+use bailiwick_node_users::{CommandBuilder, ItemPopularity, RecordCipher, UserRecord};
 
-/// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
+/// One users group as one request sees it, with its cipher and its commands. Clones share the records that were fetched.
 #[derive(Clone)]
 pub struct UserShard {
     pub group: Arc<GroupAccess>,
-    /// The cipher that opens and seals the group's rows.
-    pub cipher: Arc<RowCipher>,
+    /// The cipher that opens and seals the group's records.
+    pub cipher: Arc<RecordCipher>,
     /// The builder of the group's commands.
     pub builder: Arc<CommandBuilder>,
     queue: Arc<CommandQueue>,
@@ -53,7 +53,7 @@ pub(crate) const CONCURRENT_BATCHES_MAX: usize = 2;
 
 /// The parts of a users group that every node of its domain has.
 pub(crate) struct ShardParts {
-    pub(crate) cipher: Arc<RowCipher>,
+    pub(crate) cipher: Arc<RecordCipher>,
     pub(crate) builder: Arc<CommandBuilder>,
     /// Empty while the group is not on this node.
     pub(crate) popularity: Arc<ItemPopularity>,
@@ -138,7 +138,7 @@ impl UserShards {
         Some(self.shard_at(number, None))
     }
 
-    /// Returns the bytes of the users whose rows this node keeps open.
+    /// Returns the bytes of the users whose records this node keeps open.
     pub fn count_open_bytes(&self) -> usize {
         self.open_users.count_bytes()
     }
@@ -191,10 +191,10 @@ impl UserShard {
         self.group.read(|rows| users::read::read_erasure(rows, receipt)).await
     }
 
-    /// Returns the user's rows as the shard has them. Without rows, the record is empty.
+    /// Returns the user's records as the shard has them. If there are none, the result is empty.
     ///
     /// # Errors
-    /// A failure if the rows can't be read or opened.
+    /// A failure if the records can't be read or opened.
     pub fn read_user(&self, user: &UserKey) -> Result<Pinned<UserRecord>, Failure> {
         Ok(users::read::read_user(self.group.reader(), &self.cipher, user)?)
     }

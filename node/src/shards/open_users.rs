@@ -1,9 +1,9 @@
-//! The users who asked lately, with their rows opened and all that rankings have derived from them.
+//! The users who asked lately, with their records opened and all that rankings have derived from them.
 //!
-//! A replica drops a user as it applies a change of their rows, before anybody who waits for that change wakes up. So an
+//! A replica drops a user as it applies a change of their records, before anybody who waits for that change wakes up. So an
 //! open user is as fresh as the replica, and an erasure leaves nothing here.
 //!
-//! A node sees no changes of a group that it lacks, so it keeps no user whose rows it has fetched.
+//! A node sees no changes of a group that it lacks, so it keeps no user whose records it has fetched.
 
 use std::sync::{Arc, OnceLock};
 
@@ -203,7 +203,7 @@ mod tests {
         UserKey::from_bytes([number; 32])
     }
 
-    /// Opens a user, and returns whether that read their rows.
+    /// Opens a user, and returns whether that read their records.
     fn reads_rows(
         cache: &OpenUsers,
         number: u8,

@@ -16,7 +16,7 @@ use bailiwick_node_users::crypto::DomainSecret;
 use bailiwick_node_users::decision_log::DecisionLog;
 use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
 use bailiwick_node_users::event_buffer::{BufferBounds, EventBuffer};
-use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher};
+use bailiwick_node_users::{CommandBuilder, ItemPopularity, RecordCipher};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::NodeServices;
@@ -389,7 +389,7 @@ impl StartContext<'_> {
         groups: &RaftGroups,
         statuses: &Arc<PeerStatuses>,
     ) -> UserShards {
-        let build_parts = |(cipher, popularity): (Arc<RowCipher>, Arc<ItemPopularity>)| {
+        let build_parts = |(cipher, popularity): (Arc<RecordCipher>, Arc<ItemPopularity>)| {
             let holders = HolderClient {
                 group: cipher.group().clone(),
                 groups: groups.clone(),

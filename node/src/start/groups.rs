@@ -18,7 +18,7 @@ use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::keys::receipt_public_key;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing, SecretKey};
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, add_member};
-use bailiwick_node_users::{ItemPopularity, RowCipher};
+use bailiwick_node_users::{ItemPopularity, RecordCipher};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::adapter::state_machine::BlockingExecutor;
 use bailiwick_raft::store::data_dir::set_member_aside;
@@ -95,7 +95,7 @@ pub(super) struct DerivedViews {
     pub(super) catalog: Arc<ItemCatalog>,
     pub(super) refusals: Arc<RefusalCounters>,
     pub(super) gate: Arc<MessageGate>,
-    pub(super) users: Vec<(Arc<RowCipher>, Arc<ItemPopularity>)>,
+    pub(super) users: Vec<(Arc<RecordCipher>, Arc<ItemPopularity>)>,
     pub(super) open_users: Arc<crate::shards::OpenUsers>,
 }
 
@@ -168,7 +168,7 @@ impl StartContext<'_> {
         secret: &DomainSecret,
     ) -> Result<DerivedViews, StartError> {
         let users = self.config.list_groups(&self.identity.domain).into_iter().filter_map(|id| {
-            let cipher = RowCipher::new(id, Arc::clone(ring), secret).ok()?;
+            let cipher = RecordCipher::new(id, Arc::clone(ring), secret).ok()?;
             Some((Arc::new(cipher), Arc::new(ItemPopularity::new(self.config.play_weighting))))
         });
         let control = Arc::clone(&self.control);

@@ -9,7 +9,7 @@ use bailiwick_node_cluster::control::check_command_version;
 use bailiwick_node_cluster::peer_rpc::PeerNetworkFactory;
 use bailiwick_node_cluster::replication::{ClockMonitor, ProposalCheck, RaftGroup, RaftGroups};
 use bailiwick_node_users as users;
-use bailiwick_node_users::{ItemPopularity, RowCipher, UserCache as _, UsersMachine};
+use bailiwick_node_users::{ItemPopularity, RecordCipher, UserCache as _, UsersMachine};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::GroupStay;
 use bailiwick_raft::adapter::config;
@@ -65,7 +65,7 @@ pub(super) struct ReplicaHost {
 }
 
 impl ReplicaHost {
-    fn find_users_views(&self, id: &GroupId) -> Option<(Arc<RowCipher>, Arc<ItemPopularity>)> {
+    fn find_users_views(&self, id: &GroupId) -> Option<(Arc<RecordCipher>, Arc<ItemPopularity>)> {
         self.derived.users.iter().find(|(cipher, _)| cipher.group() == id).cloned()
     }
 

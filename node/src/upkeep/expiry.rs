@@ -7,7 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{ScannedUser, UserScan, list_expired_rows, read_last_scan};
+use bailiwick_node_users::read::{ScannedUser, UserScan, list_expired_records, read_last_scan};
 use bailiwick_node_users::{CommandOutcome, RetentionLimits};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{Expire, ExpireUser, KeyRenewal};
@@ -171,7 +171,7 @@ impl Upkeep {
         let reader = shard.group.reader().clone();
         let asked = limits.clone();
         for rows in self
-            .run_blocking(move |_| Ok(list_expired_rows(&reader, &asked)?))
+            .run_blocking(move |_| Ok(list_expired_records(&reader, &asked)?))
             .await?
             .chunks(ROWS_PER_COMMAND)
         {

@@ -33,7 +33,7 @@ pub(crate) use self::rewrite::take_snapshot;
 pub(crate) use self::status::BackupState;
 pub use self::status::UpkeepStatus;
 use bailiwick_node_cluster::policy::PolicyResolver;
-use bailiwick_node_users::read::{RowReader, list_erasures, read_last_scan};
+use bailiwick_node_users::read::{RecordReader, list_erasures, read_last_scan};
 
 use crate::backup::BackupWriter;
 use crate::components::NodeComponents;
@@ -62,7 +62,7 @@ pub(crate) fn count_trace_days(policy: &PolicyResolver, now: UnixMillis) -> u32 
 }
 
 /// Returns the days since a users group's last scan, if they are too many to trust the clock.
-pub(crate) fn find_clock_jump(group: &RowReader, now: UnixMillis) -> Option<i64> {
+pub(crate) fn find_clock_jump(group: &RecordReader, now: UnixMillis) -> Option<i64> {
     let gap_ms = now.0 - read_last_scan(group).ok()??.ended_ms;
     (gap_ms > SCAN_GAP_MS_MAX).then_some(gap_ms / DAY_MS)
 }

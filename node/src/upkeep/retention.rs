@@ -8,8 +8,8 @@ use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_ledger::RetentionLaw;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{DueData, RowReader, ScannedUser, UserScan};
-use bailiwick_node_users::{RetentionLimits, RowCipher, StoredRequestFacts, UserReadError};
+use bailiwick_node_users::read::{DueData, RecordReader, ScannedUser, UserScan};
+use bailiwick_node_users::{RecordCipher, RetentionLimits, StoredRequestFacts, UserReadError};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
@@ -129,7 +129,7 @@ impl Upkeep {
         self: &Arc<Self>,
         shard: &UserShard,
     ) -> Result<u64, Failure> {
-        let count = |reader: RowReader| {
+        let count = |reader: RecordReader| {
             let cipher = Arc::clone(&shard.cipher);
             self.run_blocking(move |_| {
                 let mut scan = UserScan::new(&reader, &cipher, None);
@@ -146,8 +146,8 @@ impl Upkeep {
 
     fn sample_due(
         &self,
-        reader: &RowReader,
-        cipher: &RowCipher,
+        reader: &RecordReader,
+        cipher: &RecordCipher,
         draft: Option<DraftRetention>,
     ) -> Result<Vec<(UserKey, DueData)>, Failure> {
         self.parts.context.require_policy_lease()?;

@@ -12,7 +12,7 @@ use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, LogExpiry, remove_expired};
-use bailiwick_node_users::read::{RowReader, read_last_scan};
+use bailiwick_node_users::read::{RecordReader, read_last_scan};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::CleanMark;
 use bailiwick_raft::store::data_dir::remove_tree;
@@ -242,7 +242,7 @@ impl Upkeep {
     async fn find_log_expiry(&self) -> Option<LogExpiry> {
         let context = &self.parts.context;
         let now = self.now();
-        let is_scanned = |group: &RowReader| {
+        let is_scanned = |group: &RecordReader| {
             let has_ended = read_last_scan(group)?.is_some_and(|last| last.holds_until_ms <= now.0);
             Ok::<_, Failure>(has_ended && find_clock_jump(group, now).is_none())
         };

@@ -174,7 +174,7 @@ impl Life<'_> {
         for (domain, _) in HOMES.into_iter().filter(|own| act == Act::Move && *own != home) {
             let (key, shard, _) = self.find_rows(&self.name, domain).await;
             former_homes
-                .extend(read::has_rows(shard.group.reader(), &key).unwrap().then_some(domain));
+                .extend(read::has_records(shard.group.reader(), &key).unwrap().then_some(domain));
         }
         if self.send(call, &item).await {
             self.model.note_acknowledged(call, self.home);

@@ -42,7 +42,7 @@ fn read_record(world: &TestCluster, node: &str, name: &str) -> Option<UserRecord
         let shard = components.users.shards().shard_of(&key);
         let record = read::read_user(shard.group.reader(), &shard.cipher, &key).unwrap();
         let record = record.into_local(&components.context.local_domain).unwrap();
-        record.known.has_rows().then_some(record)
+        record.known.has_records().then_some(record)
     };
     read_rows("us").or_else(|| read_rows(if node == US { "us" } else { "eu" }))
 }

@@ -36,7 +36,7 @@ fn build_event(world: &TestCluster, kind: &str, item: &str) -> UserEvent {
         at_ms,
         ..Default::default()
     };
-    UserEvent::from_row(&row).unwrap()
+    UserEvent::from_record(&row).unwrap()
 }
 
 /// Stores a like and a block of a Californian in Germany under the key of the German with that id.

@@ -28,13 +28,13 @@ pub struct AnswerTimes {
 }
 
 impl AnswerTimes {
-    /// Reads the times of a row or a message. Earlier releases wrote none.
+    /// Reads the times of a record or a message. Earlier releases wrote none.
     pub(crate) fn from_stored(stored_ms: &[i64]) -> Option<Self> {
         let [consent, sensitive, toggle] = <[i64; 3]>::try_from(stored_ms).ok()?.map(UnixMillis);
         Some(Self { consent, sensitive, toggle })
     }
 
-    /// Returns the times as rows and messages hold them.
+    /// Returns the times as records and messages hold them.
     pub fn to_stored(self) -> Vec<i64> {
         vec![self.consent.0, self.sensitive.0, self.toggle.0]
     }

@@ -1,8 +1,8 @@
-//! A node's users: the state machine of a users group (`users-<domain>-<n>`), the functions that read its rows, and
+//! A node's users: the state machine of a users group (`users-<domain>-<n>`), the functions that read its records, and
 //! the other personal data of a node. The crate knows neither the catalog nor other nodes.
 //!
 //! ```text
-//! service ─ CommandBuilder ──> sealed command ──> log ──> UsersMachine ──> sealed rows ──> read::read_user
+//! service ─ CommandBuilder ──> sealed command ──> log ──> UsersMachine ──> sealed records ──> read::read_user
 //!                                                        └──> ItemPopularity (in memory)
 //! ```
 //! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Only an import's
@@ -10,12 +10,12 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `rows` | the stored rows. `schema` lists their kinds, and makes their keys |
+//! | `records` | the stored records. `schema` lists their kinds, and makes their keys |
 //! | `commands` | `builder` seals a command, and `apply` runs it: events, orders, links, erasure, expiry |
-//! | `machine`, `read` | the state machine, and all reads of its rows |
-//! | `last_choice` | the record of a user's consent, age, reset and erasure: one rule merges it, and one function reads it |
+//! | `machine`, `read` | the state machine, and all reads of its records |
+//! | `last_choice` | a user's consent, age, reset and erasure: one rule merges them, and one function reads them |
 //! | `release` | the one step from counts to what a ranking may read |
-//! | `crypto` | the keys of epochs, users and rows |
+//! | `crypto` | the keys of epochs, users and records |
 //! | `event_buffer` | events that wait for a quorum |
 //! | `consent_receipt` | a user's choices, signed by their home |
 //! | `decision_log` | the chained files of decisions |
@@ -34,9 +34,9 @@ pub mod fuzz;
 mod last_choice;
 mod machine;
 pub mod read;
+mod records;
 mod release;
 pub mod revision;
-mod rows;
 pub mod shard_split;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -63,14 +63,17 @@ pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,
 };
+pub use records::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+pub use records::counters::{CountingPolicy, PlayWeighting};
+pub use records::event::{EventKind, UserEvent, check_events};
+pub use records::facts::StoredRequestFacts;
+pub use records::head::RetentionLimits;
+pub use records::outcome::{CommandOutcome, CommandRefusal};
+pub use records::record_cipher::{NotUsersGroupError, RecordCipher};
+pub use records::schema;
+pub use records::tally::{ReportChanges, StoredTally, TallyPeriod};
+pub use records::tally::{census_to_row, counts_to_change, label_to_cells, label_to_revenue_cells};
 pub use release::{CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, release_popular_items};
-pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
-pub use rows::counters::{CountingPolicy, PlayWeighting};
-pub use rows::event::{EventKind, UserEvent, check_events};
-pub use rows::facts::StoredRequestFacts;
-pub use rows::outcome::{CommandOutcome, CommandRefusal};
-pub use rows::record::RetentionLimits;
-pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
-pub use rows::schema;
-pub use rows::tally::{ReportChanges, StoredTally, TallyPeriod};
-pub use rows::tally::{census_to_row, counts_to_change, label_to_cells, label_to_revenue_cells};
+
+/// The former name of [`RecordCipher`], which the backup still uses.
+pub type RowCipher = RecordCipher;

@@ -15,16 +15,16 @@ use prost::Message as _;
 use super::commands::apply::{apply_command, decode_command, decode_part};
 use super::commands::log_heads::reopen_cut_files;
 use super::commands::restored_part::AppliedPart;
+use super::records::command_batch::CommandBatch;
+use super::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use super::records::record_cipher::RecordCipher;
+use super::records::schema::UsersRecordKind;
 use super::release::ItemPopularity;
-use super::rows::command_batch::CommandBatch;
-use super::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use super::rows::row_cipher::RowCipher;
-use super::rows::schema::UsersRowKind;
 use crate::crypto::UserKey;
 
-/// Something that keeps users' opened rows in memory. It hears of a change before anybody who waits for that change.
+/// Something that keeps users' opened records in memory. It hears of a change before anybody who waits for that change.
 pub trait UserCache: std::fmt::Debug + Send + Sync {
-    /// Drops a user whose rows have changed.
+    /// Drops a user whose records have changed.
     fn forget_user(&self, user: &UserKey);
 
     /// Drops all users.
@@ -34,7 +34,7 @@ pub trait UserCache: std::fmt::Debug + Send + Sync {
 /// The state machine of a `users-<domain>-<n>` group.
 #[derive(Debug)]
 pub struct UsersMachine {
-    cipher: Arc<RowCipher>,
+    cipher: Arc<RecordCipher>,
     popularity: Arc<ItemPopularity>,
     cache: Option<Arc<dyn UserCache>>,
     part: AppliedPart,
@@ -42,8 +42,8 @@ pub struct UsersMachine {
 }
 
 impl UsersMachine {
-    /// Creates a machine that seals and opens rows with `cipher` and keeps `popularity` up to date.
-    pub fn new(cipher: Arc<RowCipher>, popularity: Arc<ItemPopularity>) -> Self {
+    /// Creates a machine that seals and opens records with `cipher` and keeps `popularity` up to date.
+    pub fn new(cipher: Arc<RecordCipher>, popularity: Arc<ItemPopularity>) -> Self {
         Self { cipher, popularity, cache: None, part: AppliedPart::All, restored_logs: None }
     }
 
@@ -135,7 +135,7 @@ impl From<CommandOutcome> for UsersOutcome {
             damaged: outcome.damaged,
             refunds: outcome.refunds,
             lines: outcome.lines.into_iter().map(|(line, it)| (line, it.into())).collect(),
-            consent: outcome.consent.map(|state| state.to_row()),
+            consent: outcome.consent.map(|state| state.to_record()),
             ..Self::default()
         }
     }
@@ -159,7 +159,7 @@ impl StateMachine for UsersMachine {
     fn on_applied(&self, change: StateChange<'_>, _: u64) -> Result<(), StoreError> {
         match (&self.cache, &change) {
             (Some(cache), StateChange::Batch(rows)) => {
-                let find_user = |key| Some(UsersRowKind::from_key(key)?.read_user_part(key)?.0);
+                let find_user = |key| Some(UsersRecordKind::from_key(key)?.read_user_part(key)?.0);
                 let users = rows.iter().filter_map(|(key, _)| find_user(key));
                 for user in users {
                     cache.forget_user(&user);

@@ -11,11 +11,11 @@ mod merged;
 mod moving_profile;
 mod orders;
 mod outbox;
-mod row_reader;
+mod record_reader;
 mod scan;
 mod shop;
 mod tallies;
-mod user_rows;
+mod user_reader;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
@@ -47,29 +47,29 @@ pub use self::outbox::{
     OutboxPage, read_forwarding, read_last_home, read_move_notes, read_outbox_page,
     read_sealed_name, read_user_outbox,
 };
-pub use self::row_reader::{RowReader, copy_rows, prefix_to_end};
-pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
+pub use self::record_reader::{RecordReader, copy_records, prefix_to_end};
+pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_records, read_last_scan};
 pub use self::shop::{StoredShop, read_shop, read_shop_history};
 pub use self::tallies::{
     StoredExposure, read_census, read_exposure, read_revenue, read_tallies, read_test_state,
 };
-use self::user_rows::UserRows;
-use super::rows::consent::{ConsentState, DeclaredInterests};
-use super::rows::event::EventKind;
-use super::rows::facts::StoredRequestFacts;
-use super::rows::outcome::CommandRefusal;
-use super::rows::profile::last_purchase_ms;
-use super::rows::record::RecordDetail;
-use super::rows::row_cipher::{RowCipher, decode_row};
-use super::rows::schema::{UsersRowKind, VersionedRow};
-use super::rows::tombstone::{
+use self::user_reader::UserReader;
+use super::records::consent::{ConsentState, DeclaredInterests};
+use super::records::event::EventKind;
+use super::records::facts::StoredRequestFacts;
+use super::records::head::HeadDetail;
+use super::records::outcome::CommandRefusal;
+use super::records::profile::last_purchase_ms;
+use super::records::record_cipher::{RecordCipher, decode_record};
+use super::records::schema::{UsersRecordKind, VersionedRecord};
+use super::records::tombstone::{
     ErasureRecord, tombstone_key, tombstone_to_choices, tombstone_to_times,
 };
 use crate::crypto::{SealError, UserKey};
 use crate::{Datum, DatumFate, DatumSource, KnownUser};
 
-/// The number of rows read at once.
-const ROWS_PER_PAGE: usize = 1024;
+/// The number of records read at once.
+const RECORDS_PER_PAGE: usize = 1024;
 
 /// The error for a user's records that could not be read. A failed read is never treated as missing data.
 #[derive(Debug, thiserror::Error)]
@@ -80,10 +80,10 @@ pub enum UserReadError {
     /// A record could not be decrypted.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// A row holds a value that this version doesn't know.
+    /// A record holds a value that this version doesn't know.
     #[error("a stored choice is not understood: {0}")]
     UnknownValue(#[from] ParseEnumError),
-    /// A row holds a name that is not valid.
+    /// A record holds a name that is not valid.
     #[error("a stored name is not valid: {0}")]
     InvalidId(#[from] IdError),
     /// A stored event is not valid.
@@ -255,11 +255,11 @@ impl TrainingProfile {
 /// # Errors
 /// [`UserReadError`]. A failed read is not treated as missing data.
 pub fn read_training_profile(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
-    match UserRows::open(reader, cipher, user, RecordDetail::Profile)? {
+    match UserReader::open(reader, cipher, user, HeadDetail::Profile)? {
         Some(records) => records.into_training_profile(),
         None => Ok(None),
     }
@@ -276,8 +276,8 @@ pub struct DecisionSubjects {
 
 /// Derives the pseudonyms of a user in the decision log.
 pub fn read_decision_subjects(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<DecisionSubjects, UserReadError> {
     let unstored = truncate_hash(user.as_bytes());
@@ -298,35 +298,35 @@ fn truncate_hash(hash: &[u8]) -> [u8; 8] {
 
 /// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
 pub fn read_known_user(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    let records = UserRows::open(reader, cipher, user, RecordDetail::Choices)?;
+    let records = UserReader::open(reader, cipher, user, HeadDetail::Choices)?;
     let known = build_known_user(cipher, user, tombstone, records.as_ref())?;
     Ok(Pinned::new(cipher.home().clone(), known))
 }
 
 /// Combines a user's tombstone and records. If there are no records, the choices and facts come from the tombstone.
 fn build_known_user(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     user: &UserKey,
     tombstone: Option<TombstoneRow>,
-    records: Option<&UserRows<'_>>,
+    records: Option<&UserReader<'_>>,
 ) -> Result<KnownUser, UserReadError> {
     let mut known = tombstone.as_ref().map(tombstone_to_times).unwrap_or_default();
     let tombstone = tombstone.unwrap_or_default();
 
     let mut link = MergedRow::default();
     if let Some(records) = records {
-        known.has_rows = true;
-        known.role = records.record.role;
-        known.newest_id = records.record.newest_id;
+        known.has_records = true;
+        known.role = records.head.role;
+        known.newest_id = records.head.newest_id;
         known.choices = records.read_consent()?;
         known.facts = records.read_facts()?;
         if known.role == UserRole::Guest {
-            link = records.read_row(UsersRowKind::Merged)?.unwrap_or_default();
+            link = records.read_record(UsersRecordKind::Merged)?.unwrap_or_default();
         }
     } else {
         known.choices = tombstone_to_choices(cipher, user, &tombstone)?;
@@ -342,7 +342,7 @@ fn build_known_user(
     // A late event can only follow a login or a move if the choices of that time are still known.
     if let Some(times) = &mut known.tombstone
         && times.moved_at.is_some()
-        && !known.has_rows
+        && !known.has_records
         && known.choices.earlier.is_empty()
     {
         times.moved_at = None;
@@ -364,15 +364,15 @@ fn build_known_user(
 }
 
 /// Returns a hash that changes whenever the user's head does, or `None` if the user is not stored.
-pub fn hash_record(reader: &RowReader, user: &UserKey) -> Result<Option<[u8; 32]>, UserReadError> {
-    let value = reader.get(&UsersRowKind::Key.user_row_key(user))?;
+pub fn hash_head(reader: &RecordReader, user: &UserKey) -> Result<Option<[u8; 32]>, UserReadError> {
+    let value = reader.get(&UsersRecordKind::Key.user_record_key(user))?;
     Ok(value.map(|value| sha256_of(&value)))
 }
 
 /// Reads the time at which the user last asked for an erasure. A tombstone from before log version 9 does not count,
 /// since a move may have left it.
 pub fn read_erased_at(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: &UserKey,
 ) -> Result<Option<UnixMillis>, UserReadError> {
     match read_tombstone(reader, user)?.and_then(|tombstone| tombstone.wished_ms) {
@@ -381,9 +381,9 @@ pub fn read_erased_at(
     }
 }
 
-/// Reads the tombstone of a user whose rows were erased.
+/// Reads the tombstone of a user whose records were erased.
 fn read_tombstone(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: &UserKey,
 ) -> Result<Option<TombstoneRow>, UserReadError> {
     Ok(read_any_tombstone(reader, user)?.filter(|tombstone| tombstone.life != 0))
@@ -391,28 +391,31 @@ fn read_tombstone(
 
 /// Reads a user's tombstone, even if it only notes a reset and no erasure.
 fn read_any_tombstone(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: &UserKey,
 ) -> Result<Option<TombstoneRow>, UserReadError> {
     read_plain(reader, &tombstone_key(user))
 }
 
 /// Reads a record that is not encrypted.
-fn read_plain<M: VersionedRow>(reader: &RowReader, key: &[u8]) -> Result<Option<M>, UserReadError> {
+fn read_plain<M: VersionedRecord>(
+    reader: &RecordReader,
+    key: &[u8],
+) -> Result<Option<M>, UserReadError> {
     match reader.get(key)? {
-        Some(value) => Ok(Some(decode_row(&value)?)),
+        Some(value) => Ok(Some(decode_record(&value)?)),
         None => Ok(None),
     }
 }
 
-/// Returns whether the group has rows of the user.
-pub fn has_rows(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
-    Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.is_some())
+/// Returns whether the group has records of the user.
+pub fn has_records(reader: &RecordReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(reader.get(&UsersRecordKind::Key.user_record_key(user))?.is_some())
 }
 
-/// Returns whether the group has rows of the user, or has erased them.
-pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
-    Ok(has_rows(reader, user)? || read_tombstone(reader, user)?.is_some())
+/// Returns whether the group has records of the user, or has erased them.
+pub fn has_traces(reader: &RecordReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(has_records(reader, user)? || read_tombstone(reader, user)?.is_some())
 }
 
 /// Reads all of a user's data except the events. If the user has no records, the result only has what the tombstone
@@ -421,28 +424,29 @@ pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadEr
 /// # Errors
 /// [`UserReadError`]. A failed read is not treated as missing data.
 pub fn read_user(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Pinned<UserRecord>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    let records = UserRows::open(reader, cipher, user, RecordDetail::Profile)?;
+    let records = UserReader::open(reader, cipher, user, HeadDetail::Profile)?;
     let known = build_known_user(cipher, user, tombstone, records.as_ref())?;
     let Some(records) = records else {
         let data = UserRecord { known, ..UserRecord::default() };
         return Ok(Pinned::new(cipher.home().clone(), data));
     };
 
-    let slices: SlicesRow = records.read_row(UsersRowKind::Slices)?.unwrap_or_default();
-    let interests: InterestsRow = records.read_row(UsersRowKind::Interests)?.unwrap_or_default();
+    let slices: SlicesRow = records.read_record(UsersRecordKind::Slices)?.unwrap_or_default();
+    let interests: InterestsRow =
+        records.read_record(UsersRecordKind::Interests)?.unwrap_or_default();
     let data = UserRecord {
         known,
         interests: interests.into(),
-        interests_at: records.record.interests_ms.map(UnixMillis),
+        interests_at: records.head.interests_ms.map(UnixMillis),
         slices: slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?,
         new_home: slices.new_home.map(DomainId::new).transpose()?,
         blocked_items: records.read_blocked_items()?,
-        profile: records.record.profile.try_into()?,
+        profile: records.head.profile.try_into()?,
     };
     Ok(Pinned::new(cipher.home().clone(), data))
 }
@@ -451,79 +455,79 @@ pub fn read_user(
 ///
 /// On a node without a replica these reads fail, and the reader remembers the keys that it has missed. The caller can
 /// then fetch all of them in one round trip.
-pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
+pub fn touch_records(reader: &RecordReader, user: Option<&UserKey>) {
     let _ = read_salt(reader);
     let Some(user) = user else {
         return;
     };
 
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
-    let _ = reader.get(&UsersRowKind::Tombstone.user_row_key(user));
-    let key_record = reader.get(&UsersRowKind::Key.user_row_key(user));
+    let _ = reader.get(&UsersRecordKind::Tombstone.user_record_key(user));
+    let key_record = reader.get(&UsersRecordKind::Key.user_record_key(user));
     for kind in [
-        UsersRowKind::LongProfile,
-        UsersRowKind::Interests,
-        UsersRowKind::Slices,
-        UsersRowKind::Merged,
+        UsersRecordKind::LongProfile,
+        UsersRecordKind::Interests,
+        UsersRecordKind::Slices,
+        UsersRecordKind::Merged,
     ] {
-        let _ = reader.get(&kind.user_row_key(user));
+        let _ = reader.get(&kind.user_record_key(user));
     }
 
     // A user from before log version 10 has separate records in place of a head.
     if let Ok(Some(value)) = key_record
-        && decode_row::<KeyRow>(&value).is_ok_and(|key| key.head.is_none())
+        && decode_record::<KeyRow>(&value).is_ok_and(|key| key.head.is_none())
     {
-        for kind in [UsersRowKind::Consent, UsersRowKind::Facts, UsersRowKind::Profile] {
-            let _ = reader.get(&kind.user_row_key(user));
+        for kind in [UsersRecordKind::Consent, UsersRecordKind::Facts, UsersRecordKind::Profile] {
+            let _ = reader.get(&kind.user_record_key(user));
         }
     }
 
-    let _ = scan_all(reader, &UsersRowKind::Blocks.user_row_key(user));
+    let _ = scan_all(reader, &UsersRecordKind::Blocks.user_record_key(user));
 }
 
 /// Reads which shard this one was split from. Returns `None` unless a restore has split the domain's shards.
-pub fn read_lineage(reader: &RowReader) -> Result<Option<LineageRow>, UserReadError> {
-    read_plain(reader, &UsersRowKind::Lineage.prefix())
+pub fn read_lineage(reader: &RecordReader) -> Result<Option<LineageRow>, UserReadError> {
+    read_plain(reader, &UsersRecordKind::Lineage.prefix())
 }
 
 /// Reads the user's wrapped data key, if there is one.
 pub(super) fn read_wrapped_key(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: &UserKey,
 ) -> Result<Option<WrappedKey>, UserReadError> {
-    match reader.get(&UsersRowKind::Key.user_row_key(user))? {
-        Some(value) => Ok(Some(RowCipher::decode_wrapped_key(&value)?)),
+    match reader.get(&UsersRecordKind::Key.user_record_key(user))? {
+        Some(value) => Ok(Some(RecordCipher::decode_wrapped_key(&value)?)),
         None => Ok(None),
     }
 }
 
 /// Reads the record of the user's last erasure.
 pub(super) fn read_erasure_record(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
     now: UnixMillis,
 ) -> Result<ErasureRecord, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    Ok(ErasureRecord::from_row(cipher, user, tombstone, now)?)
+    Ok(ErasureRecord::from_record(cipher, user, tombstone, now)?)
 }
 
-/// Reads all rows under a prefix.
-fn scan_all(reader: &RowReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
+/// Reads all records under a prefix.
+fn scan_all(reader: &RecordReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
     scan_after(reader, prefix, None)
 }
 
 /// Reads the records under a prefix whose keys come after `after`.
 fn scan_after(
-    reader: &RowReader,
+    reader: &RecordReader,
     prefix: &[u8],
     after: Option<&[u8]>,
 ) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
     let mut records: Vec<(Bytes, Bytes)> = Vec::new();
     loop {
         let cursor = records.last().map(|(key, _)| &**key).or(after);
-        let page = reader.scan_prefix(prefix, cursor, ROWS_PER_PAGE)?;
-        let is_last_page = page.len() < ROWS_PER_PAGE;
+        let page = reader.scan_prefix(prefix, cursor, RECORDS_PER_PAGE)?;
+        let is_last_page = page.len() < RECORDS_PER_PAGE;
 
         records.extend(page.into_iter().map(|entry| (entry.key, entry.value)));
         if is_last_page {
@@ -533,8 +537,8 @@ fn scan_after(
 }
 
 /// Reads the newest day with a salt, and its wrapped salt.
-pub(super) fn read_salt(reader: &RowReader) -> Result<Option<SaltRow>, UserReadError> {
-    read_plain(reader, &UsersRowKind::Salt.prefix())
+pub(super) fn read_salt(reader: &RecordReader) -> Result<Option<SaltRow>, UserReadError> {
+    read_plain(reader, &UsersRecordKind::Salt.prefix())
 }
 
 impl TryFrom<ProfileRow> for UserProfile {

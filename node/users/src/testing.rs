@@ -11,31 +11,32 @@ use bailiwick_testseed::SeededBytes;
 use bytes::Bytes;
 
 use super::{
-    CommandBuilder, CommandOutcome, CommandRefusal, CountingPolicy, ItemPopularity, RowCipher,
+    CommandBuilder, CommandOutcome, CommandRefusal, CountingPolicy, ItemPopularity, RecordCipher,
     UserEvent, UserRecord, UsersMachine, read,
 };
 use crate::crypto::{DomainSecret, KekRing, SecretKey, UserKey};
-use crate::read::RowReader;
+use crate::read::RecordReader;
 
 /// The time at which the tests take place: the start of day 20,000.
 pub(crate) const NOW: UnixMillis = UnixMillis(20_000 * 86_400_000);
 
 /// Creates a cipher of `group` from epochs, each given as its number and the byte that fills its key.
-pub(crate) fn cipher_with_epochs(group: &str, epochs: &[(u32, u8)]) -> Arc<RowCipher> {
+pub(crate) fn cipher_with_epochs(group: &str, epochs: &[(u32, u8)]) -> Arc<RecordCipher> {
     let keys = epochs.iter().map(|(epoch, byte)| (*epoch, SecretKey::new([*byte; 32]))).collect();
     let ring = KekRing::new(&keys, Box::new(SeededBytes::next_stream())).unwrap();
     Arc::new(
-        RowCipher::new(group.parse::<GroupId>().unwrap(), Arc::new(ring), &test_secret()).unwrap(),
+        RecordCipher::new(group.parse::<GroupId>().unwrap(), Arc::new(ring), &test_secret())
+            .unwrap(),
     )
 }
 
 /// Creates a cipher of `group` with the epoch that all tests share.
-pub(crate) fn test_cipher(group: &str) -> Arc<RowCipher> {
+pub(crate) fn test_cipher(group: &str) -> Arc<RecordCipher> {
     cipher_with_epochs(group, &[(1, 1)])
 }
 
 /// Creates a builder whose data keys and nonces follow from the seed.
-pub(crate) fn test_builder(cipher: Arc<RowCipher>) -> CommandBuilder {
+pub(crate) fn test_builder(cipher: Arc<RecordCipher>) -> CommandBuilder {
     CommandBuilder::with_entropy(cipher, Box::new(SeededBytes::next_stream()))
 }
 
@@ -83,7 +84,7 @@ pub(crate) fn unpin_bytes(command: Pinned<Bytes>) -> Bytes {
 }
 
 pub(crate) struct UsersReplica {
-    pub(crate) cipher: Arc<RowCipher>,
+    pub(crate) cipher: Arc<RecordCipher>,
     pub(crate) builder: CommandBuilder,
     pub(crate) popularity: Arc<ItemPopularity>,
     machine: UsersMachine,
@@ -95,7 +96,7 @@ impl UsersReplica {
         Self::with_cipher(test_cipher("users-eu-0"))
     }
 
-    pub(crate) fn with_cipher(cipher: Arc<RowCipher>) -> Self {
+    pub(crate) fn with_cipher(cipher: Arc<RecordCipher>) -> Self {
         let popularity = Arc::new(ItemPopularity::default());
         Self {
             builder: test_builder(cipher.clone()),
@@ -112,7 +113,7 @@ impl UsersReplica {
         self.machine = machine.with_part(super::AppliedPart::WishesAfter(until));
     }
 
-    pub(crate) fn reader(&self) -> RowReader {
+    pub(crate) fn reader(&self) -> RecordReader {
         self.group.reader().into()
     }
 
@@ -153,7 +154,7 @@ impl UsersReplica {
     pub(crate) fn read_user(&self, subject: &str) -> Option<UserRecord> {
         let found = read::read_user(&self.reader(), &self.cipher, &test_user_key(subject)).unwrap();
         let local = LocalDomain::from_certificate(self.cipher.home().clone());
-        Some(found.into_local(&local).unwrap()).filter(|record| record.known.has_rows)
+        Some(found.into_local(&local).unwrap()).filter(|record| record.known.has_records)
     }
 
     /// Returns a user's events in the order of time.
@@ -164,7 +165,7 @@ impl UsersReplica {
         found.unwrap().into_local(&home).unwrap().events
     }
 
-    pub(crate) fn all_rows(&self) -> Vec<KeyValue> {
+    pub(crate) fn all_records(&self) -> Vec<KeyValue> {
         self.reader().scan_prefix(&[], None, usize::MAX).unwrap()
     }
 }

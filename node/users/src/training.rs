@@ -19,8 +19,8 @@ use bailiwick_proto::validate::PlayOutcome;
 
 pub use self::sample::{HistorySampler, INTERACTIONS_MAX, UserSample};
 use crate::crypto::UserKey;
-use crate::read::{ErasureCounts, EventReader, RowReader, ScannedUser, UserReadError, UserScan};
-use crate::{EventKind, RowCipher, TrainingProfile, UserProfile, read};
+use crate::read::{ErasureCounts, EventReader, RecordReader, ScannedUser, UserReadError, UserScan};
+use crate::{EventKind, RecordCipher, TrainingProfile, UserProfile, read};
 
 /// The number of users of a sample whose events are read, since a profile does not tell a second view.
 const RETURN_SAMPLE_USERS: usize = 480;
@@ -30,10 +30,10 @@ const RETURN_EVENTS_MAX: usize = 10;
 /// The reason why users could not be read. An error never counts as a domain without users.
 #[derive(Debug, thiserror::Error)]
 pub enum TrainingDataError {
-    /// A row could not be read.
+    /// A record could not be read.
     #[error(transparent)]
     Read(#[from] UserReadError),
-    /// The rows belong to another domain.
+    /// The records belong to another domain.
     #[error(transparent)]
     Pin(#[from] PinnedError),
     /// An item has a number that is not in the run.
@@ -237,12 +237,12 @@ pub fn drop_unsupported_skips(item_count: usize, users: &mut [UserHistory], item
     }
 }
 
-/// The rows of one users group that training reads.
+/// The records of one users group that training reads.
 pub struct GroupRows<'a> {
-    /// The reader of the rows.
-    pub reader: &'a RowReader,
+    /// The reader of the records.
+    pub reader: &'a RecordReader,
     /// The cipher that opens them.
-    pub cipher: &'a RowCipher,
+    pub cipher: &'a RecordCipher,
     /// The number of groups that share the bound on interactions.
     pub group_count: usize,
     /// The bound on the interactions of all groups.
@@ -374,8 +374,8 @@ impl DomainHistories {
 /// Returns the share of a user's views and plays that return to a recent item. It reads one page of events, which has all
 /// of most users. Blocks on the disk.
 fn read_return_share(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
     local_domain: &LocalDomain,
 ) -> Result<Option<f32>, TrainingDataError> {

@@ -29,7 +29,7 @@ fn parse_event(event: &Value, at: UnixMillis) -> Result<UserEvent, SimError> {
         at_ms: at.0,
         ..EventRow::default()
     };
-    UserEvent::from_row(&row).map_err(SimError::from_error)
+    UserEvent::from_record(&row).map_err(SimError::from_error)
 }
 
 impl TwinWorld {

@@ -9,7 +9,7 @@ use bailiwick_core::ranking::{Blends, ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{DomainLists, ItemNumbering, Purchase, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
-use bailiwick_node_users::read::{CountScope, GroupCounts, RowReader};
+use bailiwick_node_users::read::{CountScope, GroupCounts, RecordReader};
 use bailiwick_node_users::training::UserHistory;
 use bailiwick_node_users::{CountRelease, ListedItem};
 use bailiwick_proto::failure::Failure;
@@ -79,7 +79,7 @@ impl FederatedLearning {
         let mut all = Vec::new();
         let lines_max = GroupCounts::BASKET_LINES_MAX / self.shards.parts.len();
         for UserShard { group, cipher, .. } in shards {
-            let read = |rows: RowReader| {
+            let read = |rows: RecordReader| {
                 let cipher = Arc::clone(cipher);
                 self.run_blocking(move |node| {
                     Ok(GroupCounts::read(&rows, &cipher, node.play_weighting, lines_max, scope)?)

@@ -13,9 +13,9 @@ use bailiwick_core::rng::CounterRng;
 use bailiwick_node_ranking::recommend::{
     HistoryDisclosure, RecommendationInput, ShownItems, recommend_items,
 };
-use bailiwick_node_users::read::{RowReader, ScannedUser, UserScan};
+use bailiwick_node_users::read::{RecordReader, ScannedUser, UserScan};
 use bailiwick_node_users::training::may_train_on;
-use bailiwick_node_users::{RowCipher, TrainingProfile, UserRecord};
+use bailiwick_node_users::{RecordCipher, TrainingProfile, UserRecord};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::RecommendQuery;
 use bailiwick_proto::{v1, validate};
@@ -92,8 +92,8 @@ impl RecommendService {
     /// The keys of users are hashes, so the first users are a fair sample.
     fn sample_histories(
         &self,
-        rows: &RowReader,
-        cipher: &RowCipher,
+        rows: &RecordReader,
+        cipher: &RecordCipher,
         count: usize,
     ) -> Result<Vec<TrainingProfile>, Failure> {
         let context = &self.context;

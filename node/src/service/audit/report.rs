@@ -9,7 +9,7 @@ use std::time::Duration;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::report::{CensusCell, CensusPeriod, day_to_month, release_cells};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::read::{RowReader, read_census};
+use bailiwick_node_users::read::{RecordReader, read_census};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{CaseRow, CensusLabel};
 use bailiwick_proto::{v1, validate};
@@ -56,7 +56,7 @@ impl ReportScope {
 
 /// Returns the cells of these days that rest on `k_min` people, by period and encoded label.
 fn release_census(
-    reader: &RowReader,
+    reader: &RecordReader,
     days: &RangeInclusive<u32>,
     last_closed_day: u32,
     k_min: u32,

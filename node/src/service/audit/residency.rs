@@ -11,7 +11,7 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, NodeId};
 use bailiwick_net::{NetMetrics, rpc};
 use bailiwick_node_users::DeclaredInterests;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::has_rows;
+use bailiwick_node_users::read::has_records;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
@@ -159,7 +159,7 @@ impl AuditService {
             let LocalUser { key, shard } = self.parts.users.locate_key(person.local_key).await?;
             shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
             hits.extend(
-                has_rows(shard.group.reader(), &key)?.then(|| to_hit(person, "rows", "users")),
+                has_records(shard.group.reader(), &key)?.then(|| to_hit(person, "rows", "users")),
             );
             if self.has_unlawful_tables(&person.home) {
                 hits.push(to_hit(person, "tables", "memory"));

@@ -22,7 +22,7 @@ use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
 
 pub(super) use self::cases::{CaseKind, name_staff};
-use bailiwick_node_users::read::{has_rows, has_traces, read_cases, read_erased_at};
+use bailiwick_node_users::read::{has_records, has_traces, read_cases, read_erased_at};
 
 use super::UserService;
 use super::caller::VerifiedCaller;
@@ -291,7 +291,7 @@ impl UserService {
         export: &v1::ExportResponse,
     ) -> Result<(), Failure> {
         // A later page does not say whether the user was found.
-        if !export.found() && !has_rows(user.shard.group.reader(), &user.key)? {
+        if !export.found() && !has_records(user.shard.group.reader(), &user.key)? {
             let case = self.describe_case(call, user, CaseKind::Lookup, false);
             return self.answer_case(&call.staff, case).await.map(drop);
         }

@@ -62,7 +62,7 @@ impl UserService {
                 let resident = self.users.locate_resident(&issuer, subject).await?;
                 self.users.ensure_fresh(&resident).await?;
                 if named.is_none()
-                    && self.users.read_known(&resident)?.has_rows()
+                    && self.users.read_known(&resident)?.has_records()
                     && self.users.find_visitor_home(&resident).is_none()
                 {
                     return Ok(None);
@@ -94,7 +94,7 @@ impl UserService {
             self.users.ensure_fresh(&user).await?;
             let known = self.users.read_known(&user)?;
             if let Some(facts) = known.facts()
-                && known.has_rows()
+                && known.has_records()
                 && staff.may_speak_for(&facts.location)
             {
                 slices.push(VisitorSlice { user, location: facts.location.clone() });

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{
-    has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure,
+    has_records, has_traces, read_erased_at, read_erasure, read_last_erasure,
 };
 use bailiwick_node_users::{ErasureProgress, UserErasure, UserProfile};
 use bailiwick_proto::failure::{CodedFailure, Failure};
@@ -154,7 +154,7 @@ impl ErasureService {
         let is_linked = self.users.is_guest_of(&guest, account).await?;
         let (_, mut erase) = self.prepare_erasure(&guest, asked, erasure.deadline_days).await?;
         let rows = guest.shard.group.reader();
-        let is_bare = has_traces(rows, &guest.key)? && !has_rows(rows, &guest.key)?;
+        let is_bare = has_traces(rows, &guest.key)? && !has_records(rows, &guest.key)?;
         let is_due = (is_bare || is_linked) && read_last_erasure(rows, &guest.key)? <= Some(asked);
         if is_due && guest.shard.read_erasure(&erase.receipt_hash).await?.is_none() {
             erase.is_move = erasure.is_move;

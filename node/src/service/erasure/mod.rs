@@ -27,7 +27,7 @@ use bailiwick_node_cluster::replication::IncarnationStore;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
-use bailiwick_node_users::read::{RowReader, StoredCase, read_cases};
+use bailiwick_node_users::read::{RecordReader, StoredCase, read_cases};
 use bailiwick_node_users::schema::ORDER_HASH_DAYS_MIN;
 use bailiwick_node_users::training::may_train_on;
 use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, UserReadError};
@@ -438,10 +438,14 @@ impl ErasureService {
             .ok_or_else(|| Failure::new(ErrorKind::NotFound, "this domain has no such group"))?;
         let id = shard.group.id();
         let erased = UnixMillis(request.erased_ms);
-        let rows =
-            self.users.shards.groups.get(id).map(|group| RowReader::from(group.reader().clone()));
+        let rows = self
+            .users
+            .shards
+            .groups
+            .get(id)
+            .map(|group| RecordReader::from(group.reader().clone()));
         Ok(ErasureAnswer {
-            applied: rows.as_ref().map_or(u64::MAX, RowReader::applied_index),
+            applied: rows.as_ref().map_or(u64::MAX, RecordReader::applied_index),
             // Lists that this node has yet to get may be from before the erasure.
             lists: Some(
                 self.learning

@@ -82,7 +82,7 @@ impl EventService {
         self.store_in_buffer(caller, pending).await
     }
 
-    /// Buffers all events of a user whose home is here by the last known packs. This node lacks the lease or the rows
+    /// Buffers all events of a user whose home is here by the last known packs. This node lacks the lease or the records
     /// for a decision, so all other users get `failure`.
     pub(super) async fn buffer_undecided(
         &self,
@@ -222,7 +222,7 @@ impl EventService {
     }
 
     fn is_within_reach(&self, user: &LocalUser, reach: &SenderReach) -> bool {
-        let known = self.users.read_known(user).ok().filter(KnownUser::has_rows);
+        let known = self.users.read_known(user).ok().filter(KnownUser::has_records);
         let Some(stored) = known.as_ref().and_then(KnownUser::facts) else { return true };
         let is_visitor = self.users.find_other_domain(&stored.home).is_some();
         let is_named =

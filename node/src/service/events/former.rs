@@ -106,7 +106,7 @@ impl EventService {
         let [former, new] = named.as_slice() else { return Ok(report) };
         if self.users.read_known(&former.user)?.has_left() {
             let known = self.users.read_known(&new.user)?;
-            report.departed.extend((!known.has_rows()).then(|| new_id.clone()));
+            report.departed.extend((!known.has_records()).then(|| new_id.clone()));
         } else {
             report.linked_ids = Box::pin(self.users.link_renamed(former, new)).await?.into();
         }

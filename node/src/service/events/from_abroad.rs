@@ -89,7 +89,7 @@ fn instruction_to_event(
 ) -> Result<UserEvent, CommandRefusal> {
     let Instruction { id, item, is_unblock, at_ms, .. } = instruction.clone();
     let kind = if is_unblock { EventKind::Unblock } else { EventKind::Block };
-    UserEvent::from_row(&EventRow {
+    UserEvent::from_record(&EventRow {
         id,
         item,
         kind: kind.as_str().into(),

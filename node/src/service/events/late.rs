@@ -173,7 +173,7 @@ impl EventService {
         self.place_event(decision, event) == EventPlacement::Linked(self.context.domain().clone())
     }
 
-    /// Stores events in the outbox. Returns the rows, with their log index.
+    /// Stores events in the outbox. Returns the records, with their log index.
     async fn queue_late_events(
         &self,
         pending: &PendingEvents,
@@ -214,7 +214,7 @@ impl EventService {
         Ok((CommandOutcome { accepted, ..CommandOutcome::default() }, log_index))
     }
 
-    /// Delivers a row of the outbox to the place where its user is now.
+    /// Delivers a record of the outbox to the place where its user is now.
     pub(in crate::service) async fn deliver_late_events(
         &self,
         key: UserKey,
@@ -398,7 +398,8 @@ impl EventService {
         };
         let mut delivery = LateDelivery::default();
         let child = facts.to_child_age();
-        delivery.answer.choices = Some(Handover { child, ..known.to_handover(known.has_rows()) });
+        delivery.answer.choices =
+            Some(Handover { child, ..known.to_handover(known.has_records()) });
         let mut onward = Vec::new();
         for event in sent.events.iter().cloned() {
             match known.judge(Datum { at: event.at, source: DatumSource::Transfer }).fate {

@@ -14,7 +14,7 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::Decision;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::read_line_states;
-use bailiwick_node_users::schema::UsersRowKind;
+use bailiwick_node_users::schema::UsersRecordKind;
 use bailiwick_node_users::{EventKind, UserEvent, decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
@@ -155,9 +155,9 @@ impl EventService {
         if shard.group.require_log_version(LogVersion::BASKETS).is_err() {
             return Ok(buyers);
         }
-        let (items, pairs): (Vec<_>, Vec<_>) = buyers
-            .into_iter()
-            .partition(|count| UsersRowKind::from_key(&count.key) == Some(UsersRowKind::Counter));
+        let (items, pairs): (Vec<_>, Vec<_>) = buyers.into_iter().partition(|count| {
+            UsersRecordKind::from_key(&count.key) == Some(UsersRecordKind::Counter)
+        });
         for part in pairs.chunks(limits::EVENTS_MAX) {
             let now = self.clock_monitor.now()?;
             let build = |attempt| {

@@ -1,4 +1,4 @@
-//! A retraction is an undo or an unblock. It also reaches the user's guests, slices, and rows that a move left behind.
+//! A retraction is an undo or an unblock. It also reaches the user's guests, slices, and records that a move left behind.
 
 use bailiwick_node_users::{CommandOutcome, CommandTime, EventKind, UserEvent, UserRecord};
 use bailiwick_proto::failure::Failure;
@@ -32,7 +32,7 @@ pub(super) fn list_retractions(events: &[UserEvent]) -> Vec<UserEvent> {
 }
 
 impl EventService {
-    /// Brings the retractions among a user's events to the person's other rows, and corrects `outcome`.
+    /// Brings the retractions among a user's events to the person's other records, and corrects `outcome`.
     pub(super) async fn share_retractions(
         &self,
         pending: &PendingEvents,
@@ -101,7 +101,7 @@ impl EventService {
         for bytes in &retractions.events {
             let event = EventRow::decode(bytes.as_slice())
                 .ok()
-                .and_then(|row| UserEvent::from_row(&row).ok());
+                .and_then(|row| UserEvent::from_record(&row).ok());
             let event = event.filter(|event| is_retraction(event.kind));
             pending.events.push(
                 event.ok_or_else(|| Failure::invalid("an event is neither undo nor unblock"))?,

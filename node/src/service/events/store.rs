@@ -235,7 +235,7 @@ impl EventService {
             .filter(|it| lines.get(&it.id).is_none_or(|line| line.state() != LineState::Counted));
         let booked =
             purchases.filter(|it| it.sale.as_ref().is_some_and(|it| it.booked_day.is_some()));
-        let booked: Vec<_> = booked.map(UserEvent::to_row).collect();
+        let booked: Vec<_> = booked.map(UserEvent::to_record).collect();
         if let Err(failure) = self.book_revenue(pending, &booked, &stored.linked.0.refunds).await {
             tracing::warn!(%failure, "the report may miss some revenue");
         }

@@ -113,12 +113,14 @@ impl UserService {
         let is_resident = !known.has_left()
             && self.users.find_other_domain(home).is_none()
             && self.users.find_visitor_home(&user).is_none();
-        if !is_resident || !token.may_speak_for(home) || !(known.has_rows() || known.has_refusal())
+        if !is_resident
+            || !token.may_speak_for(home)
+            || !(known.has_records() || known.has_refusal())
         {
             return Ok(UserPage::default());
         }
         let choices = describe_user(subject, home.to_string(), &known);
-        if !known.has_rows() {
+        if !known.has_records() {
             return Ok(UserPage { lines: vec![choices], next: None });
         }
 

@@ -21,7 +21,7 @@ pub(super) use self::log_copy::PART_BYTES;
 pub(super) use self::log_recovery::{RECOVERED_FILE, parse_recovered};
 pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
-use bailiwick_node_users::read::{EventReader, TimePosition, has_rows};
+use bailiwick_node_users::read::{EventReader, TimePosition, has_records};
 use bailiwick_node_users::{
     Datum, DatumFate, DatumSource, StoredRequestFacts, UserEvent, UserProfile, UserReadError,
 };
@@ -51,13 +51,13 @@ impl UserService {
             && former.key != user.key
             && (users.is_linked_to_home(token, &former).await?
                 || users.is_forwarded(token, &former)?)
-            && has_rows(former.shard.group.reader(), &former.key)?
+            && has_records(former.shard.group.reader(), &former.key)?
             && (!token.names_only_some_users()
                 || users.read_new_home(&former)?.is_none()
                     && users.can_open_rows(token, &former)?)
         {
             users.confirm_absence(&user).await?;
-            let slice = has_rows(user.shard.group.reader(), &user.key)?.then_some(user);
+            let slice = has_records(user.shard.group.reader(), &user.key)?.then_some(user);
             return self.export_user_data(caller, &former, slice, request).await;
         }
         self.export_user_data(caller, &user, None, request).await
@@ -111,7 +111,7 @@ impl UserService {
         let token = caller.require_token()?;
         self.decisions.add_decisions(token, user, &guests, before, &mut export).await?;
         let reader = shard.group.reader();
-        export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
+        export.found = Some(has_records(reader, &user.key)? || !export.decisions.is_empty());
         export.complaints = self.list_explained_complaints(user).await?;
         for (guest, part) in guests.iter().zip(&mut export.guests) {
             // A merge has moved the earlier ones to the account.
@@ -164,7 +164,7 @@ impl UserService {
         user: &LocalUser,
     ) -> Result<bool, Failure> {
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        if has_rows(user.shard.group.reader(), &user.key)?
+        if has_records(user.shard.group.reader(), &user.key)?
             || self.has_decisions(caller, user).await?
         {
             return Ok(true);

@@ -146,7 +146,7 @@ impl UserService {
         }
         let rows = self.scan_events(user, move |events| events.read_by_row(&after)).await?;
         let rows = self.context.open_local(&rows)?;
-        page.events = rows.events.iter().map(|event| event.to_row().encode_to_vec()).collect();
+        page.events = rows.events.iter().map(|event| event.to_record().encode_to_vec()).collect();
         page.next.clone_from(&rows.next);
         Ok(page)
     }
@@ -170,7 +170,7 @@ impl UserService {
             let token = self.context.verify_token(&erasure.token, self.context.now())?;
             self.users.begin_forwarding(&user, &token, request.address).await?;
             self.users.announce_new_home(&user, from, &erasure.token).await?;
-            let seen_record = read::hash_record(user.shard.group.reader(), &user.key)?;
+            let seen_record = read::hash_head(user.shard.group.reader(), &user.key)?;
             let migration = self.build_migration(&user, from.domain()).await?;
             if seen != migration.fingerprint {
                 return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
@@ -211,7 +211,7 @@ impl UserService {
         let child = known.facts().and_then(StoredRequestFacts::to_child_age);
         let Some(FormerUser { record, reach }) = former else {
             // The tombstone of an erased child has the age.
-            return Ok(Handover { child: child.filter(|_| !known.has_rows()), ..handover });
+            return Ok(Handover { child: child.filter(|_| !known.has_records()), ..handover });
         };
         let signals = self.scan_events(user, |events| events.count_signals()).await?;
         let hash = |parts: &[&[u8]]| {

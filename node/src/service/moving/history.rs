@@ -10,7 +10,7 @@ use bailiwick_core::policy::{
 };
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::rpc;
-use bailiwick_node_users::read::{EventReader, RowReader};
+use bailiwick_node_users::read::{EventReader, RecordReader};
 use bailiwick_node_users::{
     CommandTime, Datum, DatumFate, DatumSource, DeclaredInterests, EventKind, UserClaim, UserEvent,
     UserRecord,
@@ -192,7 +192,7 @@ impl UserMove<'_> {
     /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
     fn select_events(
         &self,
-        rows: &RowReader,
+        rows: &RecordReader,
         page: &HistoryPage,
         record: &UserRecord,
         terms: HistoryTerms<'_>,
@@ -274,5 +274,5 @@ impl UserMove<'_> {
 }
 
 fn decode_event(row: &[u8]) -> Result<UserEvent, Failure> {
-    Ok(UserEvent::from_row(&EventRow::decode(row).map_err(unreadable_answer)?)?)
+    Ok(UserEvent::from_record(&EventRow::decode(row).map_err(unreadable_answer)?)?)
 }

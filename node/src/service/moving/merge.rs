@@ -8,7 +8,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, decide_with};
-use bailiwick_node_users::read::{hash_record, read_erased_at, read_last_erasure};
+use bailiwick_node_users::read::{hash_head, read_erased_at, read_last_erasure};
 use bailiwick_node_users::{Datum, GUESTS_MAX, StoredRequestFacts, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Handover;
@@ -172,7 +172,7 @@ impl UserService {
         let moved = self.bring_history(account, guest, &migration).await?;
         // A guest who is still active stays for the next merge.
         guest.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let seen_record = hash_record(guest.user.shard.group.reader(), &guest.user.key)?;
+        let seen_record = hash_head(guest.user.shard.group.reader(), &guest.user.key)?;
         let is_erased = migration.has_history
             && moved.left_behind.is_empty()
             && migration.slices.is_empty()

@@ -146,7 +146,7 @@ impl UserService {
             attempt.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await;
         caught_up.map_err(|error| mark_half_done(error.into()))?;
         let known = self.users.read_known(&attempt.user)?;
-        if known.has_rows() {
+        if known.has_records() {
             self.users.note_token_of_change(caller, &attempt.user).await;
         }
         answer.consent =
@@ -208,7 +208,7 @@ impl UserService {
     /// Reads a user's rows as the group's leader has them.
     async fn read_newest_record(&self, user: &LocalUser) -> Result<Option<UserRecord>, Failure> {
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        Ok(Some(self.users.read_record(user)?).filter(|record| record.known.has_rows()))
+        Ok(Some(self.users.read_record(user)?).filter(|record| record.known.has_records()))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_node_users::read::{has_rows, read_forwarding};
+use bailiwick_node_users::read::{has_records, read_forwarding};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::PassedRefusals;
 use bailiwick_proto::peer::home_notice::Content;
@@ -128,7 +128,7 @@ impl UserAccess {
     ) -> Result<(), Failure> {
         let Some(user) = self.locate_address(refusals.address()).await? else { return Ok(()) };
         let has_moved_on = self.forward_refusals(&user, refusals, asked_at).await?;
-        if has_moved_on && !has_rows(user.shard.group.reader(), &user.key)? {
+        if has_moved_on && !has_records(user.shard.group.reader(), &user.key)? {
             return Ok(());
         }
         self.store_refusals(&user, refusals, asked_at).await?;

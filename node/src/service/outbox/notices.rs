@@ -133,7 +133,7 @@ impl UserAccess {
         let notices: Vec<_> = events
             .chunks(EVENTS_PER_NOTICE)
             .map(|part| {
-                let events = part.iter().map(|event| event.to_row().encode_to_vec()).collect();
+                let events = part.iter().map(|event| event.to_record().encode_to_vec()).collect();
                 self.queue_notice(source, &domains, Content::Retractions(Retractions { events }))
             })
             .collect();
@@ -390,7 +390,7 @@ impl ErasureService {
         let Some(domain) = users.find_other_domain(&home) else { return Ok(()) };
         let known = users.read_known(user)?;
         let is_visitor = users.find_visitor_home(user).is_some() && !known.has_left();
-        if !known.has_rows() || !is_visitor && !known.has_left() {
+        if !known.has_records() || !is_visitor && !known.has_left() {
             return Ok(());
         }
         let resident = users.locate_resident(&token.issuer, token.user_subject()).await?;

@@ -106,7 +106,7 @@ impl UserAccess {
         let claim =
             if known.has_left() { UserClaim::Hint(stated) } else { UserClaim::Token(stated) };
         let merged = known.merge(claim)?;
-        if merged == known || !(is_stored || known.has_rows() || is_from_child) {
+        if merged == known || !(is_stored || known.has_records() || is_from_child) {
             return Ok(());
         }
         self.share_age(user, stated).await?;

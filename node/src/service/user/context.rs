@@ -314,7 +314,7 @@ impl UserAccess {
         user: &LocalUser,
         known: &KnownUser,
     ) -> Result<KnownUser, Failure> {
-        if known.has_rows() {
+        if known.has_records() {
             self.note_token(caller, user, known).await;
         }
         self.merge_caller(caller, known)

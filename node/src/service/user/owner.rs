@@ -10,7 +10,7 @@ use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::KnownUser;
 use bailiwick_node_users::crypto::{PersonId, UserKey};
-use bailiwick_node_users::read::{has_rows, read_last_home};
+use bailiwick_node_users::read::{has_records, read_last_home};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
 use bailiwick_proto::store::Sealed;
@@ -118,7 +118,7 @@ impl UserAccess {
         &self,
         user: &LocalUser,
     ) -> Result<bool, Failure> {
-        let is_absent = !has_rows(user.shard.group.reader(), &user.key)?;
+        let is_absent = !has_records(user.shard.group.reader(), &user.key)?;
         if is_absent {
             user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         }
@@ -173,7 +173,7 @@ impl UserAccess {
 
     /// Returns the other domain in which a user lives, by the stored home. Rows that can't be read show nothing to anybody.
     pub(in crate::service) fn find_visitor_home(&self, user: &LocalUser) -> Option<DomainId> {
-        let known = self.read_known(user).ok().filter(|known| known.has_rows())?;
+        let known = self.read_known(user).ok().filter(|known| known.has_records())?;
         Some(self.find_owner(&known.facts()?.home)).filter(|home| home != self.context.domain())
     }
 
@@ -216,7 +216,7 @@ impl UserAccess {
         known: &KnownUser,
     ) -> Result<bool, Failure> {
         let here = self.context.domain();
-        if !known.has_rows() {
+        if !known.has_records() {
             let minter = token.server_key.as_ref().map(|key| &key.domain).filter(|it| *it != here);
             let last_home = read_last_home(user.shard.group.reader(), &user.key)?;
             return Ok(minter.zip(last_home.as_ref()).is_none_or(|(minter, home)| minter == home));
@@ -343,7 +343,7 @@ impl UserAccess {
         let was_hosted = self.read_known(resident)?.facts().is_some_and(|facts| {
             self.find_owner(&facts.home) == home && self.find_owner(&facts.location) == home
         });
-        let was_hosted = was_hosted && has_rows(resident.shard.group.reader(), &resident.key)?;
+        let was_hosted = was_hosted && has_records(resident.shard.group.reader(), &resident.key)?;
         Ok(was_hosted
             || Box::pin(self.is_released_as(resident, ForeignPerson::from_token(token, &home)))
                 .await?)

@@ -7,7 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, SignalSet, decide_with};
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{MergedUsers, RowReader, read_merged_users};
+use bailiwick_node_users::read::{MergedUsers, RecordReader, read_merged_users};
 use bailiwick_node_users::{
     ChoicesInForce, Datum, KnownUser, StoredRequestFacts, UserClaim, UserReadError,
 };
@@ -45,10 +45,11 @@ impl UserAccess {
         &self,
         user: &LocalUser,
     ) -> Result<MergedUsers, Failure> {
-        let read = |rows: &RowReader| match read_merged_users(rows, &user.shard.cipher, &user.key) {
-            Err(error @ UserReadError::Store(_)) => Err(error),
-            read => Ok(read.unwrap_or_default()),
-        };
+        let read =
+            |rows: &RecordReader| match read_merged_users(rows, &user.shard.cipher, &user.key) {
+                Err(error @ UserReadError::Store(_)) => Err(error),
+                read => Ok(read.unwrap_or_default()),
+            };
         user.shard.group.read(read).await
     }
 
@@ -269,6 +270,6 @@ impl UserAccess {
     pub(crate) async fn is_covered_by_account(&self, key: UserKey) -> Result<bool, Failure> {
         let Some((_, [guest, account])) = self.read_pair(key).await? else { return Ok(false) };
         let merged = account.merge(UserClaim::Guest(&guest))?;
-        Ok(account.has_rows() && account.plan_change(&merged).patch.is_none())
+        Ok(account.has_records() && account.plan_change(&merged).patch.is_none())
     }
 }

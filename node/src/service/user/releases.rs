@@ -9,7 +9,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Issuer, Subject, UnixMillis};
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{has_rows, read_forwarding, read_move_notes};
+use bailiwick_node_users::read::{has_records, read_forwarding, read_move_notes};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{ForwardingAddress, ForwardingChange, Sealed, SliceNote, SlicesRow};
@@ -127,7 +127,7 @@ impl UserAccess {
         namesake.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         for other in self.find_released_under_new_id(person).await?.iter().chain([&namesake]) {
             if other.key != user.key
-                && has_rows(other.shard.group.reader(), &other.key)?
+                && has_records(other.shard.group.reader(), &other.key)?
                 && self.is_released_as(other, person).await?
             {
                 let message =

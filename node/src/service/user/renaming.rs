@@ -75,7 +75,7 @@ impl UserAccess {
         let is_news = before.plan_change(&merged).reset_until.is_some()
             || merged.to_consent() != before.to_consent();
         // An erasure has reached both ids. Their link would store an erased person's ids again.
-        if !(known.has_rows() || before.has_rows() || is_news) || before.has_left() {
+        if !(known.has_records() || before.has_records() || is_news) || before.has_left() {
             return Ok(false);
         }
         let link = match self.join_ids(former, new, JoinCause::Rename, asked_at).await {

@@ -12,7 +12,7 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_node_users::read::{
-    EventReader, RowReader, hash_record, read_complaints, read_counted_items, read_last_home,
+    EventReader, RecordReader, hash_head, read_complaints, read_counted_items, read_last_home,
     read_moving_profile,
 };
 use bailiwick_node_users::{
@@ -57,7 +57,7 @@ impl UserAccess {
             return Ok(());
         }
         let is_plain = self.inspect_known(resident, |known| {
-            match known.facts().filter(|_| known.has_rows()) {
+            match known.facts().filter(|_| known.has_records()) {
                 Some(facts) => Some(&facts.home) == home || self.find_writer(facts).is_none(),
                 None => home.is_some() || known.to_reset_notice().is_none(),
             }
@@ -82,7 +82,7 @@ impl UserAccess {
         home: Option<&Jurisdiction>,
     ) -> Result<(), Failure> {
         let LocalUser { key, shard } = resident;
-        if !self.read_known(resident)?.has_rows() {
+        if !self.read_known(resident)?.has_records() {
             // The erasure of a slice has left its tombstone here.
             let last_home = read_last_home(shard.group.reader(), key)?;
             return match last_home.filter(|it| it != self.context.domain()) {
@@ -95,7 +95,7 @@ impl UserAccess {
         }
         shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let account = self.read_stored_links(resident).await?.account;
-        let seen_record = hash_record(shard.group.reader(), key)?;
+        let seen_record = hash_head(shard.group.reader(), key)?;
         let record = self.read_record(resident)?;
         let Some(writer) = record.known.facts().and_then(|facts| self.find_writer(facts)) else {
             return Ok(());
@@ -138,7 +138,7 @@ impl UserAccess {
         for domain in ledger.list_closed_domains() {
             let slice = self.locate_key(self.shards.secret.slice_key(&user.key, domain)).await?;
             let known = self.read_known(&slice)?;
-            if known.has_rows() && known.facts().is_some_and(|facts| facts.home == token.home) {
+            if known.has_records() && known.facts().is_some_and(|facts| facts.home == token.home) {
                 self.transfer_slice(&slice, user, &token.home).await?;
             }
         }
@@ -156,7 +156,7 @@ impl UserAccess {
             return Ok(());
         }
         from.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let seen_record = hash_record(from.shard.group.reader(), &from.key)?;
+        let seen_record = hash_head(from.shard.group.reader(), &from.key)?;
         Box::pin(self.copy_and_drop(from, to, seen_record, Some(home))).await
     }
 
@@ -211,7 +211,7 @@ impl SliceCopy<'_> {
     async fn check_unchanged(&self) -> Result<(), Failure> {
         let LocalUser { key, shard } = self.from;
         shard.group.read_barrier(self.users.context.time_limits.write_timeout).await?;
-        if hash_record(shard.group.reader(), key)? == Some(self.seen_record) {
+        if hash_head(shard.group.reader(), key)? == Some(self.seen_record) {
             return Ok(());
         }
         Err(Failure::unavailable("a visitor's slice has changed while it was copied; try again"))
@@ -237,7 +237,7 @@ impl SliceCopy<'_> {
         let LocalUser { key, shard } = &self.to;
         let mut next = Some(Vec::new());
         while let Some(after) = next {
-            let read_page = |rows: RowReader| {
+            let read_page = |rows: RecordReader| {
                 let events = EventReader::open(&rows, &self.from.shard.cipher, &self.from.key);
                 ready(events.and_then(|events| events.read_by_row(&after)).map_err(Failure::from))
             };
@@ -279,7 +279,7 @@ impl SliceCopy<'_> {
         let mut blocks = Vec::new();
         for block in &self.record.blocked_items {
             let hash = sha256_of(format!("{} {}", block.at.0, block.item).as_bytes());
-            blocks.push(UserEvent::from_row(&EventRow {
+            blocks.push(UserEvent::from_record(&EventRow {
                 id: format!("moved-{:.32}", HEXLOWER.encode(&hash)),
                 item: block.item.to_string(),
                 kind: EventKind::Block.as_str().into(),

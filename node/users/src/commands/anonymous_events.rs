@@ -18,14 +18,14 @@ use super::orders::{mark_sale, note_counted_line};
 use super::tallies::{add_revenue, add_tally, add_to_census};
 use super::test_states::merge_test_state;
 use crate::crypto::{DataKey, UserKey};
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{
+use crate::records::command_batch::CommandBatch;
+use crate::records::counters::{
     CountedUser, CounterChange, CountingPolicy, count_user, day_of, locate_counter,
     progress_to_unplayed,
 };
-use crate::rows::event::{EventKind, UserEvent, check_event_count};
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, UsersRowKind, dedup_hash_key, kind_key, pair_key};
+use crate::records::event::{EventKind, UserEvent, check_event_count};
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::schema::{FORMAT, UsersRecordKind, dedup_hash_key, kind_key, pair_key};
 
 /// The number of bytes of a deduplication hash.
 const DEDUP_HASH_BYTES: usize = 16;
@@ -286,7 +286,7 @@ fn salt_for_day(
 ) -> Result<DataKey, ApplyError> {
     let wrapped =
         change.salt.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
-    let key = UsersRowKind::Salt.prefix();
+    let key = UsersRecordKind::Salt.prefix();
     let stored: Option<SaltRow> = batch.get_plain(&key)?;
     match &stored {
         Some(row) if row.day > change.day => {

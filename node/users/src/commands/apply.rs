@@ -15,17 +15,17 @@ use super::restored_part::{AppliedPart, keep_wishes};
 use super::undo::is_moved_undo;
 use super::user_writer::{ProposedKey, UserWriter};
 use super::{
-    anonymous_events, cases, domain_order, erase, event_rows, expire, key_renewal, links,
+    anonymous_events, cases, domain_order, erase, event_records, expire, key_renewal, links,
     log_heads, orders, outbox, reset, shop, slices, tallies, transfer, user_events,
 };
 use crate::PurposeSwitches;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
-use crate::rows::command_batch::{CommandBatch, CommandWrites};
-use crate::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::row_cipher::RowCipher;
-use crate::rows::schema::{FORMAT, UsersRowKind};
-use crate::rows::tombstone::{ErasureRecord, EventArrival, tombstone_key};
+use crate::records::command_batch::{CommandBatch, CommandWrites};
+use crate::records::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::record_cipher::RecordCipher;
+use crate::records::schema::{FORMAT, UsersRecordKind};
+use crate::records::tombstone::{ErasureRecord, EventArrival, tombstone_key};
 
 /// Decodes a command, and checks that this version supports its format and tenant.
 pub(crate) fn decode_command(bytes: &[u8]) -> Result<UsersCommand, CommandRefusal> {
@@ -61,7 +61,7 @@ pub(crate) fn decode_part(part: &[u8], at_ms: i64) -> Result<UsersCommand, Comma
 
 /// Computes the writes and the outcome of a command. It only reads the state, and leaves the writing to the caller.
 pub(crate) fn apply_command(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     at: CommandPosition,
     command: &UsersCommand,
     view: &StateView<'_>,
@@ -194,7 +194,7 @@ fn change_user(
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let tombstone = batch.get_plain(&tombstone_key(&user))?;
-    let erasure = ErasureRecord::from_row(batch.cipher, &user, tombstone, now)?;
+    let erasure = ErasureRecord::from_record(batch.cipher, &user, tombstone, now)?;
     erasure.check_epoch(change)?;
 
     let (proposed_key, decrypted) = decrypt_change(batch.cipher, &user, change)?;
@@ -258,7 +258,7 @@ fn change_user(
 }
 
 fn is_user_stored(batch: &CommandBatch<'_, '_>, user: &UserKey) -> bool {
-    batch.contains_key(&UsersRowKind::Key.user_row_key(user))
+    batch.contains_key(&UsersRecordKind::Key.user_record_key(user))
 }
 
 /// Returns whether a change is only staff's reply to a complaint, which doesn't count as activity of the user.
@@ -280,7 +280,7 @@ pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
 
 /// Unwraps the command's data key, and decrypts the body with it.
 fn decrypt_change(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     user: &UserKey,
     change: &PersonChange,
 ) -> Result<(ProposedKey, PersonBody), ApplyError> {
@@ -367,7 +367,7 @@ fn put_consent(
     }
 
     let before = match writer.read_consent(batch)? {
-        Some(stored) => ConsentState::from_row(&stored)
+        Some(stored) => ConsentState::from_record(&stored)
             .map_err(|error| CommandRefusal::malformed(error.to_string()))?,
         None => ConsentState::default(),
     };
@@ -379,9 +379,9 @@ fn put_consent(
 
     // A user who has moved to another domain no longer counts in this one.
     if before.left_at.is_none() && after.left_at.is_some() {
-        event_rows::uncount_events(batch, writer, usize::MAX)?;
-        if let Some(record) = &mut writer.record {
-            record.counted_days.clear();
+        event_records::uncount_events(batch, writer, usize::MAX)?;
+        if let Some(head) = &mut writer.head {
+            head.counted_days.clear();
         }
     }
     let has_returned = before.left_at.is_some() && after.left_at.is_none();
@@ -394,7 +394,7 @@ fn put_consent(
 
 /// Encodes the user's choices, without the fields that are newer than the log's version.
 fn encode_consent(state: &ConsentState, version: LogVersion) -> ConsentRow {
-    let mut encoded = state.to_row();
+    let mut encoded = state.to_record();
     if version < LogVersion::ANSWER_TIMES {
         encoded.answered_ms.clear();
     }
@@ -407,12 +407,12 @@ fn put_interests(
     interests: InterestsRow,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let validated = DeclaredInterests::from(interests).to_row()?;
-    batch.put_sealed(&writer.key, writer.row_key(UsersRowKind::Interests), &validated)?;
-    if let Some(record) = &mut writer.record
+    let validated = DeclaredInterests::from(interests).to_record()?;
+    batch.put_sealed(&writer.key, writer.record_key(UsersRecordKind::Interests), &validated)?;
+    if let Some(head) = &mut writer.head
         && batch.log_version() >= LogVersion::CHOICE_RECORD
     {
-        record.interests_ms = Some(now.0);
+        head.interests_ms = Some(now.0);
     }
     Ok(CommandOutcome::default())
 }

@@ -1,6 +1,6 @@
-//! Stores each aggregate order as one sealed basket. Readers derive the pairs, so 50 lines cost one row and not 1,225.
+//! Stores each aggregate order as one sealed basket. Readers derive the pairs, so 50 lines cost one record and not 1,225.
 //!
-//! INVARIANT: a buyer counts once a day for a pair. Only the buyer's row joins that buyer's orders, and it ends with the
+//! INVARIANT: a buyer counts once a day for a pair. Only the buyer's record joins that buyer's orders, and it ends with the
 //! day's salt. A basket keeps a bit for each pair that must not count its buyer again.
 
 use std::collections::BTreeMap;
@@ -16,13 +16,13 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use crate::crypto::DataKey;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{day_of, locate_counter};
-use crate::rows::outcome::{ApplyError, skip_damaged};
-use crate::rows::schema::{FORMAT, ROW_BYTES_MAX, UsersRowKind, dedup_hash_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::counters::{day_of, locate_counter};
+use crate::records::outcome::{ApplyError, skip_damaged};
+use crate::records::schema::{FORMAT, ROW_BYTES_MAX, UsersRecordKind, dedup_hash_key};
 
-/// This many pairs of the longest ids fit a row.
-const PAIRS_PER_ROW: usize = 160;
+/// This many pairs of the longest ids fit a record.
+const PAIRS_PER_RECORD: usize = 160;
 const _: () =
     assert!(ORDER_LINES_MAX == 50, "another number needs a log version, and a bit for each line");
 
@@ -53,18 +53,18 @@ impl BasketWriter<'_> {
             is_shareable: batch.log_version() >= LogVersion::SHARING,
             ..BasketRow::default()
         };
-        let buyer_at = dedup_hash_key(self.day, &self.name_row(&self.change.buyer_mark));
+        let buyer_at = dedup_hash_key(self.day, &self.name_record(&self.change.buyer_mark));
         let mut buyer: BuyerRow = batch.get_sealed(self.salt, &buyer_at)?.unwrap_or_default();
         let mut orders = BTreeMap::<_, Vec<_>>::new();
         for purchase in purchases {
             orders.entry(&purchase.order_mark).or_default().push(*purchase);
         }
         for (mark, lines) in orders {
-            // A full row has 3,000 lines or more. It bounds what one buyer can cost in a day.
+            // A full record has 3,000 lines or more. It bounds what one buyer can cost in a day.
             if buyer.encoded_len() >= ROW_BYTES_MAX {
                 break;
             }
-            let at = UsersRowKind::Basket.day_key(self.day, &self.name_row(mark));
+            let at = UsersRecordKind::Basket.day_key(self.day, &self.name_record(mark));
             let mut basket = batch.get_sealed(&basket_key, &at)?.unwrap_or_else(|| empty.clone());
             for purchase in lines {
                 basket.order_day = basket.order_day.max(purchase.day.min(self.day));
@@ -75,8 +75,8 @@ impl BasketWriter<'_> {
         batch.put_sealed(self.salt, buyer_at, &BuyerRow { format: FORMAT, ..buyer })
     }
 
-    /// A browser has rows of its own. So it can neither add to the shop's basket, nor make a line of it a repeat.
-    fn name_row(&self, mark: &[u8]) -> Vec<u8> {
+    /// A browser has records of its own. So it can neither add to the shop's basket, nor make a line of it a repeat.
+    fn name_record(&self, mark: &[u8]) -> Vec<u8> {
         if self.witness == EventWitness::Browser {
             self.salt.keyed_hash("unconfirmed", &[mark]).into()
         } else {
@@ -88,8 +88,8 @@ impl BasketWriter<'_> {
     pub(super) fn seal_counters(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
         let is_of_orders = |key: &[u8]| {
             matches!(
-                UsersRowKind::from_key(key),
-                Some(UsersRowKind::Pair | UsersRowKind::KindCounter)
+                UsersRecordKind::from_key(key),
+                Some(UsersRecordKind::Pair | UsersRecordKind::KindCounter)
             )
         };
         for key in self.change.counters_to_delete.iter().filter(|key| is_of_orders(key)) {
@@ -97,7 +97,7 @@ impl BasketWriter<'_> {
         }
         let mut by_day = BTreeMap::<_, Vec<_>>::new();
         for key in &self.change.counters_to_seal {
-            if let Some(item) = UsersRowKind::Counter.read_name(key) {
+            if let Some(item) = UsersRecordKind::Counter.read_name(key) {
                 locate_counter(batch, item)?;
             } else if is_of_orders(key) {
                 if let Some(row) = skip_damaged(batch.get_plain::<CounterRow>(key))?.flatten() {
@@ -113,11 +113,11 @@ impl BasketWriter<'_> {
         for (day, counters) in by_day {
             let basket_key = self.store_key(batch)?;
             let divisions = count_divisions(batch)?;
-            for counters in counters.chunks(PAIRS_PER_ROW).map(<[FormerCounter]>::to_vec) {
+            for counters in counters.chunks(PAIRS_PER_RECORD).map(<[FormerCounter]>::to_vec) {
                 let row = BasketRow { format: FORMAT, counters, divisions, ..BasketRow::default() };
                 let hash = self.salt.keyed_hash("counters", &[&row.encode_to_vec()]);
                 let name = [&hash[..], &self.day.to_be_bytes()].concat();
-                batch.put_sealed(&basket_key, UsersRowKind::Basket.day_key(day, &name), &row)?;
+                batch.put_sealed(&basket_key, UsersRecordKind::Basket.day_key(day, &name), &row)?;
             }
         }
         Ok(())
@@ -129,19 +129,23 @@ impl BasketWriter<'_> {
         batch: &mut CommandBatch<'_, '_>,
     ) -> Result<(), ApplyError> {
         for joint_buyers in
-            self.change.joint_buyers.chunks(PAIRS_PER_ROW).map(<[JointBuyers]>::to_vec)
+            self.change.joint_buyers.chunks(PAIRS_PER_RECORD).map(<[JointBuyers]>::to_vec)
         {
             let basket_key = self.store_key(batch)?;
             let row = BasketRow { format: FORMAT, joint_buyers, ..BasketRow::default() };
             let name = self.salt.keyed_hash("joint buyers", &[&row.encode_to_vec()]);
-            batch.put_sealed(&basket_key, UsersRowKind::Basket.day_key(self.day, &name), &row)?;
+            batch.put_sealed(
+                &basket_key,
+                UsersRecordKind::Basket.day_key(self.day, &name),
+                &row,
+            )?;
         }
         Ok(())
     }
 
     /// Returns the key of the day's baskets. The first command's wrapped copy stays for the readers.
     fn store_key(&self, batch: &mut CommandBatch<'_, '_>) -> Result<DataKey, ApplyError> {
-        let at = UsersRowKind::BasketKey.day_key(self.day, &[]);
+        let at = UsersRecordKind::BasketKey.day_key(self.day, &[]);
         if !batch.contains_key(&at) {
             batch.put_plain(at, &BasketKeyRow { format: FORMAT, key: self.change.key.clone() })?;
         }
@@ -150,11 +154,11 @@ impl BasketWriter<'_> {
 }
 
 fn count_divisions(batch: &CommandBatch<'_, '_>) -> Result<u32, ApplyError> {
-    let lineage: Option<LineageRow> = batch.get_plain(&UsersRowKind::Lineage.prefix())?;
+    let lineage: Option<LineageRow> = batch.get_plain(&UsersRecordKind::Lineage.prefix())?;
     Ok(lineage.map_or(0, |row| row.former_groups.len() as u32))
 }
 
-/// Adds a purchase to both rows. If two short hashes collide, a pair passes for a repeat, which is the safe side.
+/// Adds a purchase to both records. If two short hashes collide, a pair passes for a repeat, which is the safe side.
 fn add_line(basket: &mut BasketRow, buyer: &mut BuyerRow, purchase: &AggregateEvent) {
     if basket.lines.iter().any(|line| line.item == purchase.item) {
         return;

@@ -26,17 +26,18 @@ use super::anonymous_events::anonymize_event;
 use super::checks::check_room_for_events;
 use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
 use crate::read::{
-    RowReader, UserReadError, read_erasure_record, read_merged_users, read_salt, read_wrapped_key,
+    RecordReader, UserReadError, read_erasure_record, read_merged_users, read_salt,
+    read_wrapped_key,
 };
-use crate::rows::consent::{ConsentPatch, DeclaredInterests};
-use crate::rows::counters::{CountingPolicy, day_of};
-use crate::rows::event::{EventKind, UserEvent, check_events};
-use crate::rows::facts::StoredRequestFacts;
-use crate::rows::outcome::CommandRefusal;
-use crate::rows::row_cipher::RowCipher;
-use crate::rows::schema::{FORMAT, pair_key_to_items};
-use crate::rows::tally::ReportChanges;
-use crate::rows::tombstone::EventArrival;
+use crate::records::consent::{ConsentPatch, DeclaredInterests};
+use crate::records::counters::{CountingPolicy, day_of};
+use crate::records::event::{EventKind, UserEvent, check_events};
+use crate::records::facts::StoredRequestFacts;
+use crate::records::outcome::CommandRefusal;
+use crate::records::record_cipher::RecordCipher;
+use crate::records::schema::{FORMAT, pair_key_to_items};
+use crate::records::tally::ReportChanges;
+use crate::records::tombstone::EventArrival;
 
 /// The error for a command that could not be built. Nothing was proposed.
 #[derive(Debug, thiserror::Error)]
@@ -94,13 +95,13 @@ pub struct UserErasure {
     pub deadline_days: u32,
     /// The deadline of the desk's case. Without it, the days count from the call.
     pub due_ms: Option<i64>,
-    /// Whether a search has found neither rows nor decisions of the user.
+    /// Whether a search has found neither records nor decisions of the user.
     pub is_unknown: bool,
     /// The account that has taken the user's history.
     pub merged_into: Option<UserKey>,
     /// The erasures of the person's other ids.
     pub linked: Vec<LinkedErasure>,
-    /// For a move or a login: the hash of the record whose history has gone on. A later change stops the erasure.
+    /// For a move or a login: the hash of the head whose history has gone on. A later change stops the erasure.
     pub seen_record: Option<[u8; 32]>,
     /// For a move: whether the user gives up a history that can't come along.
     pub is_given_up: bool,
@@ -108,12 +109,12 @@ pub struct UserErasure {
     pub delivery: ErasureDelivery,
 }
 
-/// Builds the commands of one group. It reads keys and salts from the group's rows.
+/// Builds the commands of one group. It reads keys and salts from the group's records.
 ///
 /// `now` comes from the clock of the leader or the proposer. No code that applies a command reads a clock.
 #[derive(Clone)]
 pub struct CommandBuilder {
-    cipher: Arc<RowCipher>,
+    cipher: Arc<RecordCipher>,
     entropy: Arc<dyn EntropySource>,
     origin: ChangeOrigin,
 }
@@ -126,7 +127,7 @@ impl fmt::Debug for CommandBuilder {
 
 impl CommandBuilder {
     /// Creates a builder that takes its randomness from `entropy`.
-    pub fn with_entropy(cipher: Arc<RowCipher>, entropy: Box<dyn EntropySource>) -> Self {
+    pub fn with_entropy(cipher: Arc<RecordCipher>, entropy: Box<dyn EntropySource>) -> Self {
         Self { cipher, entropy: entropy.into(), origin: ChangeOrigin::Request }
     }
 
@@ -142,7 +143,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`], here and in the methods below.
     pub fn put_consent(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         patch: ConsentPatch,
         when: impl Into<CommandTime>,
@@ -157,19 +158,19 @@ impl CommandBuilder {
     /// Replaces the declared interests.
     pub fn put_interests(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         interests: &DeclaredInterests,
         when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        self.build_user_change(reader, user, Body::Interests(interests.to_row()?), when.into())
+        self.build_user_change(reader, user, Body::Interests(interests.to_record()?), when.into())
     }
 
     /// Records events that are linked to their user, with the facts that the decision to store them was based
     /// on.
     pub fn record_linked_events(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         events: &[UserEvent],
         facts: Option<&StoredRequestFacts>,
@@ -178,7 +179,7 @@ impl CommandBuilder {
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         check_events(events)?;
         check_room_for_events(reader, user)?;
-        let events = events.iter().map(UserEvent::to_row).collect();
+        let events = events.iter().map(UserEvent::to_record).collect();
         let facts = facts.map(StoredRequestFacts::to_proto);
         let uncounted = counting == CountingPolicy::Uncounted;
         let change =
@@ -189,7 +190,7 @@ impl CommandBuilder {
     /// Adds the profile of a guest or a former home. It needs log version 14.
     pub fn add_profile(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         profile: MovingProfile,
         when: CommandTime,
@@ -216,22 +217,22 @@ impl CommandBuilder {
     /// Records the instructions of a user who has no profile. They feed no profile, no count and no model.
     pub fn record_instructions(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         events: &[UserEvent],
         when: CommandTime,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         check_events(events)?;
         check_room_for_events(reader, user)?;
-        let events = events.iter().map(UserEvent::to_row).collect();
+        let events = events.iter().map(UserEvent::to_record).collect();
         let change = LinkedEvents { events, facts: None, uncounted: true, instructions_only: true };
         self.build_user_change(reader, user, Body::Events(change), when)
     }
 
-    /// Gives a resident's record its home again. It needs log version 15.
+    /// Gives a resident's head its home again. It needs log version 15.
     pub fn correct_home(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         home: ResidentHome,
         now: UnixMillis,
@@ -242,7 +243,7 @@ impl CommandBuilder {
     /// Records that `domain` holds a visitor's slice of the user. `name` is the sealed id for messages to it.
     pub fn record_slice(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         domain: &DomainId,
         name: Option<Sealed>,
@@ -255,7 +256,7 @@ impl CommandBuilder {
     /// Records that the user moves to another domain, or arrives from one. It needs log version 13.
     pub fn record_move(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         note: SliceNote,
         now: UnixMillis,
@@ -266,7 +267,7 @@ impl CommandBuilder {
     /// Records that the user was merged with others.
     pub fn record_merge(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         others: MergedRow,
         when: CommandTime,
@@ -277,7 +278,7 @@ impl CommandBuilder {
     /// Stores a complaint, or its answer.
     pub fn record_complaint(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         row: ComplaintRow,
         when: CommandTime,
@@ -285,7 +286,7 @@ impl CommandBuilder {
         self.build_user_change(reader, user, Body::Complaint(row), when)
     }
 
-    /// Erases all data of the user. The builder reads nothing: the erasure covers all rows that exist when it
+    /// Erases all data of the user. The builder reads nothing: the erasure covers all records that exist when it
     /// is applied.
     pub fn erase_user(
         &self,
@@ -358,7 +359,7 @@ impl CommandBuilder {
     /// replica was behind. Build the command again once the replica has caught up.
     pub fn record_anonymous_events(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         events: &[UserEvent],
         counting: CountingPolicy,
@@ -397,7 +398,7 @@ impl CommandBuilder {
     /// Adds to the cells of the report. The command has each `mark` only as a hash under the day's salt.
     pub fn record_tallies(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         changes: ReportChanges<'_>,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
@@ -420,7 +421,7 @@ impl CommandBuilder {
     /// Does the same for revenue. It needs log version 13.
     pub fn record_revenue(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         changes: &[RevenueChange],
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
@@ -436,7 +437,7 @@ impl CommandBuilder {
     /// Records the buyers that one call of an import has seen for pairs. It needs log version 14.
     pub fn record_joint_buyers(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         buyers: &[JointBuyers],
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
@@ -447,7 +448,7 @@ impl CommandBuilder {
     /// Seals these plain counters, and deletes those of pairs with a sensitive item. It needs log version 14.
     pub fn seal_counters(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         keys: Vec<Vec<u8>>,
         is_sensitive: impl Fn(&ItemId) -> bool,
         now: UnixMillis,
@@ -462,7 +463,7 @@ impl CommandBuilder {
 
     fn build_aggregate(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         now: UnixMillis,
         build_body: impl FnOnce(&DataKey) -> AggregateBody,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
@@ -482,7 +483,7 @@ impl CommandBuilder {
 
     fn build_user_change(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
         change: Body,
         when: CommandTime,
@@ -510,7 +511,7 @@ impl CommandBuilder {
     /// Returns the user's data key, or a fresh key for a new user.
     fn get_or_create_key(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         user: &UserKey,
     ) -> Result<(DataKey, WrappedKey), CommandBuildError> {
         if let Some(wrapped) = read_wrapped_key(reader, user)? {
@@ -523,7 +524,7 @@ impl CommandBuilder {
 
     fn get_or_create_salt(
         &self,
-        reader: &RowReader,
+        reader: &RecordReader,
         day: u32,
     ) -> Result<(DataKey, WrappedKey), CommandBuildError> {
         let stored = read_salt(reader)?.filter(|row| row.day == day);

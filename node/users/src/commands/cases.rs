@@ -1,13 +1,13 @@
-//! The cases of the desk. A case is a plain row that outlives an erasure. The text of a complaint is the user's data.
+//! The cases of the desk. A case is a plain record that outlives an erasure. The text of a complaint is the user's data.
 
 use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
 use super::user_writer::UserWriter;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, UsersRowKind};
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::schema::{FORMAT, UsersRecordKind};
 
 /// The most complaints of one user. They expire with their cases.
 const COMPLAINTS_MAX: usize = 50;
@@ -18,7 +18,7 @@ pub(super) fn record_case(
     change: &CaseChange,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
-    let at = UsersRowKind::Case.user_part_key(&user, &change.id);
+    let at = UsersRecordKind::Case.user_part_key(&user, &change.id);
     if change.row.is_none() && batch.log_version() >= LogVersion::MOVED_CASES {
         delete_complaint(batch, &at);
         batch.delete(at);
@@ -46,8 +46,8 @@ pub(super) fn record_complaint(
     writer: &UserWriter,
     change: ComplaintRow,
 ) -> Result<CommandOutcome, ApplyError> {
-    let prefix = writer.row_key(UsersRowKind::Complaint);
-    let at = UsersRowKind::Complaint.user_part_key(&writer.user, &change.id);
+    let prefix = writer.record_key(UsersRecordKind::Complaint);
+    let at = UsersRecordKind::Complaint.user_part_key(&writer.user, &change.id);
     let new = change.complaint.unwrap_or_default();
     let stored = batch.get_sealed::<ComplaintRow>(&writer.key, &at)?.and_then(|row| row.complaint);
     let complaint = match stored {
@@ -57,7 +57,7 @@ pub(super) fn record_complaint(
         }
         // An answer must not bring back a user who was erased meanwhile.
         None if new.text.is_empty() => return Err(CommandRefusal::too_late().into()),
-        None if batch.stored_rows(&prefix).len() >= COMPLAINTS_MAX => {
+        None if batch.stored_records(&prefix).len() >= COMPLAINTS_MAX => {
             let reason = format!("{COMPLAINTS_MAX} complaints are stored, no more fit");
             return Err(CommandRefusal::limit_exceeded(reason).into());
         }
@@ -69,7 +69,7 @@ pub(super) fn record_complaint(
 
 /// Deletes the complaint of a case that ends.
 pub(super) fn delete_complaint(batch: &mut CommandBatch<'_, '_>, case_key: &[u8]) {
-    if let Some((user, id)) = UsersRowKind::Case.read_user_part(case_key) {
-        batch.delete(UsersRowKind::Complaint.user_part_key(&user, id));
+    if let Some((user, id)) = UsersRecordKind::Case.read_user_part(case_key) {
+        batch.delete(UsersRecordKind::Complaint.user_part_key(&user, id));
     }
 }

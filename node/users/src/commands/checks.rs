@@ -8,10 +8,10 @@ use bailiwick_proto::store::users_command::Change;
 use super::apply::{decode_command, decode_part, parse_user_key};
 use super::builder::CommandBuildError;
 use crate::crypto::UserKey;
-use crate::read::{RowReader, UserReadError};
-use crate::rows::outcome::CommandRefusal;
-use crate::rows::row_cipher::RowCipher;
-use crate::rows::schema::UsersRowKind;
+use crate::read::{RecordReader, UserReadError};
+use crate::records::outcome::CommandRefusal;
+use crate::records::record_cipher::RecordCipher;
+use crate::records::schema::UsersRecordKind;
 
 /// The most events that are stored for one user, about a million. An export or an erasure reads all of them.
 const EVENTS_MAX: usize = SAMPLED_EVENTS_MAX << 14;
@@ -26,11 +26,11 @@ const BUCKET_SAMPLE_END: u16 = 32 * SAMPLE_END;
 /// under keys that this node has.
 ///
 /// If a leader let a command under an unknown key into the log, every replica that lacks the key would stop.
-pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBuildError> {
+pub fn check_command(cipher: &RecordCipher, command: &[u8]) -> Result<(), CommandBuildError> {
     check_keys(cipher, decode_command(command)?)
 }
 
-fn check_keys(cipher: &RowCipher, command: UsersCommand) -> Result<(), CommandBuildError> {
+fn check_keys(cipher: &RecordCipher, command: UsersCommand) -> Result<(), CommandBuildError> {
     match command.change {
         Some(Change::Shared(shared)) => {
             for part in &shared.parts {
@@ -83,10 +83,11 @@ fn check_keys(cipher: &RowCipher, command: UsersCommand) -> Result<(), CommandBu
 
 /// Checks that the user may store more events. The number of stored events is estimated.
 pub(super) fn check_room_for_events(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: &UserKey,
 ) -> Result<(), CommandBuildError> {
-    let kinds = [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)];
+    let kinds =
+        [(UsersRecordKind::Event, SAMPLE_END), (UsersRecordKind::Bucket, BUCKET_SAMPLE_END)];
     let [rows, buckets] = kinds.map(|(kind, end)| {
         let [from, to] = [0, end].map(|id| kind.user_part_key(user, &id.to_be_bytes()));
         let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));

@@ -1,10 +1,10 @@
-//! The rows in which a domain orders its law and its learning. A command counts only if its sender had seen the last one.
+//! The records in which a domain orders its law and its learning. A command counts only if its sender had seen the last one.
 
 use bailiwick_proto::store::{HomeLearning, OrderedStatement};
 
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{UsersRowKind, statement_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::schema::{UsersRecordKind, statement_key};
 
 pub(super) fn append_statement(
     batch: &mut CommandBatch<'_, '_>,
@@ -21,7 +21,7 @@ pub(super) fn replace_learning(
     batch: &mut CommandBatch<'_, '_>,
     row: &HomeLearning,
 ) -> Result<CommandOutcome, ApplyError> {
-    let at = UsersRowKind::Learning.prefix();
+    let at = UsersRecordKind::Learning.prefix();
     let revision = |row: &HomeLearning| row.learning.as_ref().map(|it| it.home_revision);
     if revision(row) <= batch.get_plain(&at)?.as_ref().and_then(revision) {
         return Err(CommandRefusal::too_late().into());

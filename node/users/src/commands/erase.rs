@@ -1,4 +1,4 @@
-//! The erasure of a user. It deletes all of the user's rows, and removes the user from the counters.
+//! The erasure of a user. It deletes all of the user's records, and removes the user from the counters.
 
 use std::collections::BTreeMap;
 
@@ -12,26 +12,28 @@ use bailiwick_proto::store::{
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
-use super::event_rows::uncount_events;
+use super::event_records::uncount_events;
 use super::outbox;
 use super::slices::check_unchanged;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::is_younger;
-use crate::rows::bucket::open_bucket;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::consent::ConsentState;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, RequestTime, skip_damaged};
-use crate::rows::row_cipher::RowCipher;
-use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
-use crate::rows::tombstone::{
+use crate::records::bucket::open_bucket;
+use crate::records::command_batch::CommandBatch;
+use crate::records::consent::ConsentState;
+use crate::records::outcome::{
+    ApplyError, CommandOutcome, CommandRefusal, RequestTime, skip_damaged,
+};
+use crate::records::record_cipher::RecordCipher;
+use crate::records::schema::{FORMAT, UsersRecordKind, erasure_record_key};
+use crate::records::tombstone::{
     ErasureRecord, ErasureStamp, PendingTombstone, choices_to_refusals, find_departure,
     tombstone_key,
 };
 
 /// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
 const DEDUP_HASHES_MAX: usize = 10_000;
-/// The most erasures of other ids that one row names. With more it would not fit.
+/// The most erasures of other ids that one record names. With more it would not fit.
 pub(super) const LINKED_ERASURES_MAX: usize = 512;
 /// The number of bytes of the hashes in a command.
 const HASH_BYTES: usize = 32;
@@ -51,7 +53,7 @@ pub(crate) fn apply(
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = check_erasure(change)?;
-    let receipt = erasure_row_key(&change.receipt);
+    let receipt = erasure_record_key(&change.receipt);
     if batch.contains_key(&receipt) {
         return Ok(CommandOutcome::default());
     }
@@ -66,8 +68,12 @@ pub(crate) fn apply(
     // whose clock is behind would let requests through that this edge received before the erasure.
     let latest = now.plus_ms(limits::CLOCK_SKEW_MS_MAX);
     let asked_at = if change.asked_ms == 0 { now } else { latest.min(UnixMillis(change.asked_ms)) };
-    let previous =
-        ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
+    let previous = ErasureRecord::from_record(
+        batch.cipher,
+        &user,
+        batch.get_plain(&tombstone_key(&user))?,
+        now,
+    )?;
     let time = RequestTime { stated: UnixMillis(change.asked_ms), lowered: asked_at };
     CommandRefusal::check_request_time(time, |at| previous.check_not_erased_since(at))?;
     let previous = if batch.log_version() >= LogVersion::REPEATED_ERASURES {
@@ -94,7 +100,7 @@ pub(crate) fn apply(
         row.deadline_days = change.deadline_days;
         opened = match skip_damaged(opened)? {
             Some(whole) => Ok(whole),
-            None => skip_damaged(UserWriter::open_without_record(batch, &user)),
+            None => skip_damaged(UserWriter::open_without_head(batch, &user)),
         };
     }
     let opened = opened?;
@@ -102,7 +108,7 @@ pub(crate) fn apply(
     if batch.log_version() >= LogVersion::RIGHTS {
         row.found = Some(opened.is_some() || !change.is_unknown);
         if let Some(receipt) = &change.earlier_receipt {
-            let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(receipt))?;
+            let earlier: Option<ErasureRow> = batch.get_plain(&erasure_record_key(receipt))?;
             row.found_earlier =
                 earlier.is_some_and(|it| it.found != Some(false) || it.found_earlier);
         }
@@ -117,7 +123,8 @@ pub(crate) fn apply(
     if let Some(writer) = opened {
         let consent = skip_damaged(writer.read_consent(batch))?.flatten();
         left_ms = consent.as_ref().map_or(0, |it| it.left_ms);
-        let kept = consent.and_then(|it| choices_to_refusals(&ConsentState::from_row(&it).ok()?));
+        let kept =
+            consent.and_then(|it| choices_to_refusals(&ConsentState::from_record(&it).ok()?));
         refusals = kept.map(|it| batch.cipher.seal_kept(&user, &it, erasure_epoch)).transpose()?;
         if !delivery.is_some_and(|it| it.is_binding) {
             CommandRefusal::check_request_time(time, |at| {
@@ -159,7 +166,7 @@ pub(crate) fn apply(
     Ok(CommandOutcome::default())
 }
 
-/// Keeps what must outlast the rows besides refusals. After a wish, these are a child's age and the opt-out signal. After
+/// Keeps what must outlast the records besides refusals. After a wish, these are a child's age and the opt-out signal. After
 /// a login or a move, these are the choices by which late events are decided.
 fn keep_remains(
     batch: &CommandBatch<'_, '_>,
@@ -176,7 +183,7 @@ fn keep_remains(
     };
     if keeps_choices {
         let row = skip_damaged(writer.read_consent(batch))?.flatten();
-        let mut state = row.and_then(|it| ConsentState::from_row(&it).ok()).unwrap_or_default();
+        let mut state = row.and_then(|it| ConsentState::from_record(&it).ok()).unwrap_or_default();
         let until = UnixMillis(tombstone.asked_ms.max(tombstone.erased_ms));
         state.earlier.add_entry(state.to_in_force(), until);
         let row = ConsentRow { earlier: state.earlier.to_rows(), ..ConsentRow::default() };
@@ -198,15 +205,16 @@ fn mark_departure(tombstone: &mut TombstoneRow, change: &ErasePerson, left_ms: i
     tombstone.merged_into.clone_from(&change.merged_into);
 }
 
-/// Fills in what the report and the next training run must know of the erased rows.
+/// Fills in what the report and the next training run must know of the erased records.
 fn describe_user(
     batch: &CommandBatch<'_, '_>,
     writer: &UserWriter,
     change: &ErasePerson,
     row: &mut ErasureRow,
 ) -> Result<(), ApplyError> {
-    let key_row = batch.get(&writer.row_key(UsersRowKind::Key));
-    row.epoch = row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
+    let key_row = batch.get(&writer.record_key(UsersRecordKind::Key));
+    row.epoch =
+        row.epoch.max(RecordCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
     row.learning = training_exposure(batch, writer, change.learnable)?.into();
     let to_open_slice = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
     row.slices = read_slices(batch, writer)?.domains.into_iter().map(to_open_slice).collect();
@@ -214,8 +222,9 @@ fn describe_user(
         return Ok(());
     }
     row.role = writer.role().into();
-    row.created_ms = writer.record.as_ref().map_or(0, |record| record.created_ms);
-    let merged = batch.get_sealed::<MergedRow>(&writer.key, &writer.row_key(UsersRowKind::Merged));
+    row.created_ms = writer.head.as_ref().map_or(0, |head| head.created_ms);
+    let merged =
+        batch.get_sealed::<MergedRow>(&writer.key, &writer.record_key(UsersRecordKind::Merged));
     row.name = skip_damaged(merged)?.flatten().and_then(|merged| merged.name);
     // The history of a merged guest lives on, so the next model does not lack it.
     if change.merged_into.is_some() {
@@ -232,7 +241,7 @@ fn inherit_open_parts(
     row: &mut ErasureRow,
 ) -> Result<(), ApplyError> {
     let earlier: ErasureRow =
-        batch.get_plain(&erasure_row_key(earlier_receipt))?.unwrap_or_default();
+        batch.get_plain(&erasure_record_key(earlier_receipt))?.unwrap_or_default();
     for slice in earlier.slices {
         let is_open = slice.erased_ms == 0 || batch.log_version() >= LogVersion::PERSONS;
         if is_open && row.slices.iter().all(|own| own.domain != slice.domain) {
@@ -279,7 +288,7 @@ fn training_exposure(
 }
 
 fn read_slices(batch: &CommandBatch<'_, '_>, writer: &UserWriter) -> Result<SlicesRow, ApplyError> {
-    let row = batch.get_sealed(&writer.key, &writer.row_key(UsersRowKind::Slices));
+    let row = batch.get_sealed(&writer.key, &writer.record_key(UsersRecordKind::Slices));
     Ok(skip_damaged(row)?.flatten().unwrap_or_default())
 }
 
@@ -310,7 +319,7 @@ pub(crate) fn record_slice_erasure(
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     DomainId::new(change.domain.as_str()).map_err(|e| CommandRefusal::malformed(e.to_string()))?;
-    let at = erasure_row_key(&change.receipt);
+    let at = erasure_record_key(&change.receipt);
     let row: Option<ErasureRow> = batch.get_plain(&at)?;
     let mut row = row.ok_or_else(|| CommandRefusal::malformed("there is no such erasure"))?;
     if change.awaits_former_home && batch.log_version() >= LogVersion::FORMER_HOMES {

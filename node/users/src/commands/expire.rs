@@ -16,14 +16,14 @@ use super::log_heads::note_expired_head;
 use super::orders::note_expired_hash;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
-use crate::rows::bucket::key_to_bound;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::consent::ConsentState;
-use crate::rows::counters::{day_of, drop_expired_users};
-use crate::rows::departures::note_departure;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
-use crate::rows::record::RetentionLimits;
-use crate::rows::schema::{FORMAT, UsersRowKind, is_row_expired};
+use crate::records::bucket::key_to_bound;
+use crate::records::command_batch::CommandBatch;
+use crate::records::consent::ConsentState;
+use crate::records::counters::{day_of, drop_expired_users};
+use crate::records::departures::note_departure;
+use crate::records::head::RetentionLimits;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::records::schema::{FORMAT, UsersRecordKind, is_record_expired};
 use crate::{AnswerMeaning, UserAnswer as _, UserEvent};
 
 /// After reading this many events, a command leaves the other users to the next one.
@@ -62,11 +62,11 @@ pub(super) fn apply(
     }
     for key in &change.rows {
         let Some(value) = batch.get(key) else { continue };
-        if is_row_expired(key, &value, change) {
-            match UsersRowKind::from_key(key) {
-                Some(UsersRowKind::Case) => delete_complaint(batch, key),
-                Some(UsersRowKind::LogHead) => note_expired_head(batch, key)?,
-                Some(UsersRowKind::OrderHash) => note_expired_hash(batch, key)?,
+        if is_record_expired(key, &value, change) {
+            match UsersRecordKind::from_key(key) {
+                Some(UsersRecordKind::Case) => delete_complaint(batch, key),
+                Some(UsersRecordKind::LogHead) => note_expired_head(batch, key)?,
+                Some(UsersRecordKind::OrderHash) => note_expired_hash(batch, key)?,
                 _ => {}
             }
             batch.delete(key.clone());
@@ -78,13 +78,13 @@ pub(super) fn apply(
     }
     if change.ends_scan {
         let today = day_of(now).unwrap_or_default();
-        let salt = UsersRowKind::Salt.prefix();
+        let salt = UsersRecordKind::Salt.prefix();
         progress.outcome.is_unfinished |= delete_expired_hashes(batch, today, EXPIRED_HASHES_MAX);
         if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
             batch.delete(salt);
         }
         batch.put_plain(
-            UsersRowKind::Scan.prefix(),
+            UsersRecordKind::Scan.prefix(),
             &ScanRow {
                 format: FORMAT,
                 ended_ms: now.0,
@@ -107,7 +107,7 @@ fn expire_user(
     progress: &mut ExpiryProgress,
 ) -> Result<(), ApplyError> {
     let Some(mut writer) = UserWriter::open(batch, user)? else { return Ok(()) };
-    let Some(record) = writer.record.as_ref().filter(|record| !record.has_event_rows) else {
+    let Some(head) = writer.head.as_ref().filter(|head| !head.has_event_rows) else {
         progress.read_events += writer.convert(batch, now)?;
         return writer.finish(batch, now).map(|()| progress.outcome.is_unfinished = true);
     };
@@ -116,43 +116,43 @@ fn expire_user(
     let keeps_only_wishes = batch.log_version() >= LogVersion::PERSONS && !is_reset;
     // The user may have come back since the scan.
     let is_unused =
-        is_reset || record.is_unused(limits) || keeps_only_wishes && record.has_outlived_facts();
+        is_reset || head.is_unused(limits) || keeps_only_wishes && head.has_outlived_facts();
     let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
     let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
     let deleted_before = progress.deleted.len();
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
-    if let Some(record) = &mut writer.record
+    if let Some(head) = &mut writer.head
         && !is_reset
         && batch.log_version() >= LogVersion::ROW_OWNERS
     {
         let undos = progress.deleted.iter().skip(deleted_before).filter(|it| it.undo.is_some());
-        record.expired_undo_ms = record.expired_undo_ms.max(undos.map(|undo| undo.at.0).max());
+        head.expired_undo_ms = head.expired_undo_ms.max(undos.map(|undo| undo.at.0).max());
     }
     if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer, due) {
         writer.update_counters(batch, &BTreeMap::new())?;
-        writer.record.iter().try_for_each(|record| note_departure(batch, record, now))?;
+        writer.head.iter().try_for_each(|head| note_departure(batch, head, now))?;
         delete_user(batch, user);
         return Ok(());
     }
     if is_finished && is_unused {
-        batch.delete(writer.row_key(UsersRowKind::Interests));
-        if let Some(record) = &mut writer.record {
-            record.profile = ProfileRow::default();
-            record.used_ms = is_reset.then_some(now.0);
+        batch.delete(writer.record_key(UsersRecordKind::Interests));
+        if let Some(head) = &mut writer.head {
+            head.profile = ProfileRow::default();
+            head.used_ms = is_reset.then_some(now.0);
         }
-        if let Some(record) = writer.record.as_mut()
+        if let Some(head) = writer.head.as_mut()
             && keeps_only_wishes
         {
-            (record.consent, record.facts) = record.list_wishes();
-            record.newest_id = None;
-            batch.delete(UsersRowKind::Merged.user_row_key(user));
+            (head.consent, head.facts) = head.list_wishes();
+            head.newest_id = None;
+            batch.delete(UsersRecordKind::Merged.user_record_key(user));
         }
     }
-    if let Some(record) = writer.record.as_mut().filter(|record| record.has_expired_items(limits)) {
-        record.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
-        record.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
-        record.expire_event_details(limits.events_before_ms);
-        record.expire_older_items(limits.unused_before_ms);
+    if let Some(head) = writer.head.as_mut().filter(|head| head.has_expired_items(limits)) {
+        head.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        head.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        head.expire_event_details(limits.events_before_ms);
+        head.expire_older_items(limits.unused_before_ms);
     }
     writer.finish(batch, now).map(|()| progress.outcome.is_unfinished |= !is_finished)
 }
@@ -165,13 +165,13 @@ pub(super) fn expire_events(
     progress: &mut ExpiryProgress,
 ) -> Result<bool, ApplyError> {
     let is_due = |oldest_ms: Option<i64>| oldest_ms.is_some_and(|oldest_ms| oldest_ms < before_ms);
-    let Some(record) = writer.record.as_ref().filter(|record| is_due(record.oldest_ms)) else {
+    let Some(head) = writer.head.as_ref().filter(|head| is_due(head.oldest_ms)) else {
         return Ok(true);
     };
-    let mut oldest_ms = record.expired_oldest_ms;
+    let mut oldest_ms = head.expired_oldest_ms;
     let rows = writer.list_buckets(
         batch,
-        record.expired_upto.map_or(0, |bound| bound + 1),
+        head.expired_upto.map_or(0, |bound| bound + 1),
         READ_BUCKETS_MAX,
     );
     for row in &rows {
@@ -193,13 +193,13 @@ pub(super) fn expire_events(
         .get(READ_BUCKETS_MAX - 1)
         .map(|row| key_to_bound(&row.key))
         .filter(|bound| *bound < u64::MAX);
-    let Some(record) = &mut writer.record else { return Ok(true) };
-    record.expired_upto = upto;
-    record.expired_oldest_ms = upto.and(oldest_ms);
+    let Some(head) = &mut writer.head else { return Ok(true) };
+    head.expired_upto = upto;
+    head.expired_oldest_ms = upto.and(oldest_ms);
     if upto.is_none() {
-        record.oldest_ms = oldest_ms;
+        head.oldest_ms = oldest_ms;
     }
-    Ok(!is_due(record.oldest_ms))
+    Ok(!is_due(head.oldest_ms))
 }
 
 /// Returns whether the user has a refusal, a switch or a block, or has moved away. What can't be read counts as one.
@@ -211,14 +211,14 @@ fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &E
             || !state.purposes.name_off().is_empty()
             || has_links && state.left_at.is_some()
     };
-    let consent = writer.record.as_ref().and_then(|record| record.consent.as_ref());
+    let consent = writer.head.as_ref().and_then(|head| head.consent.as_ref());
     let consent = if has_links && due.is_covered { None } else { consent };
-    let blocks = batch.stored_rows(&writer.row_key(UsersRowKind::Blocks));
+    let blocks = batch.stored_records(&writer.record_key(UsersRecordKind::Blocks));
     let mut blocks = blocks
         .iter()
-        .map(|row| batch.cipher.open_row::<BlocksRow>(&writer.key, &row.key, &row.value));
+        .map(|row| batch.cipher.open_record::<BlocksRow>(&writer.key, &row.key, &row.value));
     // Each use of a slice is a use at home too, so the slice has expired by now. Earlier releases keep its note.
-    consent.is_some_and(|row| ConsentState::from_row(row).map_or(true, is_lasting))
+    consent.is_some_and(|row| ConsentState::from_record(row).map_or(true, is_lasting))
         || blocks.any(|row| row.map_or(true, |row| !row.blocks.is_empty()))
-        || !has_links && batch.contains_key(&writer.row_key(UsersRowKind::Slices))
+        || !has_links && batch.contains_key(&writer.record_key(UsersRecordKind::Slices))
 }

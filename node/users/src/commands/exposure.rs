@@ -2,10 +2,10 @@
 
 use bailiwick_proto::store::{ExposureChange, ExposureRow};
 
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, skip_damaged};
-use crate::rows::schema::{FORMAT, exposure_prefix};
-use crate::rows::tally::words_to_people;
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, skip_damaged};
+use crate::records::schema::{FORMAT, exposure_prefix};
+use crate::records::tally::words_to_people;
 
 pub(super) fn add_exposure(
     batch: &mut CommandBatch<'_, '_>,

@@ -5,13 +5,13 @@ use bailiwick_raft::types::LogVersion;
 
 use super::apply::{note_refused_key, parse_user_key};
 use crate::crypto::UserKey;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandRefusal, skip_damaged};
-use crate::rows::resealing::RowResealer;
-use crate::rows::schema::UsersRowKind;
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandRefusal, skip_damaged};
+use crate::records::resealing::RecordResealer;
+use crate::records::schema::UsersRecordKind;
 
-/// After sealing this many rows, a command leaves the other users to the next one.
-const SEALED_ROWS_MAX: usize = 1000;
+/// After sealing this many records, a command leaves the other users to the next one.
+const SEALED_RECORDS_MAX: usize = 1000;
 
 /// Renews the keys. Returns whether some are left for the same command again.
 pub(super) fn renew_keys(
@@ -25,12 +25,12 @@ pub(super) fn renew_keys(
     let mut is_unfinished = false;
     for renewal in renewals {
         let user = parse_user_key(&renewal.row_key)?;
-        let stored = batch.get_plain::<KeyRow>(&UsersRowKind::Key.user_row_key(&user));
+        let stored = batch.get_plain::<KeyRow>(&UsersRecordKind::Key.user_record_key(&user));
         match skip_damaged(stored)?.flatten() {
             Some(row) if row.key == renewal.key => {}
             Some(row) if row.key != renewal.former => note_refused_key(batch, &user)?,
             None => note_refused_key(batch, &user)?,
-            Some(_) if sealed_rows >= SEALED_ROWS_MAX => is_unfinished = true,
+            Some(_) if sealed_rows >= SEALED_RECORDS_MAX => is_unfinished = true,
             Some(row) => {
                 let renewed = batch.try_part(|batch| renew_key(batch, &user, row, renewal))?;
                 sealed_rows += renewed.unwrap_or_default();
@@ -40,7 +40,7 @@ pub(super) fn renew_keys(
     Ok(is_unfinished)
 }
 
-/// Returns the number of rows that it has sealed again.
+/// Returns the number of records that it has sealed again.
 fn renew_key(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
@@ -50,20 +50,19 @@ fn renew_key(
     let (Some(former), Some(wrapped)) = (&renewal.former, &renewal.key) else {
         return Err(CommandRefusal::malformed("there is no key").into());
     };
-    let at = UsersRowKind::Key.user_row_key(user);
-    let keys = RowResealer {
+    let at = UsersRecordKind::Key.user_record_key(user);
+    let keys = RecordResealer {
         former_group: batch.cipher.group(),
         former_key: &batch.cipher.unwrap_data_key(user, former)?,
         key: &batch.cipher.unwrap_data_key(user, wrapped)?,
     };
-    let record = row.head.map(|record| keys.seal_again(batch, &at, &record)).transpose()?;
-    batch
-        .put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head: record })?;
+    let head = row.head.map(|head| keys.seal_again(batch, &at, &head)).transpose()?;
+    batch.put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head })?;
     let mut sealed_rows = 1;
-    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_sealed_for_user()) {
-        for row in batch.stored_rows(&kind.user_row_key(user)) {
-            // A damaged row opens with no key, and must not keep the others under the former one.
-            skip_damaged(keys.rewrite_row(batch, &row.key, &row.value))?;
+    for kind in UsersRecordKind::ALL.into_iter().filter(|kind| kind.is_sealed_for_user()) {
+        for row in batch.stored_records(&kind.user_record_key(user)) {
+            // A damaged record opens with no key, and must not keep the others under the former one.
+            skip_damaged(keys.rewrite_record(batch, &row.key, &row.value))?;
             sealed_rows += 1;
         }
     }

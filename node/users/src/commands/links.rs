@@ -1,4 +1,4 @@
-//! The rows that lead from a user to the same person elsewhere: slices, a new home, an account and its guests.
+//! The records that lead from a user to the same person elsewhere: slices, a new home, an account and its guests.
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::{
@@ -12,10 +12,10 @@ use super::apply::parse_user_key;
 use super::outbox::queue_choices;
 use super::user_writer::UserWriter;
 use crate::crypto::UserKey;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, UsersRowKind};
-use crate::rows::tombstone::tombstone_key;
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::schema::{FORMAT, UsersRecordKind};
+use crate::records::tombstone::tombstone_key;
 
 /// The most domains that may hold a slice of one user.
 const SLICES_MAX: usize = 256;
@@ -23,7 +23,7 @@ const SLICES_MAX: usize = 256;
 const FORMER_SELVES_MAX: usize = 64;
 /// An account with this many guests must drop one for each new one.
 pub const GUESTS_MAX: usize = 1000;
-/// Merges at the same moment drop the same guest, so the row has room for more.
+/// Merges at the same moment drop the same guest, so the record has room for more.
 const STORED_GUESTS_MAX: usize = 1500;
 
 /// Records that a domain holds a slice of the user, or is the user's new home. A repeated note changes nothing.
@@ -36,7 +36,7 @@ pub(super) fn record_slice(
     if domain == *batch.cipher.home() {
         return Err(CommandRefusal::malformed("a slice lies in another domain than home").into());
     }
-    let at = writer.row_key(UsersRowKind::Slices);
+    let at = writer.record_key(UsersRecordKind::Slices);
     let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     row.format = FORMAT;
     if batch.log_version() >= LogVersion::CHECKED_MOVES {
@@ -78,7 +78,7 @@ pub(super) fn name_slices(
     writer: &UserWriter,
     name: &Sealed,
 ) -> Result<(), ApplyError> {
-    let at = writer.row_key(UsersRowKind::Slices);
+    let at = writer.record_key(UsersRecordKind::Slices);
     match batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
         Some(row) if row.name.is_none() => {
             batch.put_sealed(&writer.key, at, &SlicesRow { name: Some(name.clone()), ..row })
@@ -92,7 +92,7 @@ pub(super) fn record_return(
     batch: &mut CommandBatch<'_, '_>,
     writer: &UserWriter,
 ) -> Result<(), ApplyError> {
-    let at = writer.row_key(UsersRowKind::Slices);
+    let at = writer.record_key(UsersRecordKind::Slices);
     if let Some(row) = batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
         batch.put_sealed(
             &writer.key,
@@ -134,7 +134,7 @@ fn put_forwarding(
     batch.put_plain(at, &TombstoneRow { format: FORMAT, forwarding, ..row })
 }
 
-/// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account, unless that is renamed. A
+/// Adds guests to an account's record, or the account to a guest's. A guest keeps its first account, unless that is renamed. A
 /// change that names neither only marks an account.
 pub(super) fn record_merge(
     batch: &mut CommandBatch<'_, '_>,
@@ -144,7 +144,7 @@ pub(super) fn record_merge(
 ) -> Result<(), ApplyError> {
     let mut keys = others.account.iter().chain(&others.guests);
     keys.try_for_each(|key| parse_user_key(key).map(drop))?;
-    let at = writer.row_key(UsersRowKind::Merged);
+    let at = writer.record_key(UsersRecordKind::Merged);
     let mut row: MergedRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     let mut has_news = others.replaces_links;
     if batch.log_version() >= LogVersion::PERSONS {
@@ -164,7 +164,7 @@ pub(super) fn record_merge(
             has_news |= update_newest_id(writer, &row, &others)?;
         }
         row.name = others.name.or(row.name);
-        let is_new = writer.record.as_ref().is_some_and(|record| record.entries().next().is_none());
+        let is_new = writer.head.as_ref().is_some_and(|head| head.entries().next().is_none());
         if is_new && row.guests.is_empty() {
             row.first_guest = others.guests.first().cloned();
         }
@@ -195,25 +195,25 @@ pub(super) fn record_merge(
     Ok(())
 }
 
-/// Notes in the record under which id a renamed one counts. Returns whether that has changed.
+/// Notes in the head under which id a renamed one counts. Returns whether that has changed.
 fn update_newest_id(
     writer: &mut UserWriter,
     row: &MergedRow,
     change: &MergedRow,
 ) -> Result<bool, ApplyError> {
-    let Some(record) = &mut writer.record else { return Ok(false) };
-    let before = record.newest_id;
+    let Some(head) = &mut writer.head else { return Ok(false) };
+    let before = head.newest_id;
     if !change.guests.is_empty() {
         // Only a newest id gets guests. Its former account has expired.
-        record.newest_id = None;
+        head.newest_id = None;
     } else if let Some(account) = &change.account
         && row.is_renamed
         && row.account.as_ref() == Some(account)
         && !is_planted(Mutant::CountIds)
     {
-        record.newest_id = Some(parse_user_key(account)?);
+        head.newest_id = Some(parse_user_key(account)?);
     }
-    Ok(record.newest_id != before)
+    Ok(head.newest_id != before)
 }
 
 /// Takes the terms of a change that links this user to an account.

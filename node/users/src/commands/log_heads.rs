@@ -7,9 +7,9 @@ use bailiwick_proto::store::{LogHead, LogHeadRow};
 
 use crate::decision_log::folder::{LogExpiry, LogFileName};
 use crate::decision_log::{count_sealed, extend_digest};
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, UsersRowKind, log_head_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::schema::{FORMAT, UsersRecordKind, log_head_key};
 
 pub(super) fn extend_head(
     batch: &mut CommandBatch<'_, '_>,
@@ -36,10 +36,10 @@ pub(crate) fn reopen_cut_files(
     batch: &mut CommandBatch<'_, '_>,
     lengths: &BTreeMap<String, u64>,
 ) -> Result<(), ApplyError> {
-    for stored in batch.stored_rows(&log_head_key("")) {
+    for stored in batch.stored_records(&log_head_key("")) {
         let Some(row) = batch.get_plain::<LogHeadRow>(&stored.key)? else { continue };
         let length =
-            UsersRowKind::LogHead.read_name(&stored.key).and_then(|file| lengths.get(file));
+            UsersRecordKind::LogHead.read_name(&stored.key).and_then(|file| lengths.get(file));
         let lost = count_sealed(&row).saturating_sub(length.copied().unwrap_or_default());
         if lost > 0 {
             let expires_ms = row.expires_ms;

@@ -8,7 +8,7 @@ mod cases;
 pub(super) mod checks;
 mod domain_order;
 pub(super) mod erase;
-mod event_rows;
+mod event_records;
 mod expire;
 mod exposure;
 mod key_renewal;

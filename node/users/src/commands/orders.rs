@@ -1,4 +1,4 @@
-//! The rows about orders, which name no user: the deduplication hashes by which each line counts once, and the number
+//! The records about orders, which name no user: the deduplication hashes by which each line counts once, and the number
 //! of different buyers in one import.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,11 +14,11 @@ use bailiwick_proto::store::{
 use bailiwick_raft::types::LogVersion;
 
 use super::anonymous_events::insert_dedup_hash;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{counter_key, day_of, locate_counter};
-use crate::rows::event::UserEvent;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, UsersRowKind, kind_key, pair_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::counters::{counter_key, day_of, locate_counter};
+use crate::records::event::UserEvent;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::schema::{FORMAT, UsersRecordKind, kind_key, pair_key};
 
 pub(super) fn apply(
     batch: &mut CommandBatch<'_, '_>,
@@ -27,7 +27,7 @@ pub(super) fn apply(
 ) -> Result<CommandOutcome, ApplyError> {
     let marked_day = day_of(now).unwrap_or_default();
     for line in &change.lines {
-        let key = UsersRowKind::OrderHash.named_key(&line.hash);
+        let key = UsersRecordKind::OrderHash.named_key(&line.hash);
         let new = OrderMarkRow {
             format: FORMAT,
             day: line.day,
@@ -46,13 +46,14 @@ pub(super) fn apply(
         batch.put_plain(key, &row)?;
     }
     for JointBuyers { key, people } in &change.buyers {
-        let counters = [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter];
-        if UsersRowKind::from_key(key).is_none_or(|kind| !counters.contains(&kind)) {
+        let counters =
+            [UsersRecordKind::Counter, UsersRecordKind::Pair, UsersRecordKind::KindCounter];
+        if UsersRecordKind::from_key(key).is_none_or(|kind| !counters.contains(&kind)) {
             return Err(CommandRefusal::malformed("buyers belong to a counter").into());
         }
         let at_ms = i64::from(marked_day) * DAY_MS;
         let new = CounterRow { format: FORMAT, at_ms, ..CounterRow::default() };
-        let key = match UsersRowKind::Counter.read_name(key) {
+        let key = match UsersRecordKind::Counter.read_name(key) {
             Some(item) => locate_counter(batch, item)?,
             None => key.clone(),
         };
@@ -90,7 +91,7 @@ pub(super) fn mark_sale(
     mark: &[u8],
     day: u32,
 ) -> Result<bool, ApplyError> {
-    let key = UsersRowKind::OrderHash.named_key(mark);
+    let key = UsersRecordKind::OrderHash.named_key(mark);
     if batch.contains_key(&key) {
         return Ok(false);
     }
@@ -111,7 +112,7 @@ pub(super) fn note_expired_hash(
     let stated =
         batch.get_plain::<OrderMarkRow>(key)?.filter(|row| row.state() != LineState::Claimed);
     let Some(OrderMarkRow { day, .. }) = stated else { return Ok(()) };
-    let at = UsersRowKind::OrderSpan.prefix();
+    let at = UsersRecordKind::OrderSpan.prefix();
     let first = OrderSpanRow { format: FORMAT, first_day: day, last_day: day };
     let span = batch.get_plain(&at)?.unwrap_or(first);
     let first_day = span.first_day.min(day);
@@ -140,7 +141,7 @@ impl BuyerCensus {
         self.0.push(UserPurchases { linked: linked.into(), counted: counted.into() });
     }
 
-    /// Returns the counts that no other row proves: those of both sorts of buyers. None is below the least floor.
+    /// Returns the counts that no other record proves: those of both sorts of buyers. None is below the least floor.
     pub fn into_joint_buyers(self) -> Vec<JointBuyers> {
         // Most imports have one sort of buyers, and need not list their pairs.
         if self.0.iter().all(|user| user.linked.is_empty())

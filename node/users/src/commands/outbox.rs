@@ -14,19 +14,19 @@ use super::apply::parse_user_key;
 use super::erase::LINKED_ERASURES_MAX;
 use crate::crypto::UserKey;
 use crate::is_younger;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
-use crate::rows::record::StoredUserRecord;
-use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key, outbox_row_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::head::UserHead;
+use crate::records::outcome::{ApplyError, CommandOutcome, skip_damaged};
+use crate::records::record_cipher::decode_record;
+use crate::records::schema::{FORMAT, UsersRecordKind, erasure_record_key, outbox_row_key};
 
-/// Returns the row that brings a user's choices to the person's other ids, and a reset or a child's age to other domains.
+/// Returns the record that brings a user's choices to the person's other ids, and a reset or a child's age to other domains.
 pub fn build_choices_row(user: &UserKey) -> OutboxRow {
     let message = Some(Message::Word(SharedWord {}));
     OutboxRow { row_key: user.as_bytes().into(), message, ..OutboxRow::default() }
 }
 
-/// Returns the row that brings an erasure to another domain.
+/// Returns the record that brings an erasure to another domain.
 pub fn build_erasure_row(
     user: &UserKey,
     name: &Sealed,
@@ -49,7 +49,7 @@ pub(super) fn apply(
 ) -> Result<CommandOutcome, ApplyError> {
     for row in &change.queued {
         parse_user_key(&row.row_key)?;
-        queue_row(batch, row.clone(), now)?;
+        queue_record(batch, row.clone(), now)?;
     }
     for answer in &change.answers {
         record_answer(batch, answer, now)?;
@@ -58,7 +58,7 @@ pub(super) fn apply(
 }
 
 /// A message that waits already keeps its age.
-fn queue_row(
+fn queue_record(
     batch: &mut CommandBatch<'_, '_>,
     row: OutboxRow,
     now: UnixMillis,
@@ -72,8 +72,8 @@ fn queue_row(
     )
 }
 
-/// Returns whether the person's other ids must hear of a record's change: a choice, an age, or a new guest.
-pub(super) fn has_new_choice(before: Option<&StoredUserRecord>, after: &StoredUserRecord) -> bool {
+/// Returns whether the person's other ids must hear of a head's change: a choice, an age, or a new guest.
+pub(super) fn has_new_choice(before: Option<&UserHead>, after: &UserHead) -> bool {
     before.is_none_or(|before| {
         let [age_before, age] =
             [before, after].map(|it| it.facts.as_ref().map(|facts| &facts.age_band));
@@ -90,31 +90,31 @@ pub(super) fn queue_choices(
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
     if batch.log_version() >= LogVersion::OUTBOX
-        && batch.contains_key(&UsersRowKind::Merged.user_row_key(user))
+        && batch.contains_key(&UsersRecordKind::Merged.user_record_key(user))
     {
-        queue_row(batch, build_choices_row(user), now)?;
+        queue_record(batch, build_choices_row(user), now)?;
     }
     Ok(())
 }
 
-/// Queues a reset or a child's age for the domains that have rows of the user.
+/// Queues a reset or a child's age for the domains that have records of the user.
 pub(super) fn queue_for_holders(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
     if batch.log_version() >= LogVersion::ROW_OWNERS
-        && batch.contains_key(&UsersRowKind::Slices.user_row_key(user))
+        && batch.contains_key(&UsersRecordKind::Slices.user_record_key(user))
     {
-        queue_row(batch, build_choices_row(user), now)?;
+        queue_record(batch, build_choices_row(user), now)?;
     }
     Ok(())
 }
 
-/// Returns whether a record has got a child's age, or a lower one.
-pub(super) fn has_younger_age(before: Option<&StoredUserRecord>, after: &StoredUserRecord) -> bool {
-    let [age_before, age] = [before, Some(after)].map(|record| {
-        let band = record.and_then(|it| it.facts.as_ref()?.age_band.parse().ok());
+/// Returns whether a head has got a child's age, or a lower one.
+pub(super) fn has_younger_age(before: Option<&UserHead>, after: &UserHead) -> bool {
+    let [age_before, age] = [before, Some(after)].map(|head| {
+        let band = head.and_then(|it| it.facts.as_ref()?.age_band.parse().ok());
         band.unwrap_or(AgeBand::Unknown)
     });
     is_younger(age, age_before)
@@ -131,8 +131,8 @@ pub(super) fn queue_erasure(
     let now = UnixMillis(report.erased_ms);
     batch.delete(outbox_row_key(&build_choices_row(&user)));
     if !change.is_move {
-        for row in batch.stored_rows(&UsersRowKind::Outbox.user_row_key(&user)) {
-            if decode_row(&row.value).is_ok_and(|it: OutboxRow| it.has_items) {
+        for row in batch.stored_records(&UsersRecordKind::Outbox.user_record_key(&user)) {
+            if decode_record(&row.value).is_ok_and(|it: OutboxRow| it.has_items) {
                 batch.delete(row.key.to_vec());
             }
         }
@@ -146,7 +146,7 @@ pub(super) fn queue_erasure(
             is_move: change.is_move,
             guests: delivery.guests.clone(),
         }));
-        queue_row(
+        queue_record(
             batch,
             OutboxRow { row_key: change.row_key.clone(), message, ..OutboxRow::default() },
             now,
@@ -176,7 +176,7 @@ pub(super) fn queue_erasure(
             is_former_home: slice.is_former_home,
             is_passed_on: delivery.home_domain.is_some(),
         };
-        queue_row(batch, build_erasure_row(&user, name, &slice.domain, erasure), now)?;
+        queue_record(batch, build_erasure_row(&user, name, &slice.domain, erasure), now)?;
     }
     Ok(())
 }
@@ -186,7 +186,7 @@ fn record_answer(
     answer: &OutboxAnswer,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
-    if UsersRowKind::from_key(&answer.key) != Some(UsersRowKind::Outbox) {
+    if UsersRecordKind::from_key(&answer.key) != Some(UsersRecordKind::Outbox) {
         return Ok(());
     }
     let row = batch.get_plain::<OutboxRow>(&answer.key)?;
@@ -231,7 +231,7 @@ fn update_report(
     receipt: &[u8],
     update: impl FnOnce(&mut ErasureRow),
 ) -> Result<(), ApplyError> {
-    let at = erasure_row_key(receipt);
+    let at = erasure_record_key(receipt);
     let Some(mut report) = skip_damaged(batch.get_plain(&at))?.flatten() else { return Ok(()) };
     update(&mut report);
     batch.put_plain(at, &report)

@@ -1,6 +1,6 @@
 //! The reason of an impression names only an item of its user's history.
 //!
-//! Each command about a user ends with this rule, so it holds after an undo, a reset and an expiry alike. The record
+//! Each command about a user ends with this rule, so it holds after an undo, a reset and an expiry alike. The head
 //! marks the named items. A command reads all events only if one of those has left the history.
 
 use std::collections::BTreeSet;
@@ -9,11 +9,11 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_proto::store::ProfileRow;
 
 use super::user_writer::UserWriter;
-use crate::rows::bucket::open_bucket;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::event::UserEvent;
-use crate::rows::outcome::{ApplyError, skip_damaged};
-use crate::rows::record::StoredUserRecord;
+use crate::records::bucket::open_bucket;
+use crate::records::command_batch::CommandBatch;
+use crate::records::event::UserEvent;
+use crate::records::head::UserHead;
+use crate::records::outcome::{ApplyError, skip_damaged};
 
 /// Lists the items that can be the cause of a recommendation. A disliked one can't.
 fn list_history(profile: &ProfileRow) -> BTreeSet<&str> {
@@ -22,20 +22,20 @@ fn list_history(profile: &ProfileRow) -> BTreeSet<&str> {
     entries.map(|entry| &entry.item).chain(&profile.older).map(String::as_str).collect()
 }
 
-/// Removes the items that the history lacks from all reasons, and marks the others in `record`.
+/// Removes the items that the history lacks from all reasons, and marks the others in `head`.
 pub(super) fn trim_reason_items(
     batch: &CommandBatch<'_, '_>,
     writer: &mut UserWriter,
-    record: &mut StoredUserRecord,
+    head: &mut UserHead,
 ) -> Result<(), ApplyError> {
     let mut open_events = writer.buckets.values().flat_map(|bucket| &bucket.events);
-    if record.reason_items.is_empty() && open_events.all(|event| event.reason_item().is_none()) {
+    if head.reason_items.is_empty() && open_events.all(|event| event.reason_item().is_none()) {
         return Ok(());
     }
-    let history = list_history(&record.profile);
-    let count_before = record.reason_items.len();
-    record.reason_items.retain(|item| history.contains(item.as_str()));
-    if record.reason_items.len() < count_before {
+    let history = list_history(&head.profile);
+    let count_before = head.reason_items.len();
+    head.reason_items.retain(|item| history.contains(item.as_str()));
+    if head.reason_items.len() < count_before {
         let is_outdated = |event: &UserEvent| {
             event.reason_item().is_some_and(|item| !history.contains(item.as_str()))
         };
@@ -56,7 +56,7 @@ pub(super) fn trim_reason_items(
             }
             let removed = reason.item.take_if(|item| !history.contains(item.as_str()));
             bucket.is_changed |= removed.is_some();
-            record.reason_items.extend(reason.item.as_ref().map(ToString::to_string));
+            head.reason_items.extend(reason.item.as_ref().map(ToString::to_string));
         }
     }
     Ok(())

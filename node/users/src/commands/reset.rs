@@ -13,13 +13,13 @@ use super::expire::{ExpiryProgress, expire_events};
 use super::links::name_slices;
 use super::outbox::{queue_choices, queue_for_holders};
 use super::user_writer::UserWriter;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::departures::note_departure;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::profile::{ProfileBuilder, trim_entry};
-use crate::rows::schema::UsersRowKind;
-use crate::rows::showings::expire_showings;
-use crate::rows::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::departures::note_departure;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::profile::{ProfileBuilder, trim_entry};
+use crate::records::schema::UsersRecordKind;
+use crate::records::showings::expire_showings;
+use crate::records::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
 
 /// Does the next step of a reset. Only the last one stores its time, so a reset that broke off is done again.
 pub(super) fn apply(
@@ -31,7 +31,7 @@ pub(super) fn apply(
     let dedup_key =
         change.marks.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
     let at = tombstone_key(&user);
-    let previous = ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&at)?, now)?;
+    let previous = ErasureRecord::from_record(batch.cipher, &user, batch.get_plain(&at)?, now)?;
     let until_ms = change.until_ms.unwrap_or(i64::MAX);
     if Some(UnixMillis(until_ms)) <= previous.forgotten_at() {
         return Ok(CommandOutcome::default());
@@ -40,7 +40,7 @@ pub(super) fn apply(
         reset_applied_ms: Some(now.0),
         ..previous.row().cloned().unwrap_or_default()
     };
-    let tombstone = PendingTombstone::from_row(batch.cipher, &user, previous, row, dedup_key)?;
+    let tombstone = PendingTombstone::from_record(batch.cipher, &user, previous, row, dedup_key)?;
     let mut progress = ExpiryProgress::default();
     if let Some(mut writer) = UserWriter::open(batch, &user)? {
         if writer.has_event_rows() {
@@ -85,32 +85,32 @@ fn forget_profile(
     until_ms: i64,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
-    let Some(record) = &mut writer.record else { return Ok(()) };
-    if record.interests_ms <= Some(until_ms) {
-        record.interests_ms = None;
-        batch.delete(UsersRowKind::Interests.user_row_key(&writer.user));
+    let Some(head) = &mut writer.head else { return Ok(()) };
+    if head.interests_ms <= Some(until_ms) {
+        head.interests_ms = None;
+        batch.delete(UsersRecordKind::Interests.user_record_key(&writer.user));
     }
-    if record.entries().any(|entry| entry.at_ms <= until_ms) {
-        note_departure(batch, record, now)?;
+    if head.entries().any(|entry| entry.at_ms <= until_ms) {
+        note_departure(batch, head, now)?;
     }
-    let later = record.entries().filter(|entry| entry.at_ms > until_ms);
+    let later = head.entries().filter(|entry| entry.at_ms > until_ms);
     let later_items: BTreeSet<_> = later.map(|entry| entry.item.clone()).collect();
     let trim = |entry: &mut Interaction| trim_entry(entry, |at_ms| at_ms <= until_ms);
-    record.profile.explicit.retain_mut(trim);
-    record.profile.behaviour.retain_mut(trim);
-    record.profile.follows.retain_mut(trim);
-    expire_showings(&mut record.profile.showings, until_ms.saturating_add(1));
-    record.expire_older_items(until_ms.saturating_add(1));
+    head.profile.explicit.retain_mut(trim);
+    head.profile.behaviour.retain_mut(trim);
+    head.profile.follows.retain_mut(trim);
+    expire_showings(&mut head.profile.showings, until_ms.saturating_add(1));
+    head.expire_older_items(until_ms.saturating_add(1));
     if later_items.is_empty() {
         return Ok(());
     }
     let mut profile =
-        ProfileBuilder::new(Some(record.profile.clone())).with_log_version(batch.log_version());
+        ProfileBuilder::new(Some(head.profile.clone())).with_log_version(batch.log_version());
     let events = writer.select_events(batch, |event| {
         !event.kind.is_instruction() && later_items.contains(event.item.as_str())
     })?;
     for event in &events {
         profile.add_event(event);
     }
-    profile.into_row().map_or(Ok(()), |row| writer.put_profile(batch, row))
+    profile.into_record().map_or(Ok(()), |row| writer.put_profile(batch, row))
 }

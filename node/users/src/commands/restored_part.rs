@@ -5,7 +5,7 @@ use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::{ChangeOrigin, MergedRow};
 use bailiwick_raft::types::LogVersion;
 
-use crate::rows::profile::trim_entry;
+use crate::records::profile::trim_entry;
 use crate::{CommandRefusal, ConsentPatch, EventKind, StoredRequestFacts};
 
 /// The part of a log that a replica applies.

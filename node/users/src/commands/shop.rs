@@ -7,10 +7,10 @@ use bailiwick_proto::store::ShopRow;
 use bailiwick_proto::v1;
 use prost::Message as _;
 
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
-use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::{FORMAT, UsersRowKind, shop_history_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandOutcome, skip_damaged};
+use crate::records::record_cipher::decode_record;
+use crate::records::schema::{FORMAT, UsersRecordKind, shop_history_key};
 
 /// The history keeps this many changes.
 const CHANGES_MAX: usize = 20;
@@ -24,16 +24,20 @@ pub(super) fn replace_shop(
     let change = shop.history.take().and_then(|mut history| history.changes.pop());
     let history = change.map(|change| extend_history(batch, &shop, change)).transpose()?;
     let sha256 = sha256_of(&shop.encode_to_vec());
-    let to_row = |part| ShopRow { format: FORMAT, part: Some(part), sha256: sha256.to_vec() };
-    batch.delete_prefix(&UsersRowKind::Shop.prefix());
-    batch.put_plain(UsersRowKind::Shop.prefix(), &to_row(shop.select_languages(&|_| false)))?;
+    let to_record = |part| ShopRow { format: FORMAT, part: Some(part), sha256: sha256.to_vec() };
+    batch.delete_prefix(&UsersRecordKind::Shop.prefix());
+    batch
+        .put_plain(UsersRecordKind::Shop.prefix(), &to_record(shop.select_languages(&|_| false)))?;
     for (language, texts) in &shop.texts {
         let mut part = v1::Shop::default();
         part.texts.insert(language.clone(), texts.clone());
-        batch.put_plain(UsersRowKind::Shop.named_key(language), &to_row(part))?;
+        batch.put_plain(UsersRecordKind::Shop.named_key(language), &to_record(part))?;
     }
     if history.is_some() {
-        batch.put_plain(shop_history_key(), &to_row(v1::Shop { history, ..Default::default() }))?;
+        batch.put_plain(
+            shop_history_key(),
+            &to_record(v1::Shop { history, ..Default::default() }),
+        )?;
     }
     Ok(CommandOutcome::default())
 }
@@ -44,12 +48,12 @@ fn extend_history(
     new: &v1::Shop,
     mut change: v1::ShopChange,
 ) -> Result<v1::ShopHistory, ApplyError> {
-    let first = skip_damaged(batch.get_plain::<ShopRow>(&UsersRowKind::Shop.prefix()))?;
+    let first = skip_damaged(batch.get_plain::<ShopRow>(&UsersRecordKind::Shop.prefix()))?;
     let mut old = first.flatten().and_then(|row| row.part).unwrap_or_default();
     let mut history = v1::ShopHistory::default();
-    for row in batch.stored_rows(&UsersRowKind::Shop.prefix()) {
+    for row in batch.stored_records(&UsersRecordKind::Shop.prefix()) {
         // A new shop also mends a damaged one.
-        let Ok(ShopRow { part: Some(part), .. }) = decode_row(&row.value) else { continue };
+        let Ok(ShopRow { part: Some(part), .. }) = decode_record(&row.value) else { continue };
         old.texts.extend(part.texts);
         history.changes.extend(part.history.unwrap_or_default().changes);
     }

@@ -13,10 +13,10 @@ use prost::Message as _;
 use super::exposure::add_exposure;
 use super::orders::mark_sale;
 use crate::crypto::DataKey;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
-use crate::rows::schema::UsersRowKind;
-use crate::rows::tally::{
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::records::schema::UsersRecordKind;
+use crate::records::tally::{
     ALL_KINDS, ListCells, StoredTally, TallyPeriod, census_key, census_to_row, label_to_cells,
     label_to_revenue_cells, numbers_to_counts, revenue_to_row, row_to_census, row_to_revenue,
     tally_key,
@@ -93,7 +93,7 @@ fn change_tally(
         stored.map_or_else(|| StoredTally { days: [day; 2], ..Default::default() }, Into::into);
     stored.days = [stored.days[0].min(day), stored.days[1].max(day)];
     change(&mut stored.tally);
-    batch.put_plain(key, &stored.into_row())
+    batch.put_plain(key, &stored.into_record())
 }
 
 /// Adds a purchase to the revenue of the day on which it was booked, or takes it back there.
@@ -115,7 +115,7 @@ pub(super) fn add_revenue(
     let ListCells { of_day, of_experiment } = label_to_revenue_cells(label, &sale.currency);
     let of_experiment = of_experiment.map(|cell| (cell, label.bucket as usize));
     for (cell, bucket) in of_experiment.into_iter().chain([(of_day, 0)]) {
-        let key = UsersRowKind::Revenue.day_key(day, &cell.encode_to_vec());
+        let key = UsersRecordKind::Revenue.day_key(day, &cell.encode_to_vec());
         let stored = skip_damaged(batch.get_plain(&key))?.flatten();
         if change.is_refund && stored.is_none() {
             continue;

@@ -2,9 +2,9 @@
 
 use bailiwick_proto::store::{StoredShare, TestStateRow};
 
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, skip_damaged};
-use crate::rows::schema::{FORMAT, test_state_key};
+use crate::records::command_batch::CommandBatch;
+use crate::records::outcome::{ApplyError, skip_damaged};
+use crate::records::schema::{FORMAT, test_state_key};
 
 /// Enough points for a plot.
 const SHARES_MAX: usize = 120;
@@ -15,10 +15,10 @@ pub(super) fn merge_test_state(
 ) -> Result<(), ApplyError> {
     let key = test_state_key(change.experiment);
     let stored = skip_damaged(batch.get_plain(&key))?.flatten().unwrap_or_default();
-    batch.put_plain(key, &merge_rows(stored, change))
+    batch.put_plain(key, &merge_records(stored, change))
 }
 
-fn merge_rows(mut row: TestStateRow, change: &TestStateRow) -> TestStateRow {
+fn merge_records(mut row: TestStateRow, change: &TestStateRow) -> TestStateRow {
     row.guarded_groups.extend_from_slice(&change.guarded_groups);
     row.guarded_groups.sort_unstable();
     row.guarded_groups.dedup();
@@ -63,7 +63,7 @@ mod tests {
             build_change(3, None, &["EU-ES", "EU-AT"]),
             build_change(4, Some("control"), &[]),
         ];
-        let row = changes.iter().fold(TestStateRow::default(), merge_rows);
+        let row = changes.iter().fold(TestStateRow::default(), merge_records);
         assert_eq!((row.winner(), row.shares.len()), ("main", 2));
         assert_eq!(row.guarded_groups, ["EU-AT", "EU-ES"]);
     }
@@ -72,7 +72,7 @@ mod tests {
     fn a_long_test_keeps_few_shares_from_its_whole_time() {
         let mut row = TestStateRow::default();
         for at_ms in 0..5000 {
-            row = merge_rows(row, &build_change(at_ms, None, &[]));
+            row = merge_records(row, &build_change(at_ms, None, &[]));
         }
         let times: Vec<_> = row.shares.iter().map(|share| share.at_ms).collect();
         assert_eq!((times.len(), times[0], times[SHARES_MAX - 1]), (SHARES_MAX, 0, 4999));

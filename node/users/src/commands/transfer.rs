@@ -7,11 +7,11 @@ use bailiwick_proto::store::{Interaction, MovingProfile};
 
 use super::undo::StoredUndos;
 use super::user_writer::UserWriter;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::day_of;
-use crate::rows::event::EventKind;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::profile::{ProfileBuilder, trim_entry};
+use crate::records::command_batch::CommandBatch;
+use crate::records::counters::day_of;
+use crate::records::event::EventKind;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::profile::{ProfileBuilder, trim_entry};
 
 /// Adds all that the user has neither undone nor had forgotten. The same profile again changes nothing.
 pub(super) fn add_profile(
@@ -38,12 +38,12 @@ pub(super) fn add_profile(
     let mut profile =
         ProfileBuilder::new(writer.read_profile(batch)?).with_log_version(batch.log_version());
     for entry in moving.entries {
-        if let Some(record) = &mut writer.record
+        if let Some(head) = &mut writer.head
             && let Some(day) = day_of(UnixMillis(entry.at_ms))
             && entry.weight > 0.0
             && counted_items.contains(&entry.item)
         {
-            record.count_item(&entry.item, day, batch.log_version());
+            head.count_item(&entry.item, day, batch.log_version());
         }
         writer.date_item(&entry);
         let kind = check_entry(&entry)?;
@@ -56,7 +56,7 @@ pub(super) fn add_profile(
         writer.date_item(older);
         profile.add_older_item(&older.item);
     }
-    if let Some(row) = profile.into_row() {
+    if let Some(row) = profile.into_record() {
         writer.put_profile(batch, row)?;
     }
     Ok(CommandOutcome::default())

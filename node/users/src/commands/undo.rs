@@ -11,13 +11,13 @@ use bailiwick_proto::store::{ChangeOrigin, Interaction};
 use bailiwick_proto::validate::{EventKindSet, UndoTarget};
 use bailiwick_raft::types::LogVersion;
 
-use super::event_rows::convert_events;
+use super::event_records::convert_events;
 use super::user_writer::UserWriter;
-use crate::rows::blocks::BlockedItemsBuilder;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::event::{EventKind, UserEvent, profile_section};
-use crate::rows::outcome::{ApplyError, CommandRefusal};
-use crate::rows::profile::{ProfileBuilder, trim_entry};
+use crate::records::blocks::BlockedItemsBuilder;
+use crate::records::command_batch::CommandBatch;
+use crate::records::event::{EventKind, UserEvent, profile_section};
+use crate::records::outcome::{ApplyError, CommandRefusal};
+use crate::records::profile::{ProfileBuilder, trim_entry};
 
 /// Returns whether a move or a merge brings an undone event. It is stored, so that no import here brings it back.
 pub(super) fn is_moved_undo(
@@ -52,7 +52,7 @@ impl StoredUndos {
         writer: &mut UserWriter,
         events: &[UserEvent],
     ) -> Result<Self, ApplyError> {
-        let undone_ms = writer.record.as_ref().and_then(|record| record.undone_ms);
+        let undone_ms = writer.head.as_ref().and_then(|head| head.undone_ms);
         if events.iter().any(|event| Some(event.at.0) < undone_ms) {
             Self::read_all(batch, writer)
         } else {
@@ -159,7 +159,7 @@ impl<'a> UndoableEvents<'a> {
         blocks: &mut BlockedItemsBuilder<'_>,
     ) -> Result<Option<Vec<UserEvent>>, ApplyError> {
         let UndoRequest { undo, target } = request;
-        writer.record.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
+        writer.head.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
         let is_stored = target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()?;
         if is_stored == Some(false) && !undo.is_by_order && undo.order_line.is_none() {
             return Ok(None);
@@ -193,10 +193,10 @@ impl<'a> UndoableEvents<'a> {
             )?;
         }
         let left: Vec<_> = events.iter().filter(|event| event.item == undo.item).cloned().collect();
-        if let Some(record) = writer.record.as_mut()
+        if let Some(head) = writer.head.as_mut()
             && !left.iter().any(UserEvent::is_positive)
         {
-            record.counted_days.remove(undo.item.as_str());
+            head.counted_days.remove(undo.item.as_str());
         }
         Self::rebuild_item(batch, request, oldest, &left, profile, blocks).map(|()| Some(undone))
     }

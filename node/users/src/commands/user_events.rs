@@ -11,15 +11,15 @@ use bailiwick_raft::types::LogVersion;
 use super::undo::{StoredUndos, UndoRequest, UndoableEvents, is_moved_undo};
 use super::user_orders::UserOrders;
 use super::user_writer::UserWriter;
-use crate::rows::blocks::BlockedItemsBuilder;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::event::{
+use crate::records::blocks::BlockedItemsBuilder;
+use crate::records::command_batch::CommandBatch;
+use crate::records::event::{
     EventKind, ProfileSection, UserEvent, check_event_count, profile_section,
 };
-use crate::rows::facts::merge_facts;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::profile::ProfileBuilder;
-use crate::rows::tombstone::{ErasureRecord, EventArrival};
+use crate::records::facts::merge_facts;
+use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::records::profile::ProfileBuilder;
+use crate::records::tombstone::{ErasureRecord, EventArrival};
 
 /// Parses the events of a command. An event's time is capped at the time of the command.
 pub(super) fn parse_events(
@@ -31,7 +31,7 @@ pub(super) fn parse_events(
 
     let mut events = Vec::with_capacity(command.events.len());
     for encoded in &command.events {
-        let mut event = UserEvent::from_row(encoded)?;
+        let mut event = UserEvent::from_record(encoded)?;
         event.at = event.at.min(now);
         drop_unsupported_fields(&mut event, log_version);
         events.push(event);
@@ -138,7 +138,7 @@ impl LaterChanges {
         Ok(Self {
             undos: StoredUndos::read_for_events(batch, writer, events)?,
             last_blocks: read_last_blocks(batch, writer)?,
-            expired_undo_ms: writer.record.as_ref().and_then(|record| record.expired_undo_ms),
+            expired_undo_ms: writer.head.as_ref().and_then(|head| head.expired_undo_ms),
         })
     }
 
@@ -176,7 +176,7 @@ pub(super) fn apply(
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     let later_changes = LaterChanges::read(batch, writer, events)?;
-    let mut orders = UserOrders::from_rows(batch, writer, events)?;
+    let mut orders = UserOrders::read_for_events(batch, writer, events)?;
 
     let mut outcome = CommandOutcome::default();
     for event in events {
@@ -217,7 +217,7 @@ pub(super) fn apply(
         }
     }
 
-    if let Some(changed) = profile.into_row() {
+    if let Some(changed) = profile.into_record() {
         writer.put_profile(batch, changed)?;
     }
     blocks.write_changes(batch)?;
@@ -254,7 +254,7 @@ fn count_undo(outcome: &mut CommandOutcome, undone: Option<&[UserEvent]>) {
     outcome.undone += 1;
     for event in undone {
         if event.sale.as_ref().is_some_and(|sale| sale.booked_day.is_some()) {
-            outcome.refunds.push(event.to_row());
+            outcome.refunds.push(event.to_record());
         }
     }
 }
@@ -265,10 +265,10 @@ fn store_undo(
     undo: &UserEvent,
 ) -> Result<(), ApplyError> {
     writer.add_event(batch, undo, None)?;
-    if let Some(record) = &mut writer.record
+    if let Some(head) = &mut writer.head
         && batch.log_version() >= LogVersion::CHOICE_RECORD
     {
-        record.undone_ms = record.undone_ms.max(Some(undo.at.0));
+        head.undone_ms = head.undone_ms.max(Some(undo.at.0));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Lets a user store each line of an order once, whatever the ids of its events are. It reads only that user's rows.
+//! Lets a user store each line of an order once, whatever the ids of its events are. It reads only that user's records.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,10 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_proto::store::{BucketRow, ChangeOrigin, LineOutcome};
 
 use super::user_writer::UserWriter;
-use crate::rows::bucket::unpack;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::event::UserEvent;
-use crate::rows::outcome::{ApplyError, CommandOutcome, skip_damaged};
+use crate::records::bucket::unpack;
+use crate::records::command_batch::CommandBatch;
+use crate::records::event::UserEvent;
+use crate::records::outcome::{ApplyError, CommandOutcome, skip_damaged};
 
 /// The lines that a user has stored, also those that were undone.
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(super) struct UserOrders {
 
 impl UserOrders {
     /// Reads the column of lines in each bucket, if one of the new `events` has an order.
-    pub(super) fn from_rows(
+    pub(super) fn read_for_events(
         batch: &CommandBatch<'_, '_>,
         writer: &UserWriter,
         events: &[UserEvent],
@@ -33,7 +33,7 @@ impl UserOrders {
         }
         for row in writer.list_buckets(batch, 0, usize::MAX) {
             // A damaged bucket must not keep all later orders out.
-            let opened = batch.cipher.open_row::<BucketRow>(&writer.key, &row.key, &row.value);
+            let opened = batch.cipher.open_record::<BucketRow>(&writer.key, &row.key, &row.value);
             let Some(bucket) = skip_damaged(opened.map_err(ApplyError::from))? else { continue };
             orders.lines.extend(&bucket.order_lines);
             if writer.origin == ChangeOrigin::Request && !bucket.order_lines.is_empty() {

@@ -1,7 +1,7 @@
-//! One user's rows while a command changes them.
+//! One user's records while a command changes them.
 //!
-//! From log version 10 on, changes gather in the record and in buckets, and [`UserWriter::finish`] writes them. Before
-//! that version each value has a row of its own, and is written at once.
+//! From log version 10 on, changes gather in the head and in buckets, and [`UserWriter::finish`] writes them. Before
+//! that version each value has a record of its own, and is written at once.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,21 +15,21 @@ use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 
 use super::reason_items::trim_reason_items;
-use super::{event_rows, outbox};
+use super::{event_records, outbox};
 use crate::BEFORE_ANY_CHOICE;
 use crate::crypto::{DataKey, UserKey};
-use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::consent::ConsentState;
-use crate::rows::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
-use crate::rows::departures::note_departure;
-use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
-use crate::rows::outcome::ApplyError;
-use crate::rows::profile::ProfileBuilder;
-use crate::rows::record::{RecordDetail, StoredUserRecord};
-use crate::rows::row_cipher::RowCipher;
-use crate::rows::schema::{FORMAT, UsersRowKind};
-use crate::rows::tombstone::{tombstone_key, tombstone_to_choices};
+use crate::records::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
+use crate::records::command_batch::CommandBatch;
+use crate::records::consent::ConsentState;
+use crate::records::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
+use crate::records::departures::note_departure;
+use crate::records::event::{UserEvent, event_record_key, hash_event_id};
+use crate::records::head::{HeadDetail, UserHead};
+use crate::records::outcome::ApplyError;
+use crate::records::profile::ProfileBuilder;
+use crate::records::record_cipher::RecordCipher;
+use crate::records::schema::{FORMAT, UsersRecordKind};
+use crate::records::tombstone::{tombstone_key, tombstone_to_choices};
 
 /// The data key that a command brings, wrapped and open.
 pub(super) struct ProposedKey {
@@ -49,9 +49,9 @@ pub(super) struct UserWriter {
     pub(super) key: DataKey,
     wrapped_key: WrappedKey,
     /// `None` before log version 10.
-    pub(super) record: Option<StoredUserRecord>,
-    /// The record as it is stored.
-    stored_record: Option<StoredUserRecord>,
+    pub(super) head: Option<UserHead>,
+    /// The head as it is stored.
+    stored_head: Option<UserHead>,
     pub(super) buckets: BTreeMap<u64, OpenBucket>,
     /// The times of the items that have come without an event.
     moved_times: BTreeMap<String, i64>,
@@ -61,11 +61,11 @@ pub(super) struct UserWriter {
 
 /// The part of a user's profile that a command has read.
 enum ReadItems {
-    /// The record has all items.
-    Record,
-    /// The record, and these items of the long profile. That row stays as it is.
+    /// The head has all items.
+    Head,
+    /// The head, and these items of the long profile. That record stays as it is.
     Named(BTreeSet<String>),
-    /// The record, and the whole long profile.
+    /// The head, and the whole long profile.
     Joined,
 }
 
@@ -75,16 +75,16 @@ impl UserWriter {
             user: *user,
             key,
             wrapped_key,
-            record: None,
-            stored_record: None,
+            head: None,
+            stored_head: None,
             buckets: BTreeMap::new(),
             moved_times: BTreeMap::new(),
             origin: ChangeOrigin::Request,
-            read_items: ReadItems::Record,
+            read_items: ReadItems::Head,
         }
     }
 
-    /// Opens a stored user as the rows are. Returns `None` if there is none.
+    /// Opens a stored user as the records are. Returns `None` if there is none.
     pub(super) fn open(
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
@@ -98,36 +98,33 @@ impl UserWriter {
         user: &UserKey,
         items: Option<BTreeSet<String>>,
     ) -> Result<Option<Self>, ApplyError> {
-        let Some(row) = batch.get(&UsersRowKind::Key.user_row_key(user)) else {
+        let Some(row) = batch.get(&UsersRecordKind::Key.user_record_key(user)) else {
             return Ok(None);
         };
-        let (wrapped_key, key, mut record) =
-            batch.cipher.open_key_row(user, &row, RecordDetail::Counts)?;
+        let (wrapped_key, key, mut head) =
+            batch.cipher.open_key_record(user, &row, HeadDetail::Counts)?;
         let mut writer = Self::new(user, key, wrapped_key);
 
-        if let Some(record) = &mut record
-            && record.has_long_profile
+        if let Some(head) = &mut head
+            && head.has_long_profile
         {
             let items =
-                items.filter(|items| record.has_room_for(items.len()) && !record.has_event_rows);
-            let long = batch.get_sealed(&writer.key, &writer.row_key(UsersRowKind::LongProfile))?;
-            record.add_long_profile(
-                long.unwrap_or_default(),
-                RecordDetail::Counts,
-                items.as_ref(),
-            )?;
+                items.filter(|items| head.has_room_for(items.len()) && !head.has_event_rows);
+            let long =
+                batch.get_sealed(&writer.key, &writer.record_key(UsersRecordKind::LongProfile))?;
+            head.add_long_profile(long.unwrap_or_default(), HeadDetail::Counts, items.as_ref())?;
             writer.read_items = items.map_or(ReadItems::Joined, ReadItems::Named);
         }
-        Ok(Some(Self { stored_record: record.clone(), record, ..writer }))
+        Ok(Some(Self { stored_head: head.clone(), head, ..writer }))
     }
 
-    /// Opens a user whose record is damaged. The key still opens the other rows.
-    pub(super) fn open_without_record(
+    /// Opens a user whose head is damaged. The key still opens the other records.
+    pub(super) fn open_without_head(
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
     ) -> Result<Self, ApplyError> {
-        let row = batch.get(&UsersRowKind::Key.user_row_key(user));
-        let wrapped_key = RowCipher::decode_wrapped_key(&row.unwrap_or_default())?;
+        let row = batch.get(&UsersRecordKind::Key.user_record_key(user));
+        let wrapped_key = RecordCipher::decode_wrapped_key(&row.unwrap_or_default())?;
         let key = batch.cipher.unwrap_data_key(user, &wrapped_key)?;
         Ok(Self::new(user, key, wrapped_key))
     }
@@ -151,12 +148,12 @@ impl UserWriter {
         };
         writer.origin = origin;
         // Only facts without a time tell of an import by an earlier release, and the next token replaces them.
-        let was_imported = |record: &StoredUserRecord| {
-            record.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
-                && record.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
+        let was_imported = |head: &UserHead| {
+            head.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
+                && head.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
         };
         let is_imported =
-            origin == ChangeOrigin::Import || writer.record.as_ref().is_some_and(was_imported);
+            origin == ChangeOrigin::Import || writer.head.as_ref().is_some_and(was_imported);
         let has_roles = batch.log_version() >= LogVersion::PERSONS;
         if is_imported && has_roles && writer.role() == UserRole::Open {
             writer.put_role(UserRole::Account);
@@ -170,80 +167,75 @@ impl UserWriter {
         ProposedKey { wrapped_key, key }: ProposedKey,
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
-        let mut record =
-            (batch.log_version() >= LogVersion::EXPIRY).then(StoredUserRecord::default);
-        if let Some(record) = record.as_mut()
+        let mut head = (batch.log_version() >= LogVersion::EXPIRY).then(UserHead::default);
+        if let Some(head) = head.as_mut()
             && batch.log_version() >= LogVersion::PERSONS
         {
-            // New rows end neither a departure nor a refusal. From now on, only the record has the refusals.
+            // New records end neither a departure nor a refusal. From now on, only the head has the refusals.
             let at = tombstone_key(user);
             let mut tombstone: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
             let choices = tombstone_to_choices(batch.cipher, user, &tombstone)?;
-            record.consent = (choices != ConsentState::default()).then(|| choices.to_row());
-            record.facts = batch.cipher.open_kept(user, tombstone.facts.as_ref())?;
+            head.consent = (choices != ConsentState::default()).then(|| choices.to_record());
+            head.facts = batch.cipher.open_kept(user, tombstone.facts.as_ref())?;
             let kept = [&mut tombstone.refusals, &mut tombstone.facts, &mut tombstone.earlier];
             if kept.map(Option::take).iter().any(Option::is_some) {
                 batch.put_plain(at, &tombstone)?;
             }
-            record.created_ms = now.0;
+            head.created_ms = now.0;
         }
-        let new = Self { record, ..Self::new(user, key, wrapped_key) };
+        let new = Self { head, ..Self::new(user, key, wrapped_key) };
         let row = KeyRow { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
-        batch.put_plain(new.row_key(UsersRowKind::Key), &row).map(|()| new)
+        batch.put_plain(new.record_key(UsersRecordKind::Key), &row).map(|()| new)
     }
 
-    pub(super) fn row_key(&self, kind: UsersRowKind) -> Vec<u8> {
-        kind.user_row_key(&self.user)
+    pub(super) fn record_key(&self, kind: UsersRecordKind) -> Vec<u8> {
+        kind.user_record_key(&self.user)
     }
 
-    /// Moves the rows of earlier log versions into the record, and the first events into buckets. Returns the number of
-    /// rows that it has read.
+    /// Moves the records of earlier log versions into the head, and the first events into buckets. Returns the number of
+    /// records that it has read.
     pub(super) fn convert(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
         now: UnixMillis,
     ) -> Result<usize, ApplyError> {
-        if self.record.is_none() {
+        if self.head.is_none() {
             let consent = self.read_consent(batch)?;
             let facts = self.read_facts(batch)?;
             let profile = self.read_profile(batch)?.unwrap_or_default();
-            let mut record = StoredUserRecord {
-                consent,
-                facts,
-                profile,
-                has_event_rows: true,
-                ..StoredUserRecord::default()
-            };
-            let chosen_ms = record.consent.as_ref().map(|row| row.changed_ms);
-            record.used_ms =
-                record.entries().map(|entry| entry.at_ms).chain(chosen_ms).max().or(Some(now.0));
-            self.record = Some(record);
-            for kind in [UsersRowKind::Consent, UsersRowKind::Facts, UsersRowKind::Profile] {
-                batch.delete(self.row_key(kind));
+            let mut head =
+                UserHead { consent, facts, profile, has_event_rows: true, ..UserHead::default() };
+            let chosen_ms = head.consent.as_ref().map(|row| row.changed_ms);
+            head.used_ms =
+                head.entries().map(|entry| entry.at_ms).chain(chosen_ms).max().or(Some(now.0));
+            self.head = Some(head);
+            for kind in [UsersRecordKind::Consent, UsersRecordKind::Facts, UsersRecordKind::Profile]
+            {
+                batch.delete(self.record_key(kind));
             }
         }
-        event_rows::convert_events(batch, self, event_rows::CONVERTED_EVENTS_MAX)
+        event_records::convert_events(batch, self, event_records::CONVERTED_EVENTS_MAX)
     }
 
-    /// Returns whether some events may have rows of their own.
+    /// Returns whether some events may have records of their own.
     pub(super) fn has_event_rows(&self) -> bool {
-        self.record.as_ref().is_none_or(|record| record.has_event_rows)
+        self.head.as_ref().is_none_or(|head| head.has_event_rows)
     }
 
-    /// Returns the items of which the record has all entries. `None` stands for all items.
+    /// Returns the items of which the head has all entries. `None` stands for all items.
     pub(super) fn list_read_items(&self) -> Option<&BTreeSet<String>> {
         match &self.read_items {
             ReadItems::Named(items) => Some(items),
-            ReadItems::Record | ReadItems::Joined => None,
+            ReadItems::Head | ReadItems::Joined => None,
         }
     }
 
     /// Notes that the user did something at that time.
     pub(super) fn note_use(&mut self, at: UnixMillis) {
-        if let Some(record) = self.record.as_mut()
+        if let Some(head) = self.head.as_mut()
             && self.origin != ChangeOrigin::Link
         {
-            record.used_ms = record.used_ms.max(Some(at.0));
+            head.used_ms = head.used_ms.max(Some(at.0));
         }
     }
 
@@ -254,12 +246,12 @@ impl UserWriter {
     }
 
     pub(super) fn role(&self) -> UserRole {
-        self.record.as_ref().map_or(UserRole::Open, |record| record.role)
+        self.head.as_ref().map_or(UserRole::Open, |head| head.role)
     }
 
     pub(super) fn put_role(&mut self, role: UserRole) {
-        if let Some(record) = &mut self.record {
-            record.role = role;
+        if let Some(head) = &mut self.head {
+            head.role = role;
         }
     }
 
@@ -267,9 +259,9 @@ impl UserWriter {
         &self,
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Option<ConsentRow>, ApplyError> {
-        match &self.record {
-            Some(record) => Ok(record.consent.clone()),
-            None => batch.get_sealed(&self.key, &self.row_key(UsersRowKind::Consent)),
+        match &self.head {
+            Some(head) => Ok(head.consent.clone()),
+            None => batch.get_sealed(&self.key, &self.record_key(UsersRecordKind::Consent)),
         }
     }
 
@@ -278,9 +270,9 @@ impl UserWriter {
         batch: &mut CommandBatch<'_, '_>,
         row: ConsentRow,
     ) -> Result<(), ApplyError> {
-        match &mut self.record {
-            Some(record) => record.consent = Some(row),
-            None => batch.put_sealed(&self.key, self.row_key(UsersRowKind::Consent), &row)?,
+        match &mut self.head {
+            Some(head) => head.consent = Some(row),
+            None => batch.put_sealed(&self.key, self.record_key(UsersRecordKind::Consent), &row)?,
         }
         Ok(())
     }
@@ -289,10 +281,10 @@ impl UserWriter {
         &self,
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Option<DecisionFacts>, ApplyError> {
-        match &self.record {
-            Some(record) => Ok(record.facts.clone()),
+        match &self.head {
+            Some(head) => Ok(head.facts.clone()),
             None => Ok(batch
-                .get_sealed(&self.key, &self.row_key(UsersRowKind::Facts))?
+                .get_sealed(&self.key, &self.record_key(UsersRecordKind::Facts))?
                 .and_then(|row: FactsRow| row.facts)),
         }
     }
@@ -302,11 +294,11 @@ impl UserWriter {
         batch: &mut CommandBatch<'_, '_>,
         facts: Option<DecisionFacts>,
     ) -> Result<(), ApplyError> {
-        match &mut self.record {
-            Some(record) => record.facts = facts,
+        match &mut self.head {
+            Some(head) => head.facts = facts,
             None => batch.put_sealed(
                 &self.key,
-                self.row_key(UsersRowKind::Facts),
+                self.record_key(UsersRecordKind::Facts),
                 &FactsRow { format: FORMAT, facts },
             )?,
         }
@@ -317,9 +309,9 @@ impl UserWriter {
         &self,
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Option<ProfileRow>, ApplyError> {
-        match &self.record {
-            Some(record) => Ok(Some(record.profile.clone())),
-            None => batch.get_sealed(&self.key, &self.row_key(UsersRowKind::Profile)),
+        match &self.head {
+            Some(head) => Ok(Some(head.profile.clone())),
+            None => batch.get_sealed(&self.key, &self.record_key(UsersRecordKind::Profile)),
         }
     }
 
@@ -328,9 +320,9 @@ impl UserWriter {
         batch: &mut CommandBatch<'_, '_>,
         row: ProfileRow,
     ) -> Result<(), ApplyError> {
-        match &mut self.record {
-            Some(record) => record.profile = row,
-            None => batch.put_sealed(&self.key, self.row_key(UsersRowKind::Profile), &row)?,
+        match &mut self.head {
+            Some(head) => head.profile = row,
+            None => batch.put_sealed(&self.key, self.record_key(UsersRecordKind::Profile), &row)?,
         }
         Ok(())
     }
@@ -342,7 +334,7 @@ impl UserWriter {
         from: u64,
         limit: usize,
     ) -> Vec<KeyValue> {
-        if self.stored_record.as_ref().is_none_or(|record| record.oldest_ms.is_none()) {
+        if self.stored_head.as_ref().is_none_or(|head| head.oldest_ms.is_none()) {
             return Vec::new();
         }
         batch.stored_range(
@@ -414,10 +406,11 @@ impl UserWriter {
         batch: &CommandBatch<'_, '_>,
         id: &EventId,
     ) -> Result<bool, ApplyError> {
-        if self.has_event_rows() && batch.contains_key(&event_row_key(&self.user, &self.key, id)) {
+        if self.has_event_rows() && batch.contains_key(&event_record_key(&self.user, &self.key, id))
+        {
             return Ok(true);
         }
-        Ok(self.record.is_some()
+        Ok(self.head.is_some()
             && self.find_bucket(batch, id)?.events.iter().any(|event| event.id == *id))
     }
 
@@ -429,20 +422,20 @@ impl UserWriter {
         counted_at: Option<UnixMillis>,
     ) -> Result<(), ApplyError> {
         let is_counted_by_row = |writer: &Self| {
-            writer.has_event_rows() && batch.contains_key(&event_rows::item_user_key(writer, event))
+            writer.has_event_rows()
+                && batch.contains_key(&event_records::item_user_key(writer, event))
         };
         let is_counted = counted_at.is_some() && event.is_positive() && !is_counted_by_row(self);
         let counted_at = if is_counted { counted_at } else { None };
-        let Some(record) = &mut self.record else {
-            return event_rows::put_event(batch, self, event, counted_at);
+        let Some(head) = &mut self.head else {
+            return event_records::put_event(batch, self, event, counted_at);
         };
         if let Some(day) = counted_at.and_then(day_of) {
-            record.count_item(event.item.as_str(), day, batch.log_version());
+            head.count_item(event.item.as_str(), day, batch.log_version());
         }
-        record.oldest_ms = record.oldest_ms.into_iter().chain([event.at.0]).min();
-        if record.expired_upto.is_some() {
-            record.expired_oldest_ms =
-                record.expired_oldest_ms.into_iter().chain([event.at.0]).min();
+        head.oldest_ms = head.oldest_ms.into_iter().chain([event.at.0]).min();
+        if head.expired_upto.is_some() {
+            head.expired_oldest_ms = head.expired_oldest_ms.into_iter().chain([event.at.0]).min();
         }
         let bucket = self.find_bucket(batch, &event.id)?;
         bucket.events.push(event.clone());
@@ -463,43 +456,43 @@ impl UserWriter {
         Ok(())
     }
 
-    /// Writes the record and the buckets that have changed, and makes the counters follow the record.
+    /// Writes the head and the buckets that have changed, and makes the counters follow the head.
     pub(super) fn finish(
         mut self,
         batch: &mut CommandBatch<'_, '_>,
         now: UnixMillis,
     ) -> Result<(), ApplyError> {
-        let Some(mut record) = self.record.take() else { return Ok(()) };
+        let Some(mut head) = self.head.take() else { return Ok(()) };
         if matches!(self.read_items, ReadItems::Joined) {
-            record.profile = ProfileBuilder::new(Some(record.profile)).fit_limits();
+            head.profile = ProfileBuilder::new(Some(head.profile)).fit_limits();
         }
-        trim_reason_items(batch, &mut self, &mut record)?;
+        trim_reason_items(batch, &mut self, &mut head)?;
         self.write_buckets(batch)?;
-        record.settle_counts(batch.log_version());
-        self.date_older_items(&mut record, batch.log_version());
-        if Some(&record) == self.stored_record.as_ref() {
+        head.settle_counts(batch.log_version());
+        self.date_older_items(&mut head, batch.log_version());
+        if Some(&head) == self.stored_head.as_ref() {
             return Ok(());
         }
 
-        if let Some(before) = &self.stored_record
+        if let Some(before) = &self.stored_head
             && batch.log_version() >= LogVersion::CHOICE_RECORD
         {
-            if !record.can_teach() {
+            if !head.can_teach() {
                 note_departure(batch, before, now)?;
-            } else if record.is_restated(before) {
-                record.restated_ms = Some(now.0);
+            } else if head.is_restated(before) {
+                head.restated_ms = Some(now.0);
             }
         }
-        self.update_counters(batch, &record.list_counts())?;
+        self.update_counters(batch, &head.list_counts())?;
         if self.origin != ChangeOrigin::Link
-            && outbox::has_new_choice(self.stored_record.as_ref(), &record)
+            && outbox::has_new_choice(self.stored_head.as_ref(), &head)
         {
             outbox::queue_choices(batch, &self.user, now)?;
         }
-        if outbox::has_younger_age(self.stored_record.as_ref(), &record) {
+        if outbox::has_younger_age(self.stored_head.as_ref(), &head) {
             outbox::queue_for_holders(batch, &self.user, now)?;
         }
-        self.write_record(batch, record)
+        self.write_record(batch, head)
     }
 
     fn write_buckets(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
@@ -514,48 +507,48 @@ impl UserWriter {
         Ok(())
     }
 
-    fn date_older_items(&self, record: &mut StoredUserRecord, log_version: LogVersion) {
-        let before = self.stored_record.as_ref();
+    fn date_older_items(&self, head: &mut UserHead, log_version: LogVersion) {
+        let before = self.stored_head.as_ref();
         if log_version < LogVersion::PERSONS {
-            return record.date_older_items(before);
+            return head.date_older_items(before);
         }
         // The oldest item may have left the list since the long profile was written.
         if matches!(self.read_items, ReadItems::Joined) {
-            record.older_days.clear();
-            record.older_ms.take_if(|_| record.profile.older.is_empty());
+            head.older_days.clear();
+            head.older_ms.take_if(|_| head.profile.older.is_empty());
         }
 
-        let older_ms = record.older_ms;
+        let older_ms = head.older_ms;
         let events = self.buckets.values().flat_map(|bucket| &bucket.events);
         let events = events.map(|event| (event.item.as_str(), event.at.0));
         let moved = self.moved_times.iter().map(|(item, at_ms)| (item.as_str(), *at_ms));
-        record.date_each_older_item(before, events.chain(moved));
+        head.date_each_older_item(before, events.chain(moved));
         // The unread items may be older than these.
-        if record.has_long_profile {
-            record.older_ms = older_ms;
+        if head.has_long_profile {
+            head.older_ms = older_ms;
         }
     }
 
     fn write_record(
         self,
         batch: &mut CommandBatch<'_, '_>,
-        mut record: StoredUserRecord,
+        mut head: UserHead,
     ) -> Result<(), ApplyError> {
-        let long_key = self.row_key(UsersRowKind::LongProfile);
-        let is_long = batch.log_version() >= LogVersion::LONG_PROFILES && !record.has_room_for(0);
+        let long_key = self.record_key(UsersRecordKind::LongProfile);
+        let is_long = batch.log_version() >= LogVersion::LONG_PROFILES && !head.has_room_for(0);
         match self.read_items {
             ReadItems::Named(_) => {}
-            _ if is_long => batch.put_sealed(&self.key, long_key, &record.take_long_profile())?,
+            _ if is_long => batch.put_sealed(&self.key, long_key, &head.take_long_profile())?,
             ReadItems::Joined => batch.delete(long_key),
-            ReadItems::Record => {}
+            ReadItems::Head => {}
         }
 
-        let at = self.row_key(UsersRowKind::Key);
-        let head = Some(batch.seal(&self.key, &at, &record.to_row())?);
+        let at = self.record_key(UsersRecordKind::Key);
+        let head = Some(batch.seal(&self.key, &at, &head.to_record())?);
         batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head })
     }
 
-    /// Changes the counters from those of the stored record to `after`.
+    /// Changes the counters from those of the stored head to `after`.
     pub(super) fn update_counters(
         &self,
         batch: &mut CommandBatch<'_, '_>,
@@ -572,14 +565,14 @@ impl UserWriter {
     }
 
     fn list_stored_counts(&self) -> BTreeMap<&str, LinkedCount> {
-        self.stored_record.as_ref().map(StoredUserRecord::list_counts).unwrap_or_default()
+        self.stored_head.as_ref().map(UserHead::list_counts).unwrap_or_default()
     }
 }
 
-/// Deletes all rows of a user.
+/// Deletes all records of a user.
 pub(crate) fn delete_user(batch: &mut CommandBatch<'_, '_>, user: &UserKey) {
-    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
-        batch.delete_prefix(&kind.user_row_key(user));
+    for kind in UsersRecordKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
+        batch.delete_prefix(&kind.user_record_key(user));
     }
 }
 
@@ -590,9 +583,9 @@ pub(crate) fn withdraw_counts(
 ) -> Result<Vec<(String, LinkedCount)>, ApplyError> {
     let Some(writer) = UserWriter::open(batch, user)? else { return Ok(Vec::new()) };
     writer.update_counters(batch, &BTreeMap::new())?;
-    let of_record = writer.list_stored_counts().into_iter();
-    let mut counts: Vec<_> = of_record.map(|(item, count)| (item.to_owned(), count)).collect();
-    for (event, day) in event_rows::uncount_events(batch, &writer, usize::MAX)? {
+    let of_head = writer.list_stored_counts().into_iter();
+    let mut counts: Vec<_> = of_head.map(|(item, count)| (item.to_owned(), count)).collect();
+    for (event, day) in event_records::uncount_events(batch, &writer, usize::MAX)? {
         counts.extend(day.map(|day| (event.item.to_string(), LinkedCount { day, unplayed: 0.0 })));
     }
     Ok(counts)

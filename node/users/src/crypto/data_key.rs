@@ -11,7 +11,7 @@ use super::error::SealError;
 use super::secret::{EntropySource, SecretKey, length_prefix, random_bytes};
 
 /// The context of a sealed value, which the cipher binds to it as associated data. If the value is moved to another
-/// group, user or kind of row, it can't be opened.
+/// group, user or kind of record, it can't be opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SealContext(Vec<u8>);
 
@@ -27,13 +27,13 @@ impl SealContext {
         Self(out)
     }
 
-    /// Returns the context of the row under `key`, whose first byte is its kind.
+    /// Returns the context of the record under `key`, whose first byte is its kind.
     pub fn for_row(group: &GroupId, key: &[u8]) -> Self {
         Self::new(group, "row", key)
     }
 }
 
-/// The moment at which a row was written: the log index, and the row's place among the writes of that command.
+/// The moment at which a record was written: the log index, and the record's place among the writes of that command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RowNonce {
     /// The command's index in the log.
@@ -42,16 +42,16 @@ pub struct RowNonce {
     pub write_number: u32,
 }
 
-/// A data key. Sub-keys keep its uses apart: bodies in the log, rows, and keyed hashes.
+/// A data key. Sub-keys keep its uses apart: bodies in the log, records, and keyed hashes.
 #[derive(Debug, Clone)]
 pub struct DataKey {
     secret: SecretKey,
-    /// The key of the hashes, if this data key has replaced another. Hashes name rows and logged decisions, so they stay.
+    /// The key of the hashes, if this data key has replaced another. Hashes name records and logged decisions, so they stay.
     inherited: Option<SecretKey>,
     sub_keys: Arc<SubKeys>,
 }
 
-/// The sub-keys that many rows use in turn. Deriving one takes longer than sealing a row.
+/// The sub-keys that many records use in turn. Deriving one takes longer than sealing a record.
 #[derive(Debug, Default)]
 struct SubKeys {
     rows: OnceLock<SecretKey>,
@@ -129,7 +129,7 @@ impl DataKey {
         open_bytes(&self.secret.derive_key("log"), context, sealed, "a body")
     }
 
-    /// Seals a row while a command is applied, with the same bytes on every replica.
+    /// Seals a record while a command is applied, with the same bytes on every replica.
     ///
     /// The nonce is a keyed hash of log index, write number, context and content. Index and number alone are unique
     /// only within one incarnation of a group, where each index is applied once. But a key may meet the same index
@@ -138,7 +138,7 @@ impl DataKey {
     ///
     /// This nonce repeats only if all of its inputs repeat. The sealed bytes are then the same too, and reveal
     /// nothing new. An accidental repeat has a probability of 2^-96 for each pair, as with random nonces.
-    pub fn seal_row(
+    pub fn seal_record(
         &self,
         row_nonce: RowNonce,
         context: &SealContext,
@@ -155,8 +155,12 @@ impl DataKey {
         seal_bytes(self.derive_row_key(), nonce, context, plain)
     }
 
-    /// Opens a row.
-    pub fn open_row(&self, context: &SealContext, sealed: &Sealed) -> Result<Vec<u8>, SealError> {
+    /// Opens a record.
+    pub fn open_record(
+        &self,
+        context: &SealContext,
+        sealed: &Sealed,
+    ) -> Result<Vec<u8>, SealError> {
         open_bytes(self.derive_row_key(), context, sealed, "a row")
     }
 
@@ -221,15 +225,19 @@ mod tests {
 
     fn sealed_row(key: &DataKey) -> Sealed {
         let nonce = RowNonce { log_index: 7, write_number: 0 };
-        key.seal_row(nonce, &SealContext::for_row(&group("users-eu-0"), b"palice"), b"likes jazz")
-            .unwrap()
+        key.seal_record(
+            nonce,
+            &SealContext::for_row(&group("users-eu-0"), b"palice"),
+            b"likes jazz",
+        )
+        .unwrap()
     }
 
-    /// Tries to open a row with `key`, `at_group` and `at_key`. It was sealed for the key `palice` of `users-eu-0`.
+    /// Tries to open a record with `key`, `at_group` and `at_key`. It was sealed for the key `palice` of `users-eu-0`.
     fn check(key: u8, at_group: &str, at_key: &[u8], opens: bool) {
         let sealed = sealed_row(&DataKey::from_secret(SecretKey::new([1; 32])));
         let found = DataKey::from_secret(SecretKey::new([key; 32]))
-            .open_row(&SealContext::for_row(&group(at_group), at_key), &sealed);
+            .open_record(&SealContext::for_row(&group(at_group), at_key), &sealed);
         assert_eq!(found.is_ok(), opens, "{key} {at_group} {at_key:?}");
     }
 
@@ -248,7 +256,7 @@ mod tests {
         assert_eq!(sealed_row(&key), sealed_row(&key));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
         let at = |log_index, write_number| {
-            key.seal_row(RowNonce { log_index, write_number }, &context, b"likes jazz").unwrap()
+            key.seal_record(RowNonce { log_index, write_number }, &context, b"likes jazz").unwrap()
         };
         assert_ne!(at(7, 0), at(7, 1));
         assert_ne!(at(7, 0), at(8, 0));
@@ -259,8 +267,8 @@ mod tests {
         let key = DataKey::from_secret(SecretKey::new([1; 32]));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
         let nonce = RowNonce { log_index: 7, write_number: 0 };
-        let one = key.seal_row(nonce, &context, b"likes jazz").unwrap();
-        let other = key.seal_row(nonce, &context, b"likes rock").unwrap();
+        let one = key.seal_record(nonce, &context, b"likes jazz").unwrap();
+        let other = key.seal_record(nonce, &context, b"likes rock").unwrap();
         assert_ne!(one.nonce, other.nonce);
     }
 

@@ -1,4 +1,4 @@
-//! The domain's secret. It decides under which keys the users' rows stand, and into which slots users fall.
+//! The domain's secret. It decides under which keys the users' records stand, and into which slots users fall.
 
 use std::fmt;
 
@@ -21,23 +21,23 @@ pub struct PersonId<'a> {
     pub home: &'a DomainId,
 }
 
-/// The key of a user's rows. It is a keyed hash, which reveals nothing without the domain's secret.
+/// The key of a user's records. It is a keyed hash, which reveals nothing without the domain's secret.
 ///
 /// Storage takes nothing else, and only a [`PersonId`] makes one:
 /// ```
 /// # use bailiwick_core::ids::{DomainId, Issuer, Subject};
 /// # use bailiwick_node_users::crypto::{DomainSecret, PersonId};
-/// # use bailiwick_node_users::read::{RowReader, has_rows};
-/// fn open(secret: &DomainSecret, rows: &RowReader, person: PersonId<'_>, here: &DomainId) {
-///     let _ = has_rows(rows, &secret.user_key(person, here));
+/// # use bailiwick_node_users::read::{RecordReader, has_records};
+/// fn open(secret: &DomainSecret, rows: &RecordReader, person: PersonId<'_>, here: &DomainId) {
+///     let _ = has_records(rows, &secret.user_key(person, here));
 /// }
 /// ```
-/// An id alone opens no rows, and makes no key:
+/// An id alone opens no records, and makes no key:
 /// ```compile_fail,E0308
 /// # use bailiwick_core::ids::Subject;
-/// # use bailiwick_node_users::read::{RowReader, has_rows};
-/// fn open(rows: &RowReader, subject: &Subject) {
-///     let _ = has_rows(rows, subject);
+/// # use bailiwick_node_users::read::{RecordReader, has_records};
+/// fn open(rows: &RecordReader, subject: &Subject) {
+///     let _ = has_records(rows, subject);
 /// }
 /// ```
 /// ```compile_fail,E0063
@@ -51,7 +51,7 @@ pub struct PersonId<'a> {
 pub struct UserKey([u8; 32]);
 
 impl UserKey {
-    /// Takes bytes that [`DomainSecret::user_key`] made, as a row or command carries them.
+    /// Takes bytes that [`DomainSecret::user_key`] made, as a record or command carries them.
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -129,7 +129,7 @@ impl DomainSecret {
         }
     }
 
-    /// Returns the key of a person's rows in the domain `here`. For a resident it is HMAC-SHA256 over tenant, issuer and
+    /// Returns the key of a person's records in the domain `here`. For a resident it is HMAC-SHA256 over tenant, issuer and
     /// subject, each with its length. A visitor's slice stands under a key that also has their home.
     pub fn user_key(&self, person: PersonId<'_>, here: &DomainId) -> UserKey {
         let key = UserKey(self.row_key.compute_mac(&identity_parts(person.issuer, person.subject)));
@@ -146,7 +146,7 @@ impl DomainSecret {
         UserKey(sha256_of(&self.name_key.keyed_hash("stand-in", &[&user.0, purpose])))
     }
 
-    /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of row
+    /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of record
     /// keys.
     pub fn slot_of(&self, user_key: &UserKey) -> UserSlot {
         UserSlot::from_hash(&self.slot_key.compute_mac(&[&user_key.0]))
@@ -175,7 +175,7 @@ impl DomainSecret {
         self.order_key.compute_mac_128(&[b"\0sale", sale])
     }
 
-    /// Returns the key that stands for the unknown buyer of an order. It chooses a group, and no row stands under it.
+    /// Returns the key that stands for the unknown buyer of an order. It chooses a group, and no record stands under it.
     pub fn unknown_buyer_key(&self, order: &str) -> UserKey {
         UserKey(self.order_key.compute_mac(&[b"buyer", order.as_bytes()]))
     }
@@ -239,7 +239,7 @@ mod tests {
         assert_eq!(key(1, "issuer", "alice"), key(1, "issuer", "alice"));
     }
 
-    /// Stored rows and receipts depend on these bytes.
+    /// Stored records and receipts depend on these bytes.
     #[test]
     fn a_user_s_key_and_digest_never_change() {
         let digest =

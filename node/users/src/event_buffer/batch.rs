@@ -7,7 +7,7 @@ use ring::rand::SystemRandom;
 
 use super::error::BufferError;
 use crate::crypto::{DataKey, SealError, UserKey};
-use crate::{RowCipher, StoredRequestFacts, UserEvent, check_events};
+use crate::{RecordCipher, StoredRequestFacts, UserEvent, check_events};
 
 /// The version of the buffer's files.
 const FORMAT: u32 = 1;
@@ -53,7 +53,7 @@ impl BufferedBatch {
             .zip(&self.events)
             .filter_map(|(place, event)| Some((place, event.order.as_ref()?.as_str().to_owned())));
         BufferedBody {
-            events: self.events.iter().map(UserEvent::to_row).collect(),
+            events: self.events.iter().map(UserEvent::to_record).collect(),
             facts: Some(self.request_facts.to_proto()),
             asked_ms: self.asked_at.0,
             is_from_backend: self.is_from_backend,
@@ -78,7 +78,7 @@ impl BufferedBatch {
         let mut events = Vec::new();
         for (place, row) in (0..).zip(&body.events) {
             let order = body.orders.get(&place).and_then(|order| order.parse().ok());
-            events.push(UserEvent { order, ..UserEvent::from_row(row)? });
+            events.push(UserEvent { order, ..UserEvent::from_record(row)? });
         }
         let homes = body.signer_homes.iter().map(|home| home.parse()).collect::<Result<_, _>>()?;
         Ok(Self {
@@ -100,7 +100,7 @@ impl BufferedBatch {
 /// Encodes the file of a batch, sealed under a new key of its own. The user's stored key would have to be read from
 /// the group, which can't be asked now.
 pub(super) fn encode_batch(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     batch: &BufferedBatch,
 ) -> Result<Vec<u8>, BufferError> {
     check_events(&batch.events)?;
@@ -140,7 +140,7 @@ pub(crate) fn decode_file(bytes: &[u8]) -> Result<BufferedEvents, BufferError> {
 
 /// Decrypts the content of a file.
 pub(super) fn unseal_batch(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     file: &BufferedEvents,
 ) -> Result<BufferedBatch, BufferError> {
     let row_key: [u8; 32] = file.row_key.as_slice().try_into().map_err(|_| BufferError::Torn)?;

@@ -33,7 +33,7 @@ pub use index::{BufferBounds, BufferUsage};
 
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
-use crate::RowCipher;
+use crate::RecordCipher;
 
 const BATCH_EXTENSION: &str = "events";
 const TORN_EXTENSION: &str = "torn";
@@ -128,7 +128,7 @@ impl EventBuffer {
     /// [`BufferError`]; then nothing is stored.
     pub fn store_batch(
         &self,
-        cipher: &RowCipher,
+        cipher: &RecordCipher,
         batch: &BufferedBatch,
     ) -> Result<(), BufferError> {
         let bytes = encode_batch(cipher, batch)?;
@@ -152,7 +152,7 @@ impl EventBuffer {
     pub async fn flush_batches<'f>(
         &self,
         now: UnixMillis,
-        cipher_of: impl Fn(&GroupId) -> Option<Arc<RowCipher>>,
+        cipher_of: impl Fn(&GroupId) -> Option<Arc<RecordCipher>>,
         mut deliver: impl FnMut(Pinned<BufferedBatch>) -> BoxFuture<'f, DeliveryOutcome>,
     ) -> Result<FlushReport, BufferError> {
         let _one_at_a_time = self.flush_lock.lock().await;
@@ -257,7 +257,7 @@ impl EventBuffer {
     async fn read_batch(
         &self,
         id: BatchId,
-        cipher_of: &impl Fn(&GroupId) -> Option<Arc<RowCipher>>,
+        cipher_of: &impl Fn(&GroupId) -> Option<Arc<RecordCipher>>,
     ) -> Result<Option<(GroupId, Pinned<BufferedBatch>)>, BufferError> {
         let path = self.batch_path(id, BATCH_EXTENSION);
         let from = path.clone();

@@ -10,7 +10,7 @@ use super::{BEFORE_ANY_CHOICE, KnownUser};
 use crate::{AnswerMeaning, ConsentState, StoredRequestFacts, UserAnswer};
 
 impl KnownUser {
-    /// Returns the answers of a record that only rows have filled, to merge them into the stored one.
+    /// Returns the answers that only an import's rows have set, to merge them into the stored ones.
     pub fn to_imported_choices(&self) -> ConsentChange {
         let find_switch = |purpose| self.choices.purposes.get(purpose).map(|it| it.toggle);
         ConsentChange {

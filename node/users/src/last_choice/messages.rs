@@ -1,4 +1,4 @@
-//! A user's record in answers, and in the messages between homes.
+//! A user's choices in answers, and in the messages between homes.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{ListPurpose, SensitiveConsent};
@@ -99,8 +99,8 @@ impl KnownUser {
         self.forgotten_at
     }
 
-    /// Returns the record for another home. A user with neither rows nor refusals gets the choices of an unknown id.
-    pub fn to_handover(&self, has_rows: bool) -> Handover {
+    /// Returns the choices for another home. A user with neither records nor refusals gets the choices of an unknown id.
+    pub fn to_handover(&self, has_records: bool) -> Handover {
         // A tombstone from before log version 9 may be that of a move.
         let erased_at = self.erased_at.filter(|_| self.tombstone.is_some_and(|it| it.has_cause));
         let handover = Handover {
@@ -108,16 +108,16 @@ impl KnownUser {
             forgotten_ms: self.forgotten_at.map(|at| at.0),
             ..Handover::default()
         };
-        if !has_rows && !self.has_chosen() {
+        if !has_records && !self.has_chosen() {
             return handover;
         }
         let ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, purposes, .. } =
-            self.choices.to_row();
+            self.choices.to_record();
         let purposes = purposes.iter().map(PurposeSwitch::encode_to_vec).collect();
         Handover { consent, sensitive, toggle, asked_ms, answered_ms, purposes, ..handover }
     }
 
-    /// Reads the record that another home has sent.
+    /// Reads the choices that another home has sent.
     ///
     /// # Errors
     /// [`CommandRefusal`] for a value that this release does not know, here and below.
@@ -138,7 +138,7 @@ impl KnownUser {
             purposes: purposes.collect::<Result<_, _>>().map_err(hide_unreadable)?,
             ..ConsentRow::default()
         };
-        Ok(Self { choices: ConsentState::from_row(&row).map_err(hide_unreadable)?, ..known })
+        Ok(Self { choices: ConsentState::from_record(&row).map_err(hide_unreadable)?, ..known })
     }
 
     /// Reads the refusals that another home has passed on. The user made them at this time.

@@ -51,7 +51,7 @@ pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KnownUser {
-    pub(crate) has_rows: bool,
+    pub(crate) has_records: bool,
     pub(crate) choices: ConsentState,
     pub(crate) facts: Option<StoredRequestFacts>,
     /// The time at which the user last asked for an erasure.
@@ -107,7 +107,7 @@ pub enum UserClaim<'a> {
     Arrival(&'a KnownUser),
     /// What another home knows, without a move. Its permissions are ignored.
     OtherHome(&'a KnownUser),
-    /// The time at which the user moved away, and left rows behind.
+    /// The time at which the user moved away, and left records behind.
     Departure(UnixMillis),
     /// The state of this guest's account. Its refusals, age, reset and departure override the guest's choices.
     Account(&'a KnownUser),
@@ -123,7 +123,7 @@ pub enum UserClaim<'a> {
     /// An erasure from another home. It may be months old.
     Erasure {
         asked_at: UnixMillis,
-        /// True if the sender knows of a slice, and these rows are one.
+        /// True if the sender knows of a slice, and these records are one.
         is_known_slice: bool,
     },
 }
@@ -186,9 +186,9 @@ impl KnownUser {
         }
     }
 
-    /// Returns whether the domain has any rows of the user.
-    pub fn has_rows(&self) -> bool {
-        self.has_rows
+    /// Returns whether the domain has any records of the user.
+    pub fn has_records(&self) -> bool {
+        self.has_records
     }
 
     /// Returns whether the user has answered any question. Only a home stores an answer.

@@ -1,4 +1,4 @@
-//! The one function that reads a user's record: whether a datum may be stored, linked or shown.
+//! The one function that reads a user's choices, to decide whether a datum may be stored, linked or shown.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Consent, PersonalizationToggle as Toggle};

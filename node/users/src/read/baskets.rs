@@ -8,13 +8,13 @@ use bailiwick_raft::store::machine::KeyValue;
 use bytes::Bytes;
 
 use super::{
-    CountScope, GroupCount, GroupCounts, ROWS_PER_PAGE, RowReader, UserReadError, prefix_to_end,
-    read_lineage, scan_all,
+    CountScope, GroupCount, GroupCounts, RECORDS_PER_PAGE, RecordReader, UserReadError,
+    prefix_to_end, read_lineage, scan_all,
 };
 use crate::crypto::DataKey;
-use crate::rows::counters::set_users_aside;
-use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::UsersRowKind;
+use crate::records::counters::set_users_aside;
+use crate::records::record_cipher::{RecordCipher, decode_record};
+use crate::records::schema::UsersRecordKind;
 
 /// The bytes of the hash in a basket's key.
 const HASH_BYTES: usize = 16;
@@ -45,7 +45,7 @@ pub(crate) enum BasketBuyer {
     Unproven,
 }
 
-/// The rows with the highest keys, which are those of the last days. Within a day, keys are in a random order.
+/// The records with the highest keys, which are those of the last days. Within a day, keys are in a random order.
 #[derive(Default)]
 struct NewestBaskets {
     rows: BTreeMap<Bytes, BasketRow>,
@@ -71,15 +71,15 @@ fn count_lines(row: &BasketRow) -> usize {
 }
 
 fn read_basket_keys(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
 ) -> Result<BTreeMap<u32, DataKey>, UserReadError> {
     let mut keys = BTreeMap::new();
-    for (at, value) in scan_all(reader, &UsersRowKind::BasketKey.prefix())? {
-        let Some((day, _)) = UsersRowKind::BasketKey.read_day_part(&at) else { continue };
+    for (at, value) in scan_all(reader, &UsersRecordKind::BasketKey.prefix())? {
+        let Some((day, _)) = UsersRecordKind::BasketKey.read_day_part(&at) else { continue };
         let unwrap =
             |row: BasketKeyRow| cipher.unwrap_basket_key(day, &row.key.unwrap_or_default());
-        match decode_row(&value).and_then(unwrap) {
+        match decode_record(&value).and_then(unwrap) {
             Ok(key) => keys.extend([(day, key)]),
             Err(error) => tracing::warn!(%error, "the lists lack one day's aggregate orders"),
         }
@@ -88,38 +88,39 @@ fn read_basket_keys(
 }
 
 fn open_basket(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     keys: &BTreeMap<u32, DataKey>,
     KeyValue { key: at, value }: &KeyValue,
 ) -> Option<BasketRow> {
-    let (counted_day, name) = UsersRowKind::Basket.read_day_part(at)?;
+    let (counted_day, name) = UsersRecordKind::Basket.read_day_part(at)?;
     let key_day = name.get(HASH_BYTES..).and_then(|rest| rest.try_into().ok());
     let key = keys.get(&key_day.map_or(counted_day, u32::from_be_bytes))?;
-    cipher.open_row(key, at, value).ok()
+    cipher.open_record(key, at, value).ok()
 }
 
 /// Goes back in time until the shop's baskets have `lines_max` lines. Those of browsers have a bound of their own, so
 /// that no visitor can displace an order of the shop.
 fn read_newest_baskets(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     lines_max: usize,
 ) -> Result<impl Iterator<Item = (Bytes, BasketRow)>, UserReadError> {
     let keys = read_basket_keys(reader, cipher)?;
-    let prefix = UsersRowKind::Basket.prefix();
+    let prefix = UsersRecordKind::Basket.prefix();
     let mut of_shop = NewestBaskets::default();
     let mut of_browsers = NewestBaskets::default();
     let mut end = prefix_to_end(&prefix);
     let mut days_back = 1;
     while end != prefix && !of_shop.is_full {
         let first_day = keys.keys().nth_back(days_back);
-        let start = first_day.map_or(prefix.clone(), |day| UsersRowKind::Basket.day_key(*day, &[]));
-        // No row has the key of a whole day.
+        let start =
+            first_day.map_or(prefix.clone(), |day| UsersRecordKind::Basket.day_key(*day, &[]));
+        // No record has the key of a whole day.
         let mut after = Some(Bytes::from(start.clone()));
         while let Some(from) = after {
             let range = (Bound::Excluded(&*from), Bound::Excluded(&*end));
-            let page = reader.scan_range(range, ROWS_PER_PAGE)?;
-            after = page.get(ROWS_PER_PAGE - 1).map(|last| last.key.clone());
+            let page = reader.scan_range(range, RECORDS_PER_PAGE)?;
+            after = page.get(RECORDS_PER_PAGE - 1).map(|last| last.key.clone());
             for sealed in page {
                 let Some(row) = open_basket(cipher, &keys, &sealed) else { continue };
                 let newest = if row.is_unconfirmed { &mut of_browsers } else { &mut of_shop };
@@ -132,18 +133,18 @@ fn read_newest_baskets(
     Ok(of_shop.rows.into_iter().chain(of_browsers.rows))
 }
 
-/// Adds the newest baskets and joint buyers of a group to its counts. An older or damaged row is left out, which only
+/// Adds the newest baskets and joint buyers of a group to its counts. An older or damaged record is left out, which only
 /// lowers counts.
 pub(super) fn read_baskets(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     lines_max: usize,
     scope: CountScope,
     counts: &mut GroupCounts,
 ) -> Result<(), UserReadError> {
     let divisions = read_lineage(reader)?.map_or(0, |row| row.former_groups.len() as u32);
     for (at, row) in read_newest_baskets(reader, cipher, lines_max)? {
-        let Some((counted_day, _)) = UsersRowKind::Basket.read_day_part(&at) else { continue };
+        let Some((counted_day, _)) = UsersRecordKind::Basket.read_day_part(&at) else { continue };
         for JointBuyers { key, people } in &row.joint_buyers {
             let count = GroupCount { joint_users: *people, ..GroupCount::default() };
             counts.add_order_counter(key, count);
@@ -156,7 +157,7 @@ pub(super) fn read_baskets(
             if row.divisions != divisions {
                 set_users_aside(&mut counter, row.divisions == 0);
             }
-            counts.add_order_counter(&former.key, GroupCount::from_row(&counter));
+            counts.add_order_counter(&former.key, GroupCount::from_record(&counter));
         }
         let buyer = match row.divisions {
             _ if row.lacks_customer => BasketBuyer::Unproven,

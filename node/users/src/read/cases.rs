@@ -4,12 +4,12 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::{CaseRow, ComplaintRow};
 use bailiwick_proto::v1;
 
-use super::{RowReader, UserReadError, UserRows, scan_all};
-use crate::RowCipher;
+use super::{RecordReader, UserReadError, UserReader, scan_all};
+use crate::RecordCipher;
 use crate::crypto::UserKey;
-use crate::rows::record::RecordDetail;
-use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::UsersRowKind;
+use crate::records::head::HeadDetail;
+use crate::records::record_cipher::decode_record;
+use crate::records::schema::UsersRecordKind;
 
 /// A case, with the parts of its key.
 #[derive(Debug, Clone)]
@@ -23,17 +23,17 @@ pub struct StoredCase {
 
 /// Reads the cases of one user, or all of a group.
 pub fn read_cases(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: Option<&UserKey>,
 ) -> Result<Vec<StoredCase>, UserReadError> {
-    let kind = UsersRowKind::Case;
-    let prefix = user.map_or_else(|| kind.prefix(), |user| kind.user_row_key(user));
+    let kind = UsersRecordKind::Case;
+    let prefix = user.map_or_else(|| kind.prefix(), |user| kind.user_record_key(user));
     let mut cases = Vec::new();
     for (key, value) in scan_all(reader, &prefix)? {
         if let Some((user, id)) = kind.read_user_part(&key)
             && let Ok(id) = id.try_into()
         {
-            cases.push(StoredCase { user, id, row: decode_row(&value)? });
+            cases.push(StoredCase { user, id, row: decode_record(&value)? });
         }
     }
     Ok(cases)
@@ -41,14 +41,14 @@ pub fn read_cases(
 
 /// Reads the complaints of a user, the newest first.
 pub fn read_complaints(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Pinned<Vec<v1::Complaint>>, UserReadError> {
     let mut found = Vec::new();
-    if let Some(rows) = UserRows::open(reader, cipher, user, RecordDetail::Choices)? {
-        for (key, value) in rows.read_rows(UsersRowKind::Complaint)? {
-            found.extend(rows.open_row::<ComplaintRow>(&key, &value)?.complaint);
+    if let Some(rows) = UserReader::open(reader, cipher, user, HeadDetail::Choices)? {
+        for (key, value) in rows.read_records(UsersRecordKind::Complaint)? {
+            found.extend(rows.open_record::<ComplaintRow>(&key, &value)?.complaint);
         }
     }
     found.sort_by(|one, other| other.at.cmp(&one.at));

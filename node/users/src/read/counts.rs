@@ -6,10 +6,12 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
 
 use super::baskets::{CountedBasket, read_baskets};
-use super::{RowReader, UserReadError, scan_all};
-use crate::rows::counters::PlayWeighting;
-use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::{SEALED_NAME_MARK, UsersRowKind, kind_key_to_kinds, pair_key_to_items};
+use super::{RecordReader, UserReadError, scan_all};
+use crate::records::counters::PlayWeighting;
+use crate::records::record_cipher::{RecordCipher, decode_record};
+use crate::records::schema::{
+    SEALED_NAME_MARK, UsersRecordKind, kind_key_to_kinds, pair_key_to_items,
+};
 
 /// The counter of an item or a pair in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -62,7 +64,7 @@ pub struct GroupCounts {
 }
 
 impl GroupCount {
-    pub(super) fn from_row(row: &CounterRow) -> Self {
+    pub(super) fn from_record(row: &CounterRow) -> Self {
         Self {
             users: row.people.max(row.day_best),
             linked_users: row.people,
@@ -84,18 +86,19 @@ impl GroupCounts {
 
     /// Reads all counters of a group, and its newest baskets. Blocks on the disk.
     pub fn read(
-        reader: &RowReader,
-        cipher: &RowCipher,
+        reader: &RecordReader,
+        cipher: &RecordCipher,
         weighting: PlayWeighting,
         basket_lines_max: usize,
         scope: CountScope,
     ) -> Result<Self, UserReadError> {
         let mut counts = Self::default();
-        // Sealed rows come first, so that a counter which is sealed meanwhile does not count twice.
+        // Sealed records come first, so that a counter which is sealed meanwhile does not count twice.
         read_baskets(reader, cipher, basket_lines_max, scope, &mut counts)?;
-        for kind in [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter] {
+        for kind in [UsersRecordKind::Counter, UsersRecordKind::Pair, UsersRecordKind::KindCounter]
+        {
             for (key, value) in scan_all(reader, &kind.prefix())? {
-                let Ok(mut row) = decode_row::<CounterRow>(&value) else { continue };
+                let Ok(mut row) = decode_record::<CounterRow>(&value) else { continue };
                 if scope == CountScope::Shareable {
                     let part = row.shareable.unwrap_or_default();
                     row = CounterRow { joint_people: row.joint_people, ..*part };
@@ -103,7 +106,7 @@ impl GroupCounts {
                 let weigh = |row: &CounterRow| GroupCount {
                     weight: weighting.weigh_counter(row) as f32,
                     unplayed: (row.weight - weighting.weigh_counter(row)) as f32,
-                    ..GroupCount::from_row(row)
+                    ..GroupCount::from_record(row)
                 };
                 let count = weigh(&row);
                 if let Some(item) = cipher.open_counter_key(&key) {
@@ -130,8 +133,8 @@ impl GroupCounts {
 
 /// Reads the counts of a group that shares the bound on baskets with no other. Blocks on the disk.
 pub fn read_counts(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     weighting: PlayWeighting,
 ) -> Result<GroupCounts, UserReadError> {
     GroupCounts::read(reader, cipher, weighting, GroupCounts::BASKET_LINES_MAX, CountScope::All)
@@ -139,17 +142,17 @@ pub fn read_counts(
 
 /// Lists the next keys of counters that name their items or kinds in plain text. The list is empty at the end.
 pub fn list_plain_counters(
-    reader: &RowReader,
+    reader: &RecordReader,
     after: &[u8],
 ) -> Result<Vec<Vec<u8>>, UserReadError> {
     // These stand in the order of their keys.
-    for kind in [UsersRowKind::KindCounter, UsersRowKind::Counter, UsersRowKind::Pair] {
+    for kind in [UsersRecordKind::KindCounter, UsersRecordKind::Counter, UsersRecordKind::Pair] {
         let prefix = kind.prefix();
         if after > prefix.as_slice() && !after.starts_with(&prefix) {
             continue;
         }
         let start = match kind {
-            UsersRowKind::Counter => kind.named_key([SEALED_NAME_MARK + 1]),
+            UsersRecordKind::Counter => kind.named_key([SEALED_NAME_MARK + 1]),
             _ => kind.prefix(),
         };
         let rows = reader.scan_prefix(&prefix, Some(after.max(&start)), EVENTS_MAX)?;

@@ -7,11 +7,11 @@ use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::{DAY_MS, compute_deadline};
 use bailiwick_proto::store::{self, ErasedLearning, ErasureRow, LinkedErasure, Sealed, UserRole};
 
-use super::{ROWS_PER_PAGE, RowReader, UserReadError, read_tombstone};
+use super::{RECORDS_PER_PAGE, RecordReader, UserReadError, read_tombstone};
 use crate::crypto::UserKey;
-use crate::rows::counters::day_of;
-use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::{UsersRowKind, dedup_hash_key, erasure_row_key};
+use crate::records::counters::day_of;
+use crate::records::record_cipher::decode_record;
+use crate::records::schema::{UsersRecordKind, dedup_hash_key, erasure_record_key};
 
 /// The progress of an erasure. It names no user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,16 +46,16 @@ pub struct ErasureProgress {
 
 /// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
 pub fn read_erasure(
-    reader: &RowReader,
+    reader: &RecordReader,
     receipt: &[u8; 32],
 ) -> Result<Option<ErasureProgress>, UserReadError> {
-    let Some(row) = reader.get(&erasure_row_key(receipt))? else { return Ok(None) };
-    row_to_progress(decode_row(&row)?).map(Some)
+    let Some(row) = reader.get(&erasure_record_key(receipt))? else { return Ok(None) };
+    row_to_progress(decode_record(&row)?).map(Some)
 }
 
 /// Reads the erasures of a group that `is_wanted` accepts. One that can't be read is left out.
 pub fn list_erasures(
-    reader: &RowReader,
+    reader: &RecordReader,
     is_wanted: impl Fn(&ErasureProgress) -> bool,
 ) -> Result<Vec<ErasureProgress>, UserReadError> {
     let mut found = Vec::new();
@@ -65,17 +65,17 @@ pub fn list_erasures(
 
 /// Reads a page at a time, since each login leaves an erasure.
 fn visit_erasures(
-    reader: &RowReader,
+    reader: &RecordReader,
     mut visit: impl FnMut(ErasureRow),
 ) -> Result<(), UserReadError> {
-    let prefix = UsersRowKind::Erasure.prefix();
+    let prefix = UsersRecordKind::Erasure.prefix();
     let mut after = None::<bytes::Bytes>;
     loop {
-        let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
-        for erasure in page.iter().filter_map(|row| decode_row(&row.value).ok()) {
+        let page = reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE)?;
+        for erasure in page.iter().filter_map(|row| decode_record(&row.value).ok()) {
             visit(erasure);
         }
-        match page.get(ROWS_PER_PAGE - 1) {
+        match page.get(RECORDS_PER_PAGE - 1) {
             Some(last) => after = Some(last.key.clone()),
             None => return Ok(()),
         }
@@ -84,7 +84,7 @@ fn visit_erasures(
 
 /// Reads the time of the request for the user's last erasure, also for one by a move or a merge.
 pub fn read_last_erasure(
-    reader: &RowReader,
+    reader: &RecordReader,
     user: &UserKey,
 ) -> Result<Option<UnixMillis>, UserReadError> {
     Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.asked_ms)))
@@ -129,12 +129,12 @@ pub struct ErasureCounts {
 
 /// Counts the users whose histories have gone since a given time. Those without an erasure count as one.
 pub fn count_departures(
-    reader: &RowReader,
+    reader: &RecordReader,
     since: UnixMillis,
 ) -> Result<ErasureCounts, UserReadError> {
     let mut found = ErasureCounts::default();
-    if let Some(row) = reader.get(&UsersRowKind::Departures.prefix())? {
-        let store::DeparturesRow { spans, .. } = decode_row(&row)?;
+    if let Some(row) = reader.get(&UsersRecordKind::Departures.prefix())? {
+        let store::DeparturesRow { spans, .. } = decode_record(&row)?;
         if spans.iter().any(|span| (span.from_ms..span.until_ms).contains(&since.0)) {
             found.count_user(ErasedLearning::Perhaps);
         }
@@ -179,7 +179,7 @@ pub fn weigh_departure(
 /// Returns whether the deduplication hashes that an erasure at the time `erased` left are gone. They stand under the
 /// day after it.
 pub fn are_dedup_hashes_expired(
-    reader: &RowReader,
+    reader: &RecordReader,
     erased: UnixMillis,
 ) -> Result<bool, UserReadError> {
     let [from, to] = [0, day_of(erased).unwrap_or_default().saturating_add(2)]
@@ -188,7 +188,7 @@ pub fn are_dedup_hashes_expired(
 }
 
 /// Returns the index of the last log entry after the user's erasure that may carry the erased key, or 0.
-pub fn read_refused_index(reader: &RowReader, user: &UserKey) -> Result<u64, UserReadError> {
+pub fn read_refused_index(reader: &RecordReader, user: &UserKey) -> Result<u64, UserReadError> {
     Ok(read_tombstone(reader, user)?.map_or(0, |row| row.refused_index))
 }
 

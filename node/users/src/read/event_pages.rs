@@ -7,13 +7,13 @@ use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_raft::store::machine::KeyValue;
 
-use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
+use super::{RECORDS_PER_PAGE, RecordReader, UserReadError, UserReader};
 use crate::crypto::UserKey;
-use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
-use crate::rows::event::{event_row_key, hash_event_id};
-use crate::rows::record::RecordDetail;
-use crate::rows::schema::UsersRowKind;
-use crate::{EventKind, RowCipher, UserEvent};
+use crate::records::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
+use crate::records::event::{event_record_key, hash_event_id};
+use crate::records::head::HeadDetail;
+use crate::records::schema::UsersRecordKind;
+use crate::{EventKind, RecordCipher, UserEvent};
 
 /// The most bytes of an exported event without its three ids.
 const FIXED_EVENT_BYTES: usize = 68;
@@ -51,27 +51,27 @@ impl ContestedCard {
     }
 }
 
-/// The reader of one user's events. Each method fails with a [`UserReadError`] if a row can't be read.
+/// The reader of one user's events. Each method fails with a [`UserReadError`] if a record can't be read.
 pub struct EventReader<'a> {
-    cipher: &'a RowCipher,
-    rows: Option<UserRows<'a>>,
+    cipher: &'a RecordCipher,
+    rows: Option<UserReader<'a>>,
 }
 
 impl<'a> EventReader<'a> {
-    /// Opens the user's rows. An unknown user has no events.
+    /// Opens the user's records. An unknown user has no events.
     pub fn open(
-        reader: &'a RowReader,
-        cipher: &'a RowCipher,
+        reader: &'a RecordReader,
+        cipher: &'a RecordCipher,
         user: &UserKey,
     ) -> Result<Self, UserReadError> {
-        Ok(Self { cipher, rows: UserRows::open(reader, cipher, user, RecordDetail::Choices)? })
+        Ok(Self { cipher, rows: UserReader::open(reader, cipher, user, HeadDetail::Choices)? })
     }
 
-    pub(super) fn from_rows(rows: UserRows<'a>) -> Self {
+    pub(super) fn from_rows(rows: UserReader<'a>) -> Self {
         Self { cipher: rows.cipher, rows: Some(rows) }
     }
 
-    /// Reads the oldest events after a position. Rows are stored by hash, so each page reads all of them.
+    /// Reads the oldest events after a position. Records are stored by hash, so each page reads all of them.
     pub fn read_by_time(
         &self,
         after: Option<&TimePosition>,
@@ -99,7 +99,7 @@ impl<'a> EventReader<'a> {
         Ok(Pinned::new(self.cipher.home().clone(), page))
     }
 
-    /// Reads the next events in the order of their rows. The first page begins after the empty position.
+    /// Reads the next events in the order of their records. The first page begins after the empty position.
     pub fn read_by_row(&self, after: &[u8]) -> Result<Pinned<EventPage<Vec<u8>>>, UserReadError> {
         Ok(Pinned::new(self.cipher.home().clone(), self.scan_rows(after)?))
     }
@@ -148,9 +148,9 @@ impl<'a> EventReader<'a> {
 
     pub(super) fn find_event(&self, id: &EventId) -> Result<Option<UserEvent>, UserReadError> {
         let Some(user) = &self.rows else { return Ok(None) };
-        let key = event_row_key(&user.person, &user.key, id);
+        let key = event_record_key(&user.person, &user.key, id);
         if let Some(value) = user.reader.get(&key)? {
-            return Ok(Some(UserEvent::from_row(&user.open_row(&key, &value)?)?));
+            return Ok(Some(UserEvent::from_record(&user.open_record(&key, &value)?)?));
         }
         let Some(row) = read_buckets(user, &hash_event_id(&user.key, id), 1)?.pop() else {
             return Ok(None);
@@ -173,19 +173,19 @@ impl<'a> EventReader<'a> {
         Ok(())
     }
 
-    /// The position is the keyed hash of an event's id. Events move from rows of their own to buckets, so reading in that
+    /// The position is the keyed hash of an event's id. Events move from records of their own to buckets, so reading in that
     /// order misses none.
     fn scan_rows(&self, after: &[u8]) -> Result<EventPage<Vec<u8>>, UserReadError> {
         let Some(user) = &self.rows else {
             return Ok(EventPage { events: Vec::new(), next: None });
         };
-        let prefix = UsersRowKind::Event.user_row_key(&user.person);
-        let last_key = UsersRowKind::Event.user_part_key(&user.person, after);
-        let rows = user.reader.scan_prefix(&prefix, Some(&last_key), ROWS_PER_PAGE)?;
+        let prefix = UsersRecordKind::Event.user_record_key(&user.person);
+        let last_key = UsersRecordKind::Event.user_part_key(&user.person, after);
+        let rows = user.reader.scan_prefix(&prefix, Some(&last_key), RECORDS_PER_PAGE)?;
         let buckets = read_buckets(user, after, BUCKETS_PER_PAGE)?;
         let mut events = Vec::new();
         for row in &rows {
-            events.push(UserEvent::from_row(&user.open_row(&row.key, &row.value)?)?);
+            events.push(UserEvent::from_record(&user.open_record(&row.key, &row.value)?)?);
         }
         for row in &buckets {
             events.extend(
@@ -193,8 +193,8 @@ impl<'a> EventReader<'a> {
             );
         }
         let last_row = rows
-            .get(ROWS_PER_PAGE - 1)
-            .and_then(|row| UsersRowKind::Event.read_user_part(&row.key));
+            .get(RECORDS_PER_PAGE - 1)
+            .and_then(|row| UsersRecordKind::Event.read_user_part(&row.key));
         let last_bucket = buckets
             .get(BUCKETS_PER_PAGE - 1)
             .map(|row| [key_to_bound(&row.key), u64::MAX].map(u64::to_be_bytes).concat());
@@ -214,7 +214,7 @@ impl<'a> EventReader<'a> {
 
 /// Reads the first buckets from the one that would hold `hash`.
 fn read_buckets(
-    user: &UserRows<'_>,
+    user: &UserReader<'_>,
     hash: &[u8],
     limit: usize,
 ) -> Result<Vec<KeyValue>, UserReadError> {

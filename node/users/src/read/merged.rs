@@ -4,11 +4,11 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::MergedRow;
 use bailiwick_raft::types::LogVersion;
 
-use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
-use crate::RowCipher;
+use super::{RECORDS_PER_PAGE, RecordReader, UserReadError, UserReader};
+use crate::RecordCipher;
 use crate::crypto::UserKey;
-use crate::rows::record::RecordDetail;
-use crate::rows::schema::UsersRowKind;
+use crate::records::head::HeadDetail;
+use crate::records::schema::UsersRecordKind;
 
 /// The users that were merged with one user.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -29,25 +29,25 @@ pub struct MergedUsers {
 
 /// Reads with whom a user was merged.
 pub fn read_merged_users(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<MergedUsers, UserReadError> {
-    // Most users have no link, and their record need not be opened.
-    if reader.get(&UsersRowKind::Merged.user_row_key(user))?.is_none() {
+    // Most users have no link, and their head need not be opened.
+    if reader.get(&UsersRecordKind::Merged.user_record_key(user))?.is_none() {
         return Ok(MergedUsers::default());
     }
-    let rows = UserRows::open(reader, cipher, user, RecordDetail::Choices)?;
+    let rows = UserReader::open(reader, cipher, user, HeadDetail::Choices)?;
     let Some(rows) = rows else { return Ok(MergedUsers::default()) };
     let MergedRow { account, guests, first_guest, is_renamed, renamed_ms, .. } =
-        rows.read_row(UsersRowKind::Merged)?.unwrap_or_default();
-    // Before log version 16, the record names no newest id.
+        rows.read_record(UsersRecordKind::Merged)?.unwrap_or_default();
+    // Before log version 16, the head names no newest id.
     let is_checked = reader.log_version() >= LogVersion::CHECKED_LINKS;
     let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
     let account = account.and_then(to_key);
     Ok(MergedUsers {
         account,
-        newest_id: if is_checked { rows.record.newest_id } else { account.filter(|_| is_renamed) },
+        newest_id: if is_checked { rows.head.newest_id } else { account.filter(|_| is_renamed) },
         renamed_at: renamed_ms.map(UnixMillis),
         is_renamed,
         first_guest: first_guest.and_then(to_key),
@@ -57,12 +57,12 @@ pub fn read_merged_users(
 
 /// Lists the next page of a group's users who have a link. It is empty at the end.
 pub fn list_merged_users(
-    reader: &RowReader,
+    reader: &RecordReader,
     after: Option<UserKey>,
 ) -> Result<Vec<UserKey>, UserReadError> {
-    let kind = UsersRowKind::Merged;
-    let prefix = UsersRowKind::Merged.prefix();
-    let after = after.map(|user| kind.user_row_key(&user));
-    let rows = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
+    let kind = UsersRecordKind::Merged;
+    let prefix = UsersRecordKind::Merged.prefix();
+    let after = after.map(|user| kind.user_record_key(&user));
+    let rows = reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE)?;
     Ok(rows.iter().filter_map(|row| Some(kind.read_user_part(&row.key)?.0)).collect())
 }

@@ -4,21 +4,21 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::{Interaction, MovingProfile};
 
-use super::{RowReader, UserReadError, UserRows, read_any_tombstone};
+use super::{RecordReader, UserReadError, UserReader, read_any_tombstone};
 use crate::crypto::UserKey;
-use crate::rows::record::RecordDetail;
-use crate::rows::tombstone::find_forgotten_at;
-use crate::{EventKind, RowCipher};
+use crate::records::head::HeadDetail;
+use crate::records::tombstone::find_forgotten_at;
+use crate::{EventKind, RecordCipher};
 
 /// Reads a user's whole profile. Each part has the kind of event by which a law decides about it.
 pub fn read_moving_profile(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Pinned<MovingProfile>, UserReadError> {
     let forgotten_at = read_any_tombstone(reader, user)?.as_ref().and_then(find_forgotten_at);
-    let rows = UserRows::open(reader, cipher, user, RecordDetail::Counts)?;
-    let record = rows.map(|rows| rows.record).unwrap_or_default();
+    let rows = UserReader::open(reader, cipher, user, HeadDetail::Counts)?;
+    let head = rows.map(|rows| rows.head).unwrap_or_default();
     let build_entry = |item: &str, at_ms, kind: EventKind| Interaction {
         item: item.to_owned(),
         at_ms,
@@ -26,15 +26,15 @@ pub fn read_moving_profile(
         ..Interaction::default()
     };
     // Profiles from before log version 4 hold blocks, which move as instructions.
-    let entries = record.entries().filter(|entry| entry.kind != EventKind::Block.as_str());
-    let follows = record.profile.follows.iter();
-    let older = record.list_older_items();
+    let entries = head.entries().filter(|entry| entry.kind != EventKind::Block.as_str());
+    let follows = head.profile.follows.iter();
+    let older = head.list_older_items();
     let profile = MovingProfile {
         entries: entries.cloned().collect(),
         follows: follows.map(|it| build_entry(&it.item, it.at_ms, EventKind::Follow)).collect(),
         older: older.map(|(item, at_ms)| build_entry(item, at_ms, EventKind::View)).collect(),
         forgotten_ms: forgotten_at.map(|at| at.0),
-        interests_ms: record.interests_ms,
+        interests_ms: head.interests_ms,
         counted_items: Vec::new(),
     };
     Ok(Pinned::new(cipher.home().clone(), profile))
@@ -42,27 +42,27 @@ pub fn read_moving_profile(
 
 /// Returns whether a user has an event from before a time, or the entry that one has left in the profile.
 pub fn has_events_before(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
     time: UnixMillis,
 ) -> Result<bool, UserReadError> {
-    let Some(UserRows { record, .. }) =
-        UserRows::open(reader, cipher, user, RecordDetail::Profile)?
+    let Some(UserReader { head, .. }) =
+        UserReader::open(reader, cipher, user, HeadDetail::Profile)?
     else {
         return Ok(false);
     };
-    let entries = record.entries().chain(&record.profile.follows).map(|entry| entry.at_ms);
-    Ok(entries.chain(record.oldest_ms).chain(record.older_ms).any(|at_ms| at_ms < time.0))
+    let entries = head.entries().chain(&head.profile.follows).map(|entry| entry.at_ms);
+    Ok(entries.chain(head.oldest_ms).chain(head.older_ms).any(|at_ms| at_ms < time.0))
 }
 
 /// Reads the items whose counters hold the user. They stay in this domain.
 pub fn read_counted_items(
-    reader: &RowReader,
-    cipher: &RowCipher,
+    reader: &RecordReader,
+    cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Pinned<Vec<String>>, UserReadError> {
-    let rows = UserRows::open(reader, cipher, user, RecordDetail::Counts)?;
-    let record = rows.map(|rows| rows.record).unwrap_or_default();
-    Ok(Pinned::new(cipher.home().clone(), record.counted_days.into_keys().collect()))
+    let rows = UserReader::open(reader, cipher, user, HeadDetail::Counts)?;
+    let head = rows.map(|rows| rows.head).unwrap_or_default();
+    Ok(Pinned::new(cipher.home().clone(), head.counted_days.into_keys().collect()))
 }

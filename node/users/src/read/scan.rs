@@ -9,29 +9,30 @@ use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 
 use super::{
-    EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
+    EventReader, RECORDS_PER_PAGE, RecordReader, TrainingProfile, UserReadError, UserReader,
+    scan_all,
 };
 use crate::crypto::{EntropySource, UserKey};
-use crate::rows::counters::drop_expired_users;
-use crate::rows::record::RecordDetail;
-use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::{UsersRowKind, is_row_expired};
-use crate::{RetentionLimits, RowCipher, StoredRequestFacts};
+use crate::records::counters::drop_expired_users;
+use crate::records::head::HeadDetail;
+use crate::records::record_cipher::decode_record;
+use crate::records::schema::{UsersRecordKind, is_record_expired};
+use crate::{RecordCipher, RetentionLimits, StoredRequestFacts};
 
 /// The users of a group, in the order of their keys. The keys are hashes, so the first users are a fair sample.
 pub struct UserScan<'a> {
-    reader: &'a RowReader,
-    cipher: &'a RowCipher,
+    reader: &'a RecordReader,
+    cipher: &'a RecordCipher,
     page: VecDeque<KeyValue>,
     /// The last user that was read.
     pub after: Option<UserKey>,
-    /// The number of users that were left out, since their rows can't be read.
+    /// The number of users that were left out, since their records can't be read.
     pub unreadable: u64,
 }
 
 /// One user of a scan.
 pub struct ScannedUser<'a> {
-    rows: UserRows<'a>,
+    rows: UserReader<'a>,
     /// The facts that the app last sent.
     pub facts: Option<StoredRequestFacts>,
 }
@@ -47,7 +48,7 @@ pub struct DueData {
 
 impl<'a> UserScan<'a> {
     /// Begins a scan after a user, or at the first one.
-    pub fn new(reader: &'a RowReader, cipher: &'a RowCipher, after: Option<UserKey>) -> Self {
+    pub fn new(reader: &'a RecordReader, cipher: &'a RecordCipher, after: Option<UserKey>) -> Self {
         Self { reader, cipher, page: VecDeque::new(), after, unreadable: 0 }
     }
 
@@ -61,23 +62,23 @@ impl<'a> UserScan<'a> {
     ) -> Result<Option<(UserKey, T)>, StoreError> {
         loop {
             if self.page.is_empty() {
-                let after = self.after.map(|user| UsersRowKind::Key.user_row_key(&user));
-                let prefix = UsersRowKind::Key.prefix();
+                let after = self.after.map(|user| UsersRecordKind::Key.user_record_key(&user));
+                let prefix = UsersRecordKind::Key.prefix();
                 self.page =
-                    self.reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?.into();
+                    self.reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE)?.into();
             }
             let Some(row) = self.page.pop_front() else { return Ok(None) };
-            let user = UsersRowKind::Key.read_user_part(&row.key);
+            let user = UsersRecordKind::Key.read_user_part(&row.key);
             let user = user.map_or(UserKey::from_bytes([u8::MAX; 32]), |(user, _)| user);
             self.after = Some(user);
-            let rows = UserRows::from_key_row(
+            let rows = UserReader::from_key_record(
                 self.reader,
                 self.cipher,
                 &user,
                 &row.value,
-                RecordDetail::Profile,
+                HeadDetail::Profile,
             );
-            let open = |rows: UserRows<'a>| read(ScannedUser { facts: rows.read_facts()?, rows });
+            let open = |rows: UserReader<'a>| read(ScannedUser { facts: rows.read_facts()?, rows });
             match rows.and_then(|rows| rows.map(open).transpose()) {
                 Ok(Some(found)) => return Ok(Some((user, found))),
                 Ok(None) => {}
@@ -96,16 +97,16 @@ impl ScannedUser<'_> {
 
     /// Returns whether an expiry has something to delete or to convert.
     pub fn is_due(&self, limits: RetentionLimits) -> bool {
-        self.rows.record.is_due(limits) || self.is_counted_guest()
+        self.rows.head.is_due(limits) || self.is_counted_guest()
     }
 
     /// Returns whether an earlier release has left a merged guest in the counters. Any command takes it out.
     fn is_counted_guest(&self) -> bool {
-        let UserRows { reader, cipher, person, record, .. } = &self.rows;
-        record.role == UserRole::Guest
+        let UserReader { reader, cipher, person, head, .. } = &self.rows;
+        head.role == UserRole::Guest
             && reader.log_version() >= LogVersion::COUNT_RELEASE
-            && UserRows::open(reader, cipher, person, RecordDetail::Counts)
-                .is_ok_and(|rows| rows.is_some_and(|rows| !rows.record.counted_days.is_empty()))
+            && UserReader::open(reader, cipher, person, HeadDetail::Counts)
+                .is_ok_and(|rows| rows.is_some_and(|rows| !rows.head.counted_days.is_empty()))
     }
 
     /// Draws a new data key for the user, if the present one is of an earlier epoch.
@@ -113,7 +114,7 @@ impl ScannedUser<'_> {
         &self,
         entropy: &dyn EntropySource,
     ) -> Result<Option<KeyRenewal>, UserReadError> {
-        let UserRows { cipher, person, key, wrapped_key, .. } = &self.rows;
+        let UserReader { cipher, person, key, wrapped_key, .. } = &self.rows;
         if wrapped_key.epoch >= cipher.current_epoch() {
             return Ok(None);
         }
@@ -124,9 +125,9 @@ impl ScannedUser<'_> {
         }))
     }
 
-    /// Returns whether the user is a guest whose rows are past their time.
+    /// Returns whether the user is a guest whose records are past their time.
     pub fn is_unused_guest(&self, limits: RetentionLimits) -> bool {
-        self.rows.record.role == UserRole::Guest && self.rows.record.is_unused(limits)
+        self.rows.head.role == UserRole::Guest && self.rows.head.is_unused(limits)
     }
 
     /// Reads all events, and counts what an expiry by `limits` would delete, and one by `spared` would not.
@@ -135,12 +136,12 @@ impl ScannedUser<'_> {
         limits: RetentionLimits,
         spared: RetentionLimits,
     ) -> Result<DueData, UserReadError> {
-        let record = &self.rows.record;
-        let chosen_ms = match &record.consent {
-            Some(row) if record.has_event_rows => Some(row.changed_ms),
+        let head = &self.rows.head;
+        let chosen_ms = match &head.consent {
+            Some(row) if head.has_event_rows => Some(row.changed_ms),
             _ => None,
         };
-        let mut used_ms = record.used_ms.or(chosen_ms);
+        let mut used_ms = head.used_ms.or(chosen_ms);
         let mut all = 0;
         let mut older = 0;
         let mut older_spared = 0;
@@ -161,35 +162,35 @@ impl ScannedUser<'_> {
     }
 }
 
-/// Lists the keys of the rows of no living user that are wholly or partly past the times of `limits`.
-pub fn list_expired_rows(
-    reader: &RowReader,
+/// Lists the keys of the records of no living user that are wholly or partly past the times of `limits`.
+pub fn list_expired_records(
+    reader: &RecordReader,
     limits: &Expire,
 ) -> Result<Vec<Vec<u8>>, UserReadError> {
     let mut found = Vec::new();
     for kind in [
-        UsersRowKind::Tombstone,
-        UsersRowKind::Erasure,
-        UsersRowKind::Outbox,
-        UsersRowKind::Counter,
-        UsersRowKind::Pair,
-        UsersRowKind::Basket,
-        UsersRowKind::BasketKey,
-        UsersRowKind::Tally,
-        UsersRowKind::Case,
-        UsersRowKind::LogHead,
-        UsersRowKind::Census,
-        UsersRowKind::KindCounter,
-        UsersRowKind::OrderHash,
-        UsersRowKind::Revenue,
-        UsersRowKind::Exposure,
-        UsersRowKind::TestState,
+        UsersRecordKind::Tombstone,
+        UsersRecordKind::Erasure,
+        UsersRecordKind::Outbox,
+        UsersRecordKind::Counter,
+        UsersRecordKind::Pair,
+        UsersRecordKind::Basket,
+        UsersRecordKind::BasketKey,
+        UsersRecordKind::Tally,
+        UsersRecordKind::Case,
+        UsersRecordKind::LogHead,
+        UsersRecordKind::Census,
+        UsersRecordKind::KindCounter,
+        UsersRecordKind::OrderHash,
+        UsersRecordKind::Revenue,
+        UsersRecordKind::Exposure,
+        UsersRecordKind::TestState,
     ] {
         let rows = scan_all(reader, &kind.prefix())?;
         found.extend(
             rows.iter()
                 .filter(|(key, value)| {
-                    is_row_expired(key, value, limits)
+                    is_record_expired(key, value, limits)
                         || drop_expired_users(key, value, limits).is_some()
                 })
                 .map(|(key, _)| key.to_vec()),
@@ -199,7 +200,7 @@ pub fn list_expired_rows(
 }
 
 /// Reads the result of the group's last expiry.
-pub fn read_last_scan(reader: &RowReader) -> Result<Option<ScanRow>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Scan.prefix())?;
-    Ok(row.map(|row| decode_row(&row)).transpose()?)
+pub fn read_last_scan(reader: &RecordReader) -> Result<Option<ScanRow>, UserReadError> {
+    let row = reader.get(&UsersRecordKind::Scan.prefix())?;
+    Ok(row.map(|row| decode_record(&row)).transpose()?)
 }

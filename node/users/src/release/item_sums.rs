@@ -5,7 +5,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{DailyCount, ItemNumbering, count_proven_users};
 
 use crate::read::GroupCount;
-use crate::rows::counters::fade_count;
+use crate::records::counters::fade_count;
 
 /// The sum of one item's counters.
 #[derive(Clone, Copy, Default)]

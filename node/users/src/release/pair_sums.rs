@@ -12,7 +12,7 @@ use bailiwick_learning::{ItemNumbering, OrderCounts, OrderPair, PartnerSums, wei
 use bailiwick_proto::store::BasketLine;
 
 use crate::read::{BasketBuyer, CountedBasket, GroupCount, GroupCounts};
-use crate::rows::counters::fade_slowly;
+use crate::records::counters::fade_slowly;
 
 /// Beyond this many pairs, about 100 MB, those below the least floor are left out.
 const RARE_PAIRS_MAX: usize = 4_000_000;
@@ -123,12 +123,12 @@ struct NumberedLine {
 /// A basket, or a counter as a basket of its one or two parts.
 struct PairSource<'a> {
     group: u32,
-    row: SourceRow<'a>,
+    row: SourceRecord<'a>,
     weight: f32,
     lines: Box<[NumberedLine]>,
 }
 
-enum SourceRow<'a> {
+enum SourceRecord<'a> {
     Basket(&'a CountedBasket),
     Counter(&'a GroupCount),
 }
@@ -179,7 +179,7 @@ impl<'a> PairIndex<'a> {
         let lines = numbers.map(|number| NumberedLine { number, repeats: 0 }).collect();
         self.add_source(PairSource {
             group,
-            row: SourceRow::Counter(count),
+            row: SourceRecord::Counter(count),
             weight: count.weight,
             lines,
         });
@@ -198,7 +198,7 @@ impl<'a> PairIndex<'a> {
             let by_size = weigh_order_size(basket.line_count as usize);
             let weight = by_size * fade_slowly((self.newest_day - basket.order_day).into()) as f32;
             let lines = basket.lines.iter().map(&number_line).collect();
-            self.add_source(PairSource { group, row: SourceRow::Basket(basket), weight, lines });
+            self.add_source(PairSource { group, row: SourceRecord::Basket(basket), weight, lines });
         }
     }
 
@@ -243,7 +243,7 @@ impl<'a> PairIndex<'a> {
         let Some(source) = self.sources.get(posting.source as usize) else { return };
         let Some(own) = source.lines.get(posting.position as usize) else { return };
         let is_repeat = |line: &NumberedLine, position: u32| line.repeats >> position & 1 == 1;
-        if matches!(source.row, SourceRow::Basket(_)) || source.lines.len() == 1 {
+        if matches!(source.row, SourceRecord::Basket(_)) || source.lines.len() == 1 {
             single.add_source(source, is_repeat(own, posting.position));
         }
         for (position, other) in (0..).zip(&source.lines) {
@@ -287,9 +287,9 @@ impl PairSum {
             self.group = source.group;
         }
         match source.row {
-            SourceRow::Basket(_) if is_repeat => {}
-            SourceRow::Basket(basket) => self.add_basket(basket),
-            SourceRow::Counter(count) => {
+            SourceRecord::Basket(_) if is_repeat => {}
+            SourceRecord::Basket(basket) => self.add_basket(basket),
+            SourceRecord::Counter(count) => {
                 self.users.of_group = self.users.of_group.max(count.users);
                 self.former_users.of_group = self.former_users.of_group.max(count.former_users);
                 self.joint_users = self.joint_users.max(count.joint_users);

@@ -11,13 +11,13 @@ use bailiwick_proto::store::CounterRow;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use crate::read::RowReader;
-use crate::rows::counters::{HALF_LIFE_DAYS, PlayWeighting, fade_count};
-use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::UsersRowKind;
+use crate::read::RecordReader;
+use crate::records::counters::{HALF_LIFE_DAYS, PlayWeighting, fade_count};
+use crate::records::record_cipher::{RecordCipher, decode_record};
+use crate::records::schema::UsersRecordKind;
 
-/// The number of rows read at once during a reload.
-const ROWS_PER_PAGE: usize = 4096;
+/// The number of records read at once during a reload.
+const RECORDS_PER_PAGE: usize = 4096;
 
 /// Returns the leading items that at least `k_min` users of these groups took, heaviest first. Each user is in one
 /// group only, so the groups' counts add up.
@@ -96,7 +96,7 @@ struct ItemCounter {
 struct PopularityRank(i64);
 
 impl ItemCounter {
-    fn from_row(row: &CounterRow, weighting: PlayWeighting) -> Self {
+    fn from_record(row: &CounterRow, weighting: PlayWeighting) -> Self {
         let linked = row.people;
         let counted = row.day_best;
         let joint = row.joint_people;
@@ -171,7 +171,9 @@ impl ItemPopularity {
     }
 
     fn decode_counter(&self, value: &[u8]) -> Option<ItemCounter> {
-        decode_row::<CounterRow>(value).ok().map(|row| ItemCounter::from_row(&row, self.weighting))
+        decode_record::<CounterRow>(value)
+            .ok()
+            .map(|row| ItemCounter::from_record(&row, self.weighting))
     }
 
     /// Returns the `most` popular items of a domain that has this group alone.
@@ -180,8 +182,8 @@ impl ItemPopularity {
         release_popular_items([self].into_iter(), k_min).into_iter().take(most).collect()
     }
 
-    /// Updates the counters from the rows that a batch wrote.
-    pub(crate) fn apply_changes(&self, rows: &[(Bytes, Option<Bytes>)], cipher: &RowCipher) {
+    /// Updates the counters from the records that a batch wrote.
+    pub(crate) fn apply_changes(&self, rows: &[(Bytes, Option<Bytes>)], cipher: &RecordCipher) {
         let mut counters: Vec<_> = rows
             .iter()
             .filter_map(|(key, value)| {
@@ -199,8 +201,8 @@ impl ItemPopularity {
         }
     }
 
-    /// Reads the counters from a group's rows.
-    pub fn from_rows(reader: &RowReader, cipher: &RowCipher) -> Self {
+    /// Reads the counters from a group's records.
+    pub fn from_rows(reader: &RecordReader, cipher: &RecordCipher) -> Self {
         let counters = Self::default();
         counters.reload(reader, cipher);
         counters
@@ -211,13 +213,13 @@ impl ItemPopularity {
         *self.ranking.write() = PopularityRanking::default();
     }
 
-    /// Rebuilds the counters from the stored rows.
-    pub(crate) fn reload(&self, reader: &RowReader, cipher: &RowCipher) {
+    /// Rebuilds the counters from the stored records.
+    pub(crate) fn reload(&self, reader: &RecordReader, cipher: &RecordCipher) {
         let mut ranking = PopularityRanking::default();
-        let prefix = UsersRowKind::Counter.prefix();
+        let prefix = UsersRecordKind::Counter.prefix();
         let mut after: Option<Bytes> = None;
         loop {
-            let rows = match reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE) {
+            let rows = match reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE) {
                 Ok(rows) => rows,
                 Err(error) => {
                     // No list is better than half a list. If the store fails for good, it ends the process.
@@ -252,7 +254,7 @@ mod tests {
     }
 
     fn batch(item: &str, row: &CounterRow) -> (Bytes, Option<Bytes>) {
-        let key = UsersRowKind::Counter.named_key(item);
+        let key = UsersRecordKind::Counter.named_key(item);
         (key.into(), Some(row.encode_to_vec().into()))
     }
 

@@ -6,7 +6,7 @@ use bailiwick_learning::ItemNumbering;
 
 use super::CountRelease;
 use crate::read::{CountedBasket, GroupCounts};
-use crate::rows::counters::fade_count;
+use crate::records::counters::fade_count;
 use crate::training::UserHistory;
 
 /// An order that the shop has stated, and that is stored without its customer.

@@ -22,44 +22,44 @@ pub use self::inheritance::InheritedRows;
 use self::inheritance::MovedUser;
 use crate::commands::user_writer::{delete_user, withdraw_counts};
 use crate::crypto::{DomainSecret, UserKey};
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{counter_key, set_users_aside};
-use crate::rows::outcome::{ApplyError, skip_damaged};
-use crate::rows::row_cipher::{RowCipher, decode_row};
-use crate::rows::schema::{SEALED_NAME_MARK, UsersRowKind};
+use crate::records::command_batch::CommandBatch;
+use crate::records::counters::{counter_key, set_users_aside};
+use crate::records::outcome::{ApplyError, skip_damaged};
+use crate::records::record_cipher::{RecordCipher, decode_record};
+use crate::records::schema::{SEALED_NAME_MARK, UsersRecordKind};
 
-/// The rows of one kind that a page has. A key row brings all rows of its user along.
-const ROWS_PER_PAGE: usize = 256;
+/// The records of one kind that a page has. A key record brings all records of its user along.
+const RECORDS_PER_PAGE: usize = 256;
 
-/// The place of a kind of row after a split.
+/// The place of a kind of record after a split.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum RowFate {
-    /// The row takes all erasable rows of its user to the user's group.
+enum RecordFate {
+    /// The record takes all erasable records of its user to the user's group.
     LeadsUser,
-    /// The row goes to its user's group by itself, since it outlives the user.
+    /// The record goes to its user's group by itself, since it outlives the user.
     FollowsUser,
-    /// The row goes where the tombstone of its erasure has gone.
+    /// The record goes where the tombstone of its erasure has gone.
     FollowsTombstone,
     /// Each group gets a copy.
     Shared,
-    /// The row stays, but later users of aggregate events no longer add to it.
+    /// The record stays, but later users of aggregate events no longer add to it.
     SetAside,
-    /// The row stays, unless a key row takes it along.
+    /// The record stays, unless a key record takes it along.
     Untouched,
 }
 
-fn choose_fate(kind: UsersRowKind) -> RowFate {
-    use UsersRowKind as Kind;
+fn choose_fate(kind: UsersRecordKind) -> RecordFate {
+    use UsersRecordKind as Kind;
     match kind {
-        Kind::Key => RowFate::LeadsUser,
-        Kind::Tombstone | Kind::Case | Kind::Outbox => RowFate::FollowsUser,
-        Kind::Erasure => RowFate::FollowsTombstone,
+        Kind::Key => RecordFate::LeadsUser,
+        Kind::Tombstone | Kind::Case | Kind::Outbox => RecordFate::FollowsUser,
+        Kind::Erasure => RecordFate::FollowsTombstone,
         // A deduplication hash names no user. Without it, a child shard would take a repeated or an erased event for a
         // new one.
-        Kind::Salt | Kind::DedupHash | Kind::Scan => RowFate::Shared,
-        Kind::Counter | Kind::Pair | Kind::KindCounter => RowFate::SetAside,
+        Kind::Salt | Kind::DedupHash | Kind::Scan => RecordFate::Shared,
+        Kind::Counter | Kind::Pair | Kind::KindCounter => RecordFate::SetAside,
         // A basket knows how often its group had been divided, so its readers set it aside.
-        Kind::BasketKey | Kind::Basket => RowFate::Untouched,
+        Kind::BasketKey | Kind::Basket => RecordFate::Untouched,
         Kind::Consent
         | Kind::Facts
         | Kind::Interests
@@ -84,28 +84,28 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         | Kind::OrderHash
         | Kind::OrderSpan
         | Kind::Departures
-        | Kind::Lineage => RowFate::Untouched,
+        | Kind::Lineage => RecordFate::Untouched,
     }
 }
 
-/// The moment of an erasure, which both its row and its user's tombstone name.
+/// The moment of an erasure, which both its record and its user's tombstone name.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ErasureMoment {
     log_index: u64,
     erased_ms: i64,
 }
 
-/// The rows of one page, by the number of the child shard that gets them.
+/// The records of one page, by the number of the child shard that gets them.
 pub type SplitPage = BTreeMap<u16, InheritedRows>;
 
 /// The split of one group. A missing epoch key halts the view that it works on.
 pub struct ShardSplit<'a> {
-    parent: &'a RowCipher,
+    parent: &'a RecordCipher,
     secret: &'a DomainSecret,
     lineage: LineageRow,
     /// The kinds that are left, the next one last. Tombstones come before erasures, and the salt before the
     /// deduplication hashes.
-    kinds: Vec<UsersRowKind>,
+    kinds: Vec<UsersRecordKind>,
     last_key: Option<Bytes>,
     erasure_groups: BTreeMap<ErasureMoment, u16>,
     /// True if the parent seals the ids in its counters. Plain ones would show in a child's files what each user took.
@@ -114,9 +114,9 @@ pub struct ShardSplit<'a> {
 
 impl<'a> ShardSplit<'a> {
     /// Begins the split after which the parent and its child shards have this lineage.
-    pub fn new(parent: &'a RowCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
-        let kinds = UsersRowKind::ALL.into_iter().rev();
-        let kinds = kinds.filter(|kind| choose_fate(*kind) != RowFate::Untouched).collect();
+    pub fn new(parent: &'a RecordCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
+        let kinds = UsersRecordKind::ALL.into_iter().rev();
+        let kinds = kinds.filter(|kind| choose_fate(*kind) != RecordFate::Untouched).collect();
         Self {
             parent,
             secret,
@@ -134,30 +134,30 @@ impl<'a> ShardSplit<'a> {
         (self.parent_number()..self.lineage.groups as u16).step_by(step).skip(1)
     }
 
-    /// Returns whether the parent has rows left for [`Self::take_page`].
+    /// Returns whether the parent has records left for [`Self::take_page`].
     pub fn is_unfinished(&self) -> bool {
         !self.kinds.is_empty()
     }
 
-    /// Takes the next rows that leave the parent out of its view. With the last ones, each child shard has had a page.
+    /// Takes the next records that leave the parent out of its view. With the last ones, each child shard has had a page.
     pub fn take_page(&mut self, view: &mut StateView<'_>) -> SplitPage {
         let mut page =
             SplitPage::from_iter(self.list_child_shards().map(|it| (it, Default::default())));
         let Some(kind) = self.kinds.last().copied() else { return page };
-        let sealed_counters = UsersRowKind::Counter.named_key([SEALED_NAME_MARK]);
+        let sealed_counters = UsersRecordKind::Counter.named_key([SEALED_NAME_MARK]);
         self.has_sealed_counters |= !view.scan_prefix(&sealed_counters, None, 1).is_empty();
-        let rows = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), ROWS_PER_PAGE);
-        self.last_key = rows.get(ROWS_PER_PAGE - 1).map(|row| row.key.clone());
+        let rows = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), RECORDS_PER_PAGE);
+        self.last_key = rows.get(RECORDS_PER_PAGE - 1).map(|row| row.key.clone());
         if self.last_key.is_none() {
             self.kinds.pop();
         }
         let parent = self.parent;
         let at = self.first_position();
         for row in rows {
-            write_batch(parent, view, at, |batch| self.take_row(batch, kind, row, &mut page));
+            write_batch(parent, view, at, |batch| self.assign_record(batch, kind, row, &mut page));
         }
         if !self.is_unfinished() {
-            let key = UsersRowKind::Lineage.prefix();
+            let key = UsersRecordKind::Lineage.prefix();
             let row =
                 KeyValue { key: key.clone().into(), value: self.lineage.encode_to_vec().into() };
             for child_shard in page.values_mut() {
@@ -168,11 +168,11 @@ impl<'a> ShardSplit<'a> {
         page
     }
 
-    /// Puts rows of the parent into the view of a child shard.
+    /// Puts records of the parent into the view of a child shard.
     pub fn give_rows(
         &self,
         inheritance: InheritedRows,
-        child_shard: &RowCipher,
+        child_shard: &RecordCipher,
         view: &mut StateView<'_>,
     ) {
         let mut at = self.first_position();
@@ -198,37 +198,37 @@ impl<'a> ShardSplit<'a> {
         (u32::from(self.secret.slot_of(user).get()) % self.lineage.groups) as u16
     }
 
-    fn take_row(
+    fn assign_record(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
-        kind: UsersRowKind,
+        kind: UsersRecordKind,
         row: KeyValue,
         page: &mut SplitPage,
     ) -> Result<(), ApplyError> {
         let user = kind.read_user_part(&row.key).map(|(user, _)| user);
         match (choose_fate(kind), user) {
-            (RowFate::LeadsUser, Some(user)) => {
+            (RecordFate::LeadsUser, Some(user)) => {
                 if let Some(child_shard) = page.get_mut(&self.group_of(&user)) {
                     child_shard.users.push(take_user(batch, user)?);
                 }
             }
-            (RowFate::FollowsUser, Some(user)) => {
+            (RecordFate::FollowsUser, Some(user)) => {
                 let group = self.group_of(&user);
-                if kind == UsersRowKind::Tombstone
-                    && let Ok(TombstoneRow { life, erased_ms, .. }) = decode_row(&row.value)
+                if kind == UsersRecordKind::Tombstone
+                    && let Ok(TombstoneRow { life, erased_ms, .. }) = decode_record(&row.value)
                 {
                     self.erasure_groups.insert(ErasureMoment { log_index: life, erased_ms }, group);
                 }
-                move_row(batch, row, page.get_mut(&group));
+                move_record(batch, row, page.get_mut(&group));
             }
-            (RowFate::FollowsTombstone, _) => self.take_erasure(batch, row, page)?,
-            (RowFate::Shared, _) => {
+            (RecordFate::FollowsTombstone, _) => self.take_erasure(batch, row, page)?,
+            (RecordFate::Shared, _) => {
                 for child_shard in page.values_mut() {
                     child_shard.rows.push(row.clone());
                 }
             }
-            (RowFate::SetAside, _) => self.set_counter_aside(batch, &row)?,
-            (RowFate::LeadsUser | RowFate::FollowsUser | RowFate::Untouched, _) => {}
+            (RecordFate::SetAside, _) => self.set_counter_aside(batch, &row)?,
+            (RecordFate::LeadsUser | RecordFate::FollowsUser | RecordFate::Untouched, _) => {}
         }
         Ok(())
     }
@@ -241,10 +241,10 @@ impl<'a> ShardSplit<'a> {
         row: KeyValue,
         page: &mut SplitPage,
     ) -> Result<(), ApplyError> {
-        let erasure: ErasureRow = decode_row(&row.value)?;
+        let erasure: ErasureRow = decode_record(&row.value)?;
         let moment = ErasureMoment { log_index: erasure.log_index, erased_ms: erasure.erased_ms };
         if let Some(group) = self.erasure_groups.get(&moment) {
-            move_row(batch, row, page.get_mut(group));
+            move_record(batch, row, page.get_mut(group));
         } else {
             let uncounted = ErasureRow { learning: ErasedLearning::No.into(), ..erasure };
             let copy = KeyValue { value: uncounted.encode_to_vec().into(), ..row };
@@ -260,13 +260,13 @@ impl<'a> ShardSplit<'a> {
         batch: &mut CommandBatch<'_, '_>,
         row: &KeyValue,
     ) -> Result<(), ApplyError> {
-        let mut counter: CounterRow = decode_row(&row.value)?;
+        let mut counter: CounterRow = decode_record(&row.value)?;
         set_users_aside(&mut counter, self.lineage.former_groups.len() == 1);
         batch.put_plain(row.key.to_vec(), &counter)
     }
 }
 
-fn move_row(
+fn move_record(
     batch: &mut CommandBatch<'_, '_>,
     row: KeyValue,
     child_shard: Option<&mut InheritedRows>,
@@ -277,10 +277,10 @@ fn move_row(
     }
 }
 
-/// A user with a damaged record moves too, and can still be erased.
+/// A user with a damaged head moves too, and can still be erased.
 fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUser, ApplyError> {
-    let kinds = UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable());
-    let rows = kinds.flat_map(|kind| batch.stored_rows(&kind.user_row_key(&user))).collect();
+    let kinds = UsersRecordKind::ALL.into_iter().filter(|kind| kind.is_erasable());
+    let rows = kinds.flat_map(|kind| batch.stored_records(&kind.user_record_key(&user))).collect();
     let counts = skip_damaged(withdraw_counts(batch, &user))?.unwrap_or_default();
     for (item, _) in &counts {
         keep_joint_buyers(batch, counter_key(item))?;
@@ -294,16 +294,16 @@ fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUse
 fn keep_joint_buyers(batch: &mut CommandBatch<'_, '_>, key: Vec<u8>) -> Result<(), ApplyError> {
     if !batch.contains_key(&key)
         && let Some(stored) = batch.stored_range(&key[..]..=&key, 1).pop()
-        && let Ok(row @ CounterRow { joint_people: 1.., .. }) = decode_row(&stored.value)
+        && let Ok(row @ CounterRow { joint_people: 1.., .. }) = decode_record(&stored.value)
     {
         batch.put_plain(key, &CounterRow { people: 0, weight: 0.0, ..row })?;
     }
     Ok(())
 }
 
-/// Writes what `work` has put into a batch. A row that is damaged changes nothing.
+/// Writes what `work` has put into a batch. A record that is damaged changes nothing.
 fn write_batch(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     view: &mut StateView<'_>,
     at: CommandPosition,
     work: impl FnOnce(&mut CommandBatch<'_, '_>) -> Result<(), ApplyError>,

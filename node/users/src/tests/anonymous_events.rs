@@ -4,7 +4,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_raft::types::LogVersion;
 
 use super::*;
-use crate::rows::schema::dedup_hash_key;
+use crate::records::schema::dedup_hash_key;
 
 pub(super) fn aggregate(
     replica: &mut UsersReplica,
@@ -36,20 +36,22 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     aggregate(&mut replica, "bob", &like, NOW).unwrap();
     assert_eq!(replica.popularity.top_items(2, 9).len(), 1, "two people on one day");
     assert!(replica.popularity.top_items(3, 9).is_empty());
-    let salt = replica.reader().get(&UsersRowKind::Salt.prefix()).unwrap().unwrap();
-    let old_hashes: Vec<_> = replica.all_rows().into_iter().map(|row| row.key).collect();
+    let salt = replica.reader().get(&UsersRecordKind::Salt.prefix()).unwrap().unwrap();
+    let old_hashes: Vec<_> = replica.all_records().into_iter().map(|row| row.key).collect();
 
     let tomorrow = NOW.plus_ms(DAY_MS);
     assert_eq!(aggregate(&mut replica, "alice", &like, tomorrow).unwrap().accepted, 1);
-    let new_salt = replica.reader().get(&UsersRowKind::Salt.prefix()).unwrap().unwrap();
+    let new_salt = replica.reader().get(&UsersRecordKind::Salt.prefix()).unwrap().unwrap();
     assert_ne!(salt, new_salt);
-    let left = replica.all_rows();
+    let left = replica.all_records();
     let is_old = |key: &Bytes| {
-        UsersRowKind::from_key(key) == Some(UsersRowKind::DedupHash) && old_hashes.contains(key)
+        UsersRecordKind::from_key(key) == Some(UsersRecordKind::DedupHash)
+            && old_hashes.contains(key)
     };
     assert!(!left.iter().any(|row| is_old(&row.key)));
     let wrapped_old =
-        crate::rows::row_cipher::decode_row::<bailiwick_proto::store::SaltRow>(&salt).unwrap();
+        crate::records::record_cipher::decode_record::<bailiwick_proto::store::SaltRow>(&salt)
+            .unwrap();
     let secret = wrapped_old.salt.unwrap().sealed;
     assert!(!left.iter().any(|row| row.value.windows(secret.len()).any(|w| w == secret)));
     assert!(replica.popularity.top_items(3, 9).is_empty(), "days are not added up");
@@ -68,7 +70,7 @@ fn fill_day(log_version: LogVersion) -> UsersReplica {
     replica
 }
 
-/// Returns the rows that an event of the next day visits.
+/// Returns the records that an event of the next day visits.
 fn count_visits(replica: &mut UsersReplica, number: u32) -> u64 {
     let view = [test_event(&number.to_string(), "318", "view")];
     assert_eq!(aggregate(replica, "alice", &view, NOW.plus_ms(DAY_MS)).unwrap().accepted, 1);
@@ -104,7 +106,7 @@ fn an_empty_command_ends_the_day_too() {
     let mut replica = UsersReplica::new();
     aggregate(&mut replica, "alice", &[test_event("1", "318", "like")], NOW).unwrap();
     aggregate(&mut replica, "alice", &[], NOW.plus_ms(DAY_MS)).unwrap();
-    assert!(!kinds(&replica).contains(&UsersRowKind::DedupHash));
+    assert!(!kinds(&replica).contains(&UsersRecordKind::DedupHash));
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn replicas_agree_and_no_command_or_row_shows_an_item() {
     follower.apply_raw(&bought);
     follower.apply_raw(&joint);
     let [rows, copies] = [&replica, &follower].map(|it| {
-        it.all_rows().into_iter().map(|row| [row.key, row.value].concat()).collect::<Vec<_>>()
+        it.all_records().into_iter().map(|row| [row.key, row.value].concat()).collect::<Vec<_>>()
     });
     assert_eq!(rows, copies);
     let all = [rows.concat(), bought.into(), joint.into()].concat();
@@ -110,14 +110,14 @@ fn an_upgrade_seals_all_counters_and_they_keep_their_counts_and_their_end() {
     upgrade_counters(&mut replica, NOW.plus_ms(100 * DAY_MS));
     assert_eq!(read_all(&replica), before);
     assert_eq!(read_group(&replica).pairs.len(), 1, "those with pills are gone");
-    for row in replica.all_rows() {
+    for row in replica.all_records() {
         assert!(
             ![row.key, row.value].concat().windows(5).any(|it| it == b"stove" || it == b"pills")
         );
     }
-    assert!(!kinds(&replica).contains(&UsersRowKind::KindCounter));
+    assert!(!kinds(&replica).contains(&UsersRecordKind::KindCounter));
     let limits = Expire { counters_before_ms: NOW.0 + 1, ..Expire::default() };
-    let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
+    let rows = read::list_expired_records(&replica.reader(), &limits).unwrap();
     replica
         .apply(replica.builder.expire(Expire { rows, ..limits }, NOW.plus_ms(181 * DAY_MS)))
         .unwrap();
@@ -143,7 +143,7 @@ fn an_order_weighs_by_its_size_and_its_own_day() {
 fn a_buyer_of_both_log_versions_counts_once_and_weighs_twice() {
     let mut replica = UsersReplica::new();
     for (id, version) in [("1", LogVersion::SALES), ("2", LogVersion::BASKETS)] {
-        assert!(!kinds(&replica).contains(&UsersRowKind::Basket));
+        assert!(!kinds(&replica).contains(&UsersRecordKind::Basket));
         replica.group.log_version = version;
         aggregate(&mut replica, "ann", &order(id, &["gas", "tent"]), NOW).unwrap();
     }
@@ -163,12 +163,12 @@ fn a_basket_outlives_its_salt_and_its_epoch_and_expires_with_the_counters() {
             ends_scan: true,
             ..Expire::default()
         };
-        let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
+        let rows = read::list_expired_records(&replica.reader(), &limits).unwrap();
         replica.apply(replica.builder.expire(Expire { rows, ..limits }, now)).unwrap();
-        assert!(!kinds(&replica).contains(&UsersRowKind::DedupHash));
+        assert!(!kinds(&replica).contains(&UsersRecordKind::DedupHash));
         assert_eq!(sum_pairs(std::slice::from_ref(&replica)).len(), pairs);
     }
-    assert_eq!(kinds(&replica), [UsersRowKind::Scan]);
+    assert_eq!(kinds(&replica), [UsersRecordKind::Scan]);
 }
 
 #[test]
@@ -184,7 +184,10 @@ fn a_buyer_with_endless_orders_is_never_refused_and_fills_a_bounded_number_of_ba
         }
         assert_eq!(aggregate(&mut replica, "ann", &lines, NOW).unwrap().accepted, 50);
     }
-    assert_eq!(kinds(&replica).iter().filter(|kind| **kind == UsersRowKind::Basket).count(), 149);
+    assert_eq!(
+        kinds(&replica).iter().filter(|kind| **kind == UsersRecordKind::Basket).count(),
+        149
+    );
     assert!(sum_pairs(&[replica]).values().all(|pair| pair.users == 1));
 }
 

@@ -39,7 +39,7 @@ impl UsersReplica {
 
     pub(super) fn expire_tombstones(&mut self) {
         let limits = Expire { traces_before_ms: i64::MAX, ..Expire::default() };
-        let rows = read::list_expired_rows(&self.reader(), &limits).unwrap();
+        let rows = read::list_expired_records(&self.reader(), &limits).unwrap();
         self.apply(self.builder.expire(Expire { rows, ..limits }, NOW)).unwrap();
     }
 }

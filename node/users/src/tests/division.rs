@@ -10,7 +10,7 @@ use super::outbox::{erase_traveler, list_outbox};
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
 use crate::read::{count_departures, read_counts, read_erasure, read_lineage};
-use crate::rows::tombstone::{choices_to_refusals, tombstone_key};
+use crate::records::tombstone::{choices_to_refusals, tombstone_key};
 use crate::shard_split::{ShardSplit, SplitPage};
 use crate::testing::{test_cipher, test_secret};
 
@@ -29,7 +29,10 @@ pub(super) fn divide(parent: UsersReplica) -> Vec<UsersReplica> {
     divide_with(parent, test_cipher)
 }
 
-fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> Vec<UsersReplica> {
+fn divide_with(
+    parent: UsersReplica,
+    cipher_of: fn(&str) -> Arc<RecordCipher>,
+) -> Vec<UsersReplica> {
     let secret = test_secret();
     let cipher = cipher_of("users-eu-0");
     let lineage = LineageRow {
@@ -97,8 +100,8 @@ fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
     }
     for (number, replica) in groups.iter().enumerate() {
         let find_user =
-            |key| UsersRowKind::from_key(key)?.read_user_part(key).map(|(user, _)| user);
-        for user in replica.all_rows().iter().filter_map(|row| find_user(&row.key)) {
+            |key| UsersRecordKind::from_key(key)?.read_user_part(key).map(|(user, _)| user);
+        for user in replica.all_records().iter().filter_map(|row| find_user(&row.key)) {
             assert_eq!(usize::from(test_secret().slot_of(&user).get() % GROUPS), number);
         }
     }
@@ -251,7 +254,7 @@ fn divide_buyers(first_version: LogVersion) {
 fn the_buyers_of_an_import_outlast_the_first_group_s_last_user() {
     let mut parent = UsersReplica::new();
     parent.record_events(&find_leaver(), &[test_event("e", "tent", "purchase")]);
-    let buyers = vec![JointBuyers { key: UsersRowKind::Counter.named_key("tent"), people: 22 }];
+    let buyers = vec![JointBuyers { key: UsersRecordKind::Counter.named_key("tent"), people: 22 }];
     let change = Change::Orders(OrdersChange { lines: Vec::new(), buyers });
     parent.apply(parent.builder.encode_command(change, NOW)).unwrap();
     let first = divide(parent).remove(0);
@@ -266,9 +269,9 @@ fn a_key_that_is_due_for_renewal_stays_due() {
     let anna = find_leaver();
     parent.record_events(&anna, &[test_event("e", "i1", "like")]);
     let groups = divide_with(parent, |group| cipher_with_epochs(group, &[(1, 1), (2, 2)]));
-    let at = UsersRowKind::Key.user_row_key(&test_user_key(&anna));
+    let at = UsersRecordKind::Key.user_record_key(&test_user_key(&anna));
     let row = groups[group_of(&anna)].reader().get(&at).unwrap().unwrap();
-    assert_eq!(RowCipher::decode_wrapped_key(&row).unwrap().epoch, 1);
+    assert_eq!(RecordCipher::decode_wrapped_key(&row).unwrap().epoch, 1);
 }
 
 #[test]
@@ -278,7 +281,7 @@ fn a_damaged_head_stays_an_error_and_its_user_can_be_erased() {
     parent.record_events(&anna, &[test_event("e", "i1", "like")]);
     let key = test_user_key(&anna);
     parent.group.edit_rows(|view| {
-        let at = UsersRowKind::Key.user_row_key(&key);
+        let at = UsersRecordKind::Key.user_record_key(&key);
         let mut row = view.get(&at).unwrap().to_vec();
         *row.last_mut().unwrap() ^= 1;
         view.put(&at, row).unwrap();
@@ -286,7 +289,7 @@ fn a_damaged_head_stays_an_error_and_its_user_can_be_erased() {
     let home = &mut divide(parent)[group_of(&anna)];
     assert!(read::read_user(&home.reader(), &home.cipher, &key).is_err());
     erase(home, &anna, 1, NOW);
-    assert!(!kinds(home).into_iter().any(UsersRowKind::is_erasable));
+    assert!(!kinds(home).into_iter().any(UsersRecordKind::is_erasable));
 }
 
 #[test]
@@ -307,7 +310,10 @@ fn a_child_shard_has_no_plain_item_id() {
     let groups = divide(parent);
     assert_eq!(list_popular(&groups, 1), [("rare-pills".into(), 1.0)]);
     assert!(
-        groups.iter().flat_map(UsersReplica::all_rows).all(|row| !row.key.ends_with(b"rare-pills"))
+        groups
+            .iter()
+            .flat_map(UsersReplica::all_records)
+            .all(|row| !row.key.ends_with(b"rare-pills"))
     );
 }
 

@@ -1,4 +1,4 @@
-//! Tests of erasure: which rows are deleted, which traces remain, and which late data is refused.
+//! Tests of erasure: which records are deleted, which traces remain, and which late data is refused.
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
@@ -13,7 +13,7 @@ use bailiwick_testseed::properties::*;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::rows::schema::UsersRowKind;
+use crate::records::schema::UsersRecordKind;
 use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use crate::*;
 
@@ -52,16 +52,16 @@ fn likes(
     )
 }
 
-fn of_kind(replica: &UsersReplica, kind: UsersRowKind) -> Vec<KeyValue> {
-    let rows = replica.all_rows();
-    rows.into_iter().filter(|row| UsersRowKind::from_key(&row.key) == Some(kind)).collect()
+fn of_kind(replica: &UsersReplica, kind: UsersRecordKind) -> Vec<KeyValue> {
+    let rows = replica.all_records();
+    rows.into_iter().filter(|row| UsersRecordKind::from_key(&row.key) == Some(kind)).collect()
 }
 
-/// Returns all rows except the traces of an erasure and the day's salt.
+/// Returns all records except the traces of an erasure and the day's salt.
 fn but_for_traces(replica: &UsersReplica) -> Vec<KeyValue> {
-    let left = [UsersRowKind::Tombstone, UsersRowKind::Erasure, UsersRowKind::Salt];
-    let rows = replica.all_rows().into_iter();
-    rows.filter(|row| UsersRowKind::from_key(&row.key).is_some_and(|kind| !left.contains(&kind)))
+    let left = [UsersRecordKind::Tombstone, UsersRecordKind::Erasure, UsersRecordKind::Salt];
+    let rows = replica.all_records().into_iter();
+    rows.filter(|row| UsersRecordKind::from_key(&row.key).is_some_and(|kind| !left.contains(&kind)))
         .collect()
 }
 
@@ -127,13 +127,13 @@ pub(super) fn a_whole_life(replica: &mut UsersReplica, who: &str) {
 #[test]
 fn every_row_of_a_person_goes() {
     let tried = [LogVersion::ANSWER_TIMES, LogVersion::NEWEST].map(erase_a_whole_life).concat();
-    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
+    for kind in UsersRecordKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
         assert!(tried.contains(&kind), "{kind:?} is not tried");
     }
 }
 
-/// Returns the kinds of rows that the user had.
-fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
+/// Returns the kinds of records that the user had.
+fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRecordKind> {
     let mut replica = UsersReplica::new();
     replica.group.log_version = written_by;
     a_whole_life(&mut replica, "p0");
@@ -151,16 +151,16 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
         let command = replica.builder.record_complaint(&replica.reader(), &alice, row, NOW.into());
         apply(&mut replica, &unpin_bytes(command.unwrap())).unwrap();
     }
-    let of_alice = |replica: &UsersReplica| -> Vec<UsersRowKind> {
-        let rows = replica.all_rows();
+    let of_alice = |replica: &UsersReplica| -> Vec<UsersRecordKind> {
+        let rows = replica.all_records();
         let theirs = rows.iter().filter(|row| row.key.windows(32).any(|w| w == alice.as_bytes()));
-        theirs.filter_map(|row| UsersRowKind::from_key(&row.key)).collect()
+        theirs.filter_map(|row| UsersRecordKind::from_key(&row.key)).collect()
     };
     let before = of_alice(&replica);
     replica.group.log_version = LogVersion::NEWEST;
     let command = erasing(&replica, 1, NOW.plus_ms(5));
     apply(&mut replica, &command).unwrap();
-    assert_eq!(of_alice(&replica), [UsersRowKind::Tombstone]);
+    assert_eq!(of_alice(&replica), [UsersRecordKind::Tombstone]);
     assert_eq!(replica.read_user("p0"), None);
     assert!(replica.popularity.top_items(1, 9).is_empty());
     assert_eq!(replica.read_events("p0"), []);
@@ -180,34 +180,34 @@ fn the_same_wish_again_changes_nothing() {
     let command_back =
         likes(&replica, "p0", &[UserEvent { at: NOW.plus_ms(9), ..back }], NOW.plus_ms(9));
     apply(&mut replica, &command_back).unwrap();
-    let rows = replica.all_rows();
+    let rows = replica.all_records();
     apply(&mut replica, &command).unwrap();
-    assert_eq!(replica.all_rows(), rows, "a wish that comes twice is one");
+    assert_eq!(replica.all_records(), rows, "a wish that comes twice is one");
     let other = erasing(&replica, 2, NOW.plus_ms(12));
     apply(&mut replica, &other).unwrap();
     assert_eq!(replica.read_user("p0"), None, "another wish is another one");
-    assert_eq!(of_kind(&replica, UsersRowKind::Erasure).len(), 2);
-    assert_eq!(of_kind(&replica, UsersRowKind::Tombstone).len(), 1);
+    assert_eq!(of_kind(&replica, UsersRecordKind::Erasure).len(), 2);
+    assert_eq!(of_kind(&replica, UsersRecordKind::Tombstone).len(), 1);
 }
 
 #[test]
 fn what_was_made_for_a_life_that_is_over_does_not_bring_its_key_back() {
     let mut replica = UsersReplica::new();
     a_whole_life(&mut replica, "p0");
-    let key_row = of_kind(&replica, UsersRowKind::Key).remove(0);
+    let key_row = of_kind(&replica, UsersRecordKind::Key).remove(0);
     // The proposer knew the old key. The command is under way while the user is erased.
     let under_way = likes(&replica, "p0", &[test_event("9", "318", "like")], NOW.plus_ms(9));
     let command = erasing(&replica, 1, NOW.plus_ms(5));
     apply(&mut replica, &command).unwrap();
     let refused = apply(&mut replica, &under_way).unwrap_err();
     assert_eq!(refused.code, UsersRefusal::Erased);
-    assert!(of_kind(&replica, UsersRowKind::Key).is_empty());
+    assert!(of_kind(&replica, UsersRecordKind::Key).is_empty());
     // The event happened after the erasure, so it counts if the command is built again. The user is new, with a
     // new key.
     let after = UserEvent { at: NOW.plus_ms(9), ..test_event("9", "318", "like") };
     let rebuilt = likes(&replica, "p0", &[after], NOW.plus_ms(9));
     assert_eq!(apply(&mut replica, &rebuilt).unwrap().accepted, 1);
-    assert_ne!(of_kind(&replica, UsersRowKind::Key), [key_row]);
+    assert_ne!(of_kind(&replica, UsersRecordKind::Key), [key_row]);
     let found = replica.read_user("p0").unwrap();
     assert_eq!((found.known.choices.consent, found.profile.explicit.len()), (Consent::None, 1));
     assert!(found.blocked_items.is_empty() && found.slices.is_empty());
@@ -233,7 +233,7 @@ fn what_is_of_before_comes_too_late() {
     assert_eq!(past(&mut replica, &[at("new", 60)], 70), (0, 1), "it happened before");
     assert_eq!(past(&mut replica, &[at("1", 80)], 80), (0, 1), "its id was erased");
     assert_eq!(past(&mut replica, &[at("new", 80)], 49), (0, 1), "it was sent before");
-    assert!(of_kind(&replica, UsersRowKind::Key).is_empty(), "nobody began anew by any of it");
+    assert!(of_kind(&replica, UsersRecordKind::Key).is_empty(), "nobody began anew by any of it");
     assert_eq!(past(&mut replica, &[at("new", 80)], 80), (0, 1), "it was refused, and is known");
     assert_eq!(past(&mut replica, &[at("1", 80), at("newer", 80), at("old", 59)], 80), (1, 2));
 
@@ -330,7 +330,7 @@ fn uncounted_events_of_before_are_left_out_and_marks_go_with_their_day() {
     a_whole_life(&mut replica, "p0");
     let command = erasing(&replica, 1, NOW.plus_ms(5));
     apply(&mut replica, &command).unwrap();
-    assert_eq!(of_kind(&replica, UsersRowKind::DedupHash).len(), 3, "three ids are remembered");
+    assert_eq!(of_kind(&replica, UsersRecordKind::DedupHash).len(), 3, "three ids are remembered");
     let count = |replica: &mut UsersReplica, events: &[UserEvent], now: UnixMillis| {
         let reader = replica.reader();
         let key = test_user_key("p0");
@@ -346,12 +346,12 @@ fn uncounted_events_of_before_are_left_out_and_marks_go_with_their_day() {
     assert!(!read::are_dedup_hashes_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
     count(&mut replica, &[], NOW.plus_ms(DAY_MS));
     assert_eq!(
-        of_kind(&replica, UsersRowKind::DedupHash).len(),
+        of_kind(&replica, UsersRecordKind::DedupHash).len(),
         3,
         "they last until the next day ends"
     );
     count(&mut replica, &[], NOW.plus_ms(2 * DAY_MS));
-    assert!(of_kind(&replica, UsersRowKind::DedupHash).is_empty());
+    assert!(of_kind(&replica, UsersRecordKind::DedupHash).is_empty());
     assert!(read::are_dedup_hashes_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
 }
 
@@ -367,13 +367,13 @@ fn a_tombstone_and_a_receipt_tell_nothing_of_the_person() {
     // Both tombstones are equal except for log index and key, though one user did much and the other was
     // unknown.
     let bare = |replica: &UsersReplica| {
-        let row = of_kind(replica, UsersRowKind::Tombstone).remove(0);
+        let row = of_kind(replica, UsersRecordKind::Tombstone).remove(0);
         let row = TombstoneRow::decode(&row.value[..]).unwrap();
         (TombstoneRow { life: 0, marks: None, ..row.clone() }, row.encoded_len())
     };
     assert_eq!(bare(&replica), bare(&other));
     let alice = test_user_key("p0");
-    let receipts = of_kind(&replica, UsersRowKind::Erasure);
+    let receipts = of_kind(&replica, UsersRecordKind::Erasure);
     let names = |bytes: &Bytes| bytes.windows(32).any(|window| window == alice.as_bytes());
     assert!(receipts.iter().all(|row| !names(&row.key) && !names(&row.value)));
 }
@@ -382,7 +382,7 @@ fn a_tombstone_and_a_receipt_tell_nothing_of_the_person() {
 fn what_is_not_a_wish_is_refused() {
     let mut replica = UsersReplica::new();
     a_whole_life(&mut replica, "p0");
-    let rows = replica.all_rows();
+    let rows = replica.all_records();
     let good = UsersCommand::decode(erasing(&replica, 1, NOW)).unwrap();
     let mut check = |change: fn(&mut bailiwick_proto::store::ErasePerson), code: UsersRefusal| {
         let mut command = good.clone();
@@ -398,7 +398,7 @@ fn what_is_not_a_wish_is_refused() {
     check(|e| e.holder.clear(), UsersRefusal::Malformed);
     check(|e| e.marks = None, UsersRefusal::Malformed);
     check(|e| e.marks.as_mut().unwrap().sealed[0] ^= 1, UsersRefusal::Sealed);
-    assert_eq!(replica.all_rows(), rows);
+    assert_eq!(replica.all_records(), rows);
 }
 
 #[test]
@@ -464,7 +464,7 @@ fn with_and_without(events: &[(u8, i64, UserEvent)]) -> (UsersReplica, UsersRepl
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
-    /// After an erasure, the rows are byte-equal to those of a group that never had the user. Only the
+    /// After an erasure, the records are byte-equal to those of a group that never had the user. Only the
     /// tombstone and the receipt remain.
     #[test]
     fn an_erased_person_never_was(events in some_events(1)) {
@@ -479,7 +479,7 @@ proptest! {
     fn over_days_counters_are_as_if_the_person_never_was(events in some_events(25)) {
         let (with, without) = with_and_without(&events);
         let but_counters = |replica: &UsersReplica| -> Vec<KeyValue> {
-            let counter = |row: &KeyValue| UsersRowKind::from_key(&row.key) == Some(UsersRowKind::Counter);
+            let counter = |row: &KeyValue| UsersRecordKind::from_key(&row.key) == Some(UsersRecordKind::Counter);
             but_for_traces(replica).into_iter().filter(|row| !counter(row)).collect()
         };
         prop_assert_eq!(but_counters(&with), but_counters(&without));

@@ -7,14 +7,14 @@ use super::*;
 use crate::crypto::{DataKey, KekRing, SecretKey};
 use crate::read::{EventReader, UserScan, read_decision_subjects, read_refused_index};
 
-/// Returns a replica with Anna's rows under epoch 1, which has just got epoch 2.
+/// Returns a replica with Anna's records under epoch 1, which has just got epoch 2.
 pub(super) fn open_after_theft() -> UsersReplica {
     let epochs = [1, 2].map(|epoch: u8| (u32::from(epoch), SecretKey::new([epoch; 32])));
     let ring =
         Arc::new(KekRing::new(&epochs.into(), Box::new(SeededBytes::next_stream())).unwrap());
     ring.use_epoch(1);
     let cipher =
-        RowCipher::new("users-eu-0".parse().unwrap(), ring.clone(), &test_secret()).unwrap();
+        RecordCipher::new("users-eu-0".parse().unwrap(), ring.clone(), &test_secret()).unwrap();
     let mut replica = UsersReplica::with_cipher(cipher.into());
     replica.record_events("anna", &list_events());
     let reader = replica.reader();
@@ -45,8 +45,8 @@ pub(super) fn apply_renewals(replica: &mut UsersReplica, renewals: Vec<KeyRenewa
 
 fn read_data_key(replica: &UsersReplica) -> DataKey {
     let anna = test_user_key("anna");
-    let row = replica.reader().get(&UsersRowKind::Key.user_row_key(&anna)).unwrap().unwrap();
-    replica.cipher.unwrap_data_key(&anna, &RowCipher::decode_wrapped_key(&row).unwrap()).unwrap()
+    let row = replica.reader().get(&UsersRecordKind::Key.user_record_key(&anna)).unwrap().unwrap();
+    replica.cipher.unwrap_data_key(&anna, &RecordCipher::decode_wrapped_key(&row).unwrap()).unwrap()
 }
 
 #[test]
@@ -67,9 +67,9 @@ fn the_stolen_keys_open_no_row_and_the_user_notices_nothing() {
     assert_eq!(plan_renewals(&replica), []);
     assert_eq!(replica.record_events("anna", &list_events()).duplicates, 500);
 
-    for row in replica.all_rows() {
-        let opened = replica.cipher.open_row::<BucketRow>(&stolen, &row.key, &row.value);
-        if UsersRowKind::from_key(&row.key).unwrap().is_sealed_for_user() {
+    for row in replica.all_records() {
+        let opened = replica.cipher.open_record::<BucketRow>(&stolen, &row.key, &row.value);
+        if UsersRecordKind::from_key(&row.key).unwrap().is_sealed_for_user() {
             assert!(matches!(opened, Err(SealError::DecryptionFailed { .. })), "{:?}", row.key);
         }
     }

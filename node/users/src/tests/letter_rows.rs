@@ -1,4 +1,4 @@
-//! The rows behind a letter, through each operation on their group: the shop, a card's reason, and an open request.
+//! The records behind a letter, through each operation on their group: the shop, a card's reason, and an open request.
 
 use bailiwick_proto::store::{CaseChange, CaseRow, Sealed};
 use bailiwick_proto::v1;
@@ -8,7 +8,7 @@ use super::key_renewal::{apply_renewals, open_after_theft, plan_renewals};
 use super::reasons::build_impression;
 use super::undo::undo;
 use super::*;
-use crate::rows::schema::FORMAT;
+use crate::records::schema::FORMAT;
 
 fn build_shop() -> v1::Shop {
     let own = v1::ShopTexts { texts: [("row.ask".into(), "Dürfen wir?".into())].into() };
@@ -67,7 +67,7 @@ fn check_user_rows(replica: &mut UsersReplica, user: &str) {
 
 #[test]
 fn the_rows_of_a_snapshot_suffice_for_a_new_replica() {
-    let rows = store_rows(UsersReplica::new(), "anna").all_rows();
+    let rows = store_rows(UsersReplica::new(), "anna").all_records();
     let mut copy = UsersReplica::new();
     copy.group.last_index = 100;
     copy.group.edit_rows(|view| {

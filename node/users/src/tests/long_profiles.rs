@@ -1,4 +1,4 @@
-//! A long profile has a row of its own. An event does not rewrite it, and no reader can tell.
+//! A long profile has a record of its own. An event does not rewrite it, and no reader can tell.
 
 use bailiwick_testseed::properties::*;
 
@@ -23,11 +23,14 @@ fn open_with_regular(name: &str, items: usize, log_version: LogVersion) -> Users
 }
 
 fn read_long_row(replica: &UsersReplica, name: &str) -> Option<Bytes> {
-    replica.reader().get(&UsersRowKind::LongProfile.user_row_key(&test_user_key(name))).unwrap()
+    replica
+        .reader()
+        .get(&UsersRecordKind::LongProfile.user_record_key(&test_user_key(name)))
+        .unwrap()
 }
 
 fn list_counters(replica: &UsersReplica) -> Vec<(Bytes, Bytes)> {
-    let rows = replica.reader().scan_prefix(&UsersRowKind::Counter.prefix(), None, usize::MAX);
+    let rows = replica.reader().scan_prefix(&UsersRecordKind::Counter.prefix(), None, usize::MAX);
     rows.unwrap().into_iter().map(|row| (row.key, row.value)).collect()
 }
 

@@ -11,7 +11,7 @@ use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::rows::schema::UsersRowKind;
+use super::records::schema::UsersRecordKind;
 use super::testing::{
     NOW, UsersReplica, cipher_with_epochs, test_builder, test_event, test_secret, test_user_key,
     unpin_bytes,
@@ -47,8 +47,8 @@ fn consent(consent: Consent) -> ConsentPatch {
     ConsentPatch { consent: Some(consent), ..ConsentPatch::default() }
 }
 
-fn kinds(replica: &UsersReplica) -> Vec<UsersRowKind> {
-    replica.all_rows().iter().filter_map(|row| UsersRowKind::from_key(&row.key)).collect()
+fn kinds(replica: &UsersReplica) -> Vec<UsersRecordKind> {
+    replica.all_records().iter().filter_map(|row| UsersRecordKind::from_key(&row.key)).collect()
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn ten_thousand_blocks_stay_and_the_bound_refuses_rather_than_forgets() {
         }
     }
     assert_eq!(replica.read_user("alice").unwrap().blocked_items.len(), 10_000);
-    let largest = replica.all_rows().iter().map(|row| row.value.len()).max().unwrap();
+    let largest = replica.all_records().iter().map(|row| row.value.len()).max().unwrap();
     assert!(largest <= bailiwick_core::limits::VALUE_BYTES_MAX, "{largest}");
 }
 
@@ -231,7 +231,7 @@ fn nothing_personal_stands_in_commands_or_rows() {
         CommandOutcome::decode(&replica.apply_raw(command)).unwrap();
     }
     assert!(replica.read_user("canary-subject").is_some());
-    let rows = replica.all_rows();
+    let rows = replica.all_records();
     let everything = rows.iter().flat_map(|row| [&row.key, &row.value]).chain(&commands);
     for bytes in everything {
         for canary in canaries.iter().chain(&["withdrawn", "dislike"]) {
@@ -251,7 +251,7 @@ fn a_counter_names_an_item_and_no_person() {
         .record_events("bob", &[test_event("1", "318", "view"), test_event("2", "296", "dislike")]);
     assert_eq!(replica.popularity.top_items(2, 9).len(), 1, "two people, however often");
     assert!(replica.popularity.top_items(3, 9).is_empty());
-    assert_eq!(kinds(&replica).iter().filter(|kind| **kind == UsersRowKind::Counter).count(), 1);
+    assert_eq!(kinds(&replica).iter().filter(|kind| **kind == UsersRecordKind::Counter).count(), 1);
     let reloaded = ItemPopularity::default();
     reloaded.reload(&replica.reader(), &replica.cipher);
     assert_eq!(reloaded.top_items(1, 9), replica.popularity.top_items(1, 9));
@@ -261,29 +261,29 @@ fn a_counter_names_an_item_and_no_person() {
 fn another_persons_row_does_not_open() {
     let mut replica = UsersReplica::new();
     replica.record_events("alice", &[test_event("1", "318", "like")]);
-    let rows = replica.all_rows();
+    let rows = replica.all_records();
     let alice = test_user_key("alice");
     let bob = test_user_key("bob");
-    // A thief with a disk, or a bug, moves alice's rows under bob's key.
+    // A thief with a disk, or a bug, moves alice's records under bob's key.
     let reader = replica.reader();
-    let key = reader.get(&UsersRowKind::Key.user_row_key(&alice)).unwrap().unwrap();
-    let wrapped = RowCipher::decode_wrapped_key(&key).unwrap();
+    let key = reader.get(&UsersRecordKind::Key.user_record_key(&alice)).unwrap().unwrap();
+    let wrapped = RecordCipher::decode_wrapped_key(&key).unwrap();
     assert!(replica.cipher.unwrap_data_key(&alice, &wrapped).is_ok());
     let moved = replica.cipher.unwrap_data_key(&bob, &wrapped).unwrap_err();
     assert!(matches!(moved, SealError::DecryptionFailed { .. }), "{moved}");
-    // Within alice's rows, a bucket does not open as another row.
+    // Within alice's records, a bucket does not open as another record.
     let data_key = replica.cipher.unwrap_data_key(&alice, &wrapped).unwrap();
-    let bucket = rows::bucket::bucket_key(&alice, u64::MAX);
+    let bucket = records::bucket::bucket_key(&alice, u64::MAX);
     let row = rows.iter().find(|row| *row.key == bucket).unwrap();
     let open = |at: &[u8]| {
         replica
             .cipher
-            .open_row::<bailiwick_proto::store::BucketRow>(&data_key, at, &row.value)
+            .open_record::<bailiwick_proto::store::BucketRow>(&data_key, at, &row.value)
             .is_ok()
     };
     assert!(open(&bucket));
-    assert!(!open(&UsersRowKind::Consent.user_row_key(&alice)));
-    assert!(!open(&rows::bucket::bucket_key(&bob, u64::MAX)));
+    assert!(!open(&UsersRecordKind::Consent.user_record_key(&alice)));
+    assert!(!open(&records::bucket::bucket_key(&bob, u64::MAX)));
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn a_command_for_another_group_or_person_is_refused() {
     }
     let outcome = CommandOutcome::decode(&replica.apply_raw(&swapped.encode_to_vec()));
     assert_eq!(outcome.unwrap_err().code, UsersRefusal::Sealed);
-    assert!(replica.all_rows().is_empty(), "what is refused leaves nothing");
+    assert!(replica.all_records().is_empty(), "what is refused leaves nothing");
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn a_replica_without_the_key_stops_rather_than_differ() {
         assert!(refusal.contains(expected), "{refusal}");
         let reason = lacking.try_apply(&command).unwrap_err().to_string();
         assert!(reason.contains(expected), "{reason}");
-        assert!(lacking.all_rows().is_empty());
+        assert!(lacking.all_records().is_empty());
         assert!(check_command(&replica.cipher, &command).is_ok());
         assert_eq!(replica.apply_raw(&command), UsersReplica::new().apply_raw(&command));
         replica = UsersReplica::new();
@@ -381,7 +381,7 @@ fn what_is_not_a_command_is_refused() {
     check(|c| person_change(c).body.as_mut().unwrap().nonce.clear(), UsersRefusal::Sealed);
     check(|c| person_change(c).body.as_mut().unwrap().sealed.truncate(3), UsersRefusal::Sealed);
     check(|c| person_change(c).key.as_mut().unwrap().sealed[0] ^= 1, UsersRefusal::Sealed);
-    assert!(replica.all_rows().is_empty());
+    assert!(replica.all_records().is_empty());
 }
 
 /// Counters have no noise. A user whose pack limits what sums may reveal is not counted, but the events are
@@ -464,7 +464,7 @@ fn an_invented_item_gets_no_counter() {
     }
     assert_eq!(linked.read_user("alice").unwrap().profile.explicit.len(), 3);
     for replica in [linked, anonymous] {
-        let counters = kinds(&replica).into_iter().filter(|kind| *kind == UsersRowKind::Counter);
+        let counters = kinds(&replica).into_iter().filter(|kind| *kind == UsersRecordKind::Counter);
         assert_eq!(counters.count(), 1);
     }
 }
@@ -475,7 +475,7 @@ fn one_person_can_not_fill_the_disk() {
     let mut replica = UsersReplica::new();
     let alice = test_user_key("alice");
     let key = |number: u8| {
-        UsersRowKind::Event.user_part_key(&alice, &[&[0, 3][..], &[number; 14]].concat())
+        UsersRecordKind::Event.user_part_key(&alice, &[&[0, 3][..], &[number; 14]].concat())
     };
     let record = |replica: &UsersReplica, who: &str| {
         let reader = replica.reader();
@@ -501,5 +501,5 @@ fn a_vault_is_for_people() {
         )
         .unwrap(),
     );
-    assert!(RowCipher::new("catalog-0".parse().unwrap(), ring, &test_secret()).is_err());
+    assert!(RecordCipher::new("catalog-0".parse().unwrap(), ring, &test_secret()).is_err());
 }

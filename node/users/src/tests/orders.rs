@@ -29,9 +29,9 @@ fn expire(replica: &mut UsersReplica, days: i64) -> usize {
         heads_before_ms: now.0,
         ..Expire::default()
     };
-    let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
+    let rows = read::list_expired_records(&replica.reader(), &limits).unwrap();
     replica.apply(replica.builder.expire(Expire { rows, ..limits }, now)).unwrap();
-    kinds(replica).iter().filter(|kind| **kind == UsersRowKind::OrderHash).count()
+    kinds(replica).iter().filter(|kind| **kind == UsersRecordKind::OrderHash).count()
 }
 
 #[test]

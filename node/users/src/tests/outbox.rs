@@ -1,4 +1,4 @@
-//! Tests of the outbox: which command queues a row, and which answer ends it.
+//! Tests of the outbox: which command queues a record, and which answer ends it.
 
 use bailiwick_proto::store::{
     ChangeOrigin, ErasureDelivery, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRow, Sealed,

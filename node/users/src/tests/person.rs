@@ -87,7 +87,7 @@ fn a_block_keeps_neither_a_consent_nor_an_age() {
         (Consent::None, AgeBand::Unknown)
     );
     assert_eq!(anna.blocked_items.len(), 1);
-    assert!(!kinds(&replica).contains(&UsersRowKind::Merged));
+    assert!(!kinds(&replica).contains(&UsersRecordKind::Merged));
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_departure_outlasts_new_rows_and_the_time_of_tombstones() {
         );
     }
     let limits = Expire { traces_before_ms: days_ago(400).0, ..Expire::default() };
-    let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
+    let rows = read::list_expired_records(&replica.reader(), &limits).unwrap();
     replica.apply(replica.builder.expire(Expire { rows, ..limits }, NOW)).unwrap();
     assert_eq!(["moved", "erased"].map(|who| replica.read_known(who).is_gone()), [true, false]);
     replica.record_events("moved", &[test_event("b", "13", "block")]);

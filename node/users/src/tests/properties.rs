@@ -53,7 +53,7 @@ proptest! {
         for command in commands(&one, &events) {
             prop_assert_eq!(one.apply_raw(&command), two.apply_raw(&command));
         }
-        prop_assert_eq!(one.all_rows(), two.all_rows());
+        prop_assert_eq!(one.all_records(), two.all_records());
     }
 
     /// The group's content depends neither on the order of commands nor on repeated ones.
@@ -77,7 +77,7 @@ proptest! {
         prop_assert_eq!(meaning(&straight), meaning(&shuffled));
     }
 
-    /// The group survives any bytes that come as a command. It refuses them, or its rows stay consistent.
+    /// The group survives any bytes that come as a command. It refuses them, or its records stay consistent.
     #[test]
     fn no_bytes_break_the_machine(
         at in any::<prop::sample::Index>(),

@@ -215,7 +215,7 @@ fn one_linked_user_does_not_keep_the_count_of_an_expired_crowd() {
     shop.sell(0..22, Counted);
     shop.replica.record_events("anna", &[test_event("1", "gas", "view")]);
     let limits = Expire { counters_before_ms: NOW.0 + 1, ..Expire::default() };
-    let rows = read::list_expired_rows(&shop.replica.reader(), &limits).unwrap();
+    let rows = read::list_expired_records(&shop.replica.reader(), &limits).unwrap();
     shop.replica.apply(shop.replica.builder.expire(Expire { rows, ..limits }, NOW)).unwrap();
     assert_eq!(shop.list_traces(), "");
     assert_eq!(shop.replica.popularity.top_items(2, 9), []);

@@ -66,13 +66,16 @@ fn a_converted_user_reads_and_counts_as_before() {
     replica.group.log_version = LogVersion::EXPIRY;
     // A user's own command begins the conversion, and the scan ends it.
     assert_eq!(replica.record_events("bert", &[test_event("e7", "i7", "view")]).duplicates, 1);
-    assert!(kinds(&replica).contains(&UsersRowKind::Bucket));
+    assert!(kinds(&replica).contains(&UsersRecordKind::Bucket));
     assert!(look(&replica) == before);
     expire(&mut replica, &people, KEEP_ALL);
     assert!(look(&replica) == before);
-    for former in
-        [UsersRowKind::Event, UsersRowKind::ItemUser, UsersRowKind::Consent, UsersRowKind::Profile]
-    {
+    for former in [
+        UsersRecordKind::Event,
+        UsersRecordKind::ItemUser,
+        UsersRecordKind::Consent,
+        UsersRecordKind::Profile,
+    ] {
         assert!(!kinds(&replica).contains(&former), "{former:?}");
     }
     expire(
@@ -91,7 +94,8 @@ fn expire_half_a_year(count: i64) -> usize {
     let mut replica = UsersReplica::new();
     record_a_year(&mut replica, "anna", count);
     let profile = replica.read_user("anna").unwrap().profile;
-    let buckets = kinds(&replica).into_iter().filter(|kind| *kind == UsersRowKind::Bucket).count();
+    let buckets =
+        kinds(&replica).into_iter().filter(|kind| *kind == UsersRecordKind::Bucket).count();
     let limits = RetentionLimits { events_before_ms: days_ago(179).0, ..KEEP_ALL };
     let commands = expire(&mut replica, &["anna"], limits);
     assert_eq!(commands, buckets.div_ceil(64), "{buckets} buckets");
@@ -158,7 +162,8 @@ fn twenty_events_with_uuids_take_at_most_120_bytes_each() {
         };
         replica.record_events(&format!("p{person}"), &(0..20).map(event).collect::<Vec<_>>());
     }
-    let bytes: usize = replica.all_rows().iter().map(|row| row.key.len() + row.value.len()).sum();
+    let bytes: usize =
+        replica.all_records().iter().map(|row| row.key.len() + row.value.len()).sum();
     assert!(bytes <= 110 * 1000, "{bytes}; a snapshot adds less than 10 an event");
 }
 
@@ -169,7 +174,7 @@ fn an_unreadable_user_stops_neither_the_scan_nor_the_expiry_of_others() {
     for who in &people {
         record_a_year(&mut replica, who, 5);
     }
-    replica.group.put_rows([UsersRowKind::Key.user_row_key(&test_user_key("bert"))]);
+    replica.group.put_rows([UsersRecordKind::Key.user_record_key(&test_user_key("bert"))]);
     let reader = replica.reader();
     let cipher = Arc::clone(&replica.cipher);
     let mut scan = read::UserScan::new(&reader, &cipher, None);

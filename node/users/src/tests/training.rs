@@ -13,13 +13,15 @@ use bailiwick_learning::{
 };
 use bailiwick_proto::store::{Expire, ExpireUser};
 
-use crate::read::RowReader;
+use crate::read::RecordReader;
 use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use crate::training::{
     DepartedUsers, DomainHistories, GroupRows, HistorySampler, INTERACTIONS_MAX,
     TrainingPermission, build_matrix, may_train_on,
 };
-use crate::{ConsentPatch, CountingPolicy, RowCipher, StoredRequestFacts, UserErasure, UserEvent};
+use crate::{
+    ConsentPatch, CountingPolicy, RecordCipher, StoredRequestFacts, UserErasure, UserEvent,
+};
 
 const PACKS: [&str; 4] = [
     include_str!("../../../../deploy/policies/EU.toml"),
@@ -86,7 +88,7 @@ fn adults() -> UsersReplica {
     replica
 }
 
-pub(super) fn whole_group<'a>(reader: &'a RowReader, cipher: &'a RowCipher) -> GroupRows<'a> {
+pub(super) fn whole_group<'a>(reader: &'a RecordReader, cipher: &'a RecordCipher) -> GroupRows<'a> {
     GroupRows { reader, cipher, group_count: 1, interactions_max: INTERACTIONS_MAX, after: None }
 }
 
@@ -394,7 +396,7 @@ fn facts_are_kept_sealed_and_once() {
     let mut replica = UsersReplica::new();
     let adult = facts(AgeBand::Adult);
     add(&mut replica, "anna", 0, Some(&adult), choice(Consent::Granted));
-    let rows = replica.all_rows();
+    let rows = replica.all_records();
     assert!(rows.iter().all(|row| !row.value.windows(5).any(|part| part == b"EU-DE")));
     let reader = replica.reader();
     let anna = test_user_key("anna");

@@ -1,4 +1,4 @@
-//! The rows behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
+//! The records behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
 
 use bailiwick_core::report::{
     CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally, TallyCounts,
@@ -10,7 +10,7 @@ use bailiwick_proto::store::{
 };
 use prost::Message as _;
 
-use super::schema::{FORMAT, UsersRowKind};
+use super::schema::{FORMAT, UsersRecordKind};
 
 /// The number of counts that log version 15 has added to each bucket.
 const FURTHER_KINDS: usize = TallyKind::RELEASE_0_6_KINDS - TallyKind::FIRST_KINDS;
@@ -63,7 +63,7 @@ impl From<TallyRow> for StoredTally {
 }
 
 impl StoredTally {
-    pub(crate) fn into_row(self) -> TallyRow {
+    pub(crate) fn into_record(self) -> TallyRow {
         let [first_day, last_day] = self.days;
         TallyRow { format: FORMAT, first_day, last_day, ..tally_to_row(self.tally) }
     }
@@ -182,21 +182,21 @@ pub(crate) fn revenue_to_row(tally: RevenueTally) -> RevenueRow {
 
 /// Returns the key of a cell. With an empty label, it is the start of a day's keys.
 pub(crate) fn tally_key(period: TallyPeriod, cell: &ListLabel) -> Vec<u8> {
-    UsersRowKind::Tally.day_key(period.to_stored(), &cell.encode_to_vec())
+    UsersRecordKind::Tally.day_key(period.to_stored(), &cell.encode_to_vec())
 }
 
 /// Returns the cell of a key, with its day.
-pub(crate) fn key_to_cell(kind: UsersRowKind, key: &[u8]) -> Option<ListLabel> {
+pub(crate) fn key_to_cell(kind: UsersRecordKind, key: &[u8]) -> Option<ListLabel> {
     let (day, cell) = kind.read_day_part(key)?;
     Some(ListLabel { day, ..ListLabel::decode(cell).ok()? })
 }
 
 /// Returns the key of a cell of the census. With an empty label, it is the start of a day's keys.
 pub(crate) fn census_key(day: u32, label: &CensusLabel) -> Vec<u8> {
-    UsersRowKind::Census.day_key(day, &label.encode_to_vec())
+    UsersRecordKind::Census.day_key(day, &label.encode_to_vec())
 }
 
-/// Returns the row of a cell of the census.
+/// Returns the record of a cell of the census.
 pub fn census_to_row(label: CensusLabel, cell: CensusCell) -> CensusRow {
     CensusRow {
         format: FORMAT,

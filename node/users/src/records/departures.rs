@@ -6,26 +6,26 @@ use bailiwick_proto::store::{DeparturesRow, ProfileSpan, UserRole};
 use bailiwick_raft::types::LogVersion;
 
 use super::command_batch::CommandBatch;
+use super::head::UserHead;
 use super::outcome::ApplyError;
-use super::record::StoredUserRecord;
-use super::schema::{FORMAT, UsersRowKind};
+use super::schema::{FORMAT, UsersRecordKind};
 
 /// A further span joins the newest one.
 const SPANS_MAX: usize = 256;
 
-/// Notes that the history in a record ends now, if training can have read it.
+/// Notes that the history in a head ends now, if training can have read it.
 pub(crate) fn note_departure(
     batch: &mut CommandBatch<'_, '_>,
-    record: &StoredUserRecord,
+    head: &UserHead,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
-    if batch.log_version() < LogVersion::CHOICE_RECORD || !record.can_teach() {
+    if batch.log_version() < LogVersion::CHOICE_RECORD || !head.can_teach() {
         return Ok(());
     }
-    let at = UsersRowKind::Departures.prefix();
+    let at = UsersRecordKind::Departures.prefix();
     let mut spans = batch.get_plain::<DeparturesRow>(&at)?.unwrap_or_default().spans;
     // An account may hold the history of an older guest.
-    let mut from_ms = if record.role == UserRole::Account { 0 } else { record.created_ms };
+    let mut from_ms = if head.role == UserRole::Account { 0 } else { head.created_ms };
     let mut until_ms = now.0;
     let apart = spans.partition_point(|span| span.until_ms < from_ms).min(SPANS_MAX - 1);
     for joined in spans.drain(apart..) {

@@ -1,4 +1,4 @@
-//! The tombstone: the record of a user's choices, which outlasts the rows. An erasure, a reset and a move write it. It has the
+//! The tombstone: what is kept of a user's choices after the records are gone. An erasure, a reset and a move write it. It has the
 //! refusals, the departure, and the time up to which all is forgotten.
 //!
 //! A command names the erasure that its proposer last saw, so no late command brings back the old data key.
@@ -17,8 +17,8 @@ use bailiwick_raft::types::LogVersion;
 use super::counters::day_of;
 use super::event::{EventKind, UserEvent};
 use super::outcome::CommandRefusal;
-use super::row_cipher::RowCipher;
-use super::schema::{FORMAT, UsersRowKind, dedup_hash_key};
+use super::record_cipher::RecordCipher;
+use super::schema::{FORMAT, UsersRecordKind, dedup_hash_key};
 use crate::crypto::{DataKey, SealError, UserKey};
 use crate::last_choice::{ChoiceHistory, TombstoneTimes};
 use crate::{
@@ -31,10 +31,10 @@ const MARKED_EVENT_AGE_MS_MAX: i64 = 2 * DAY_MS;
 
 /// Returns the key of a user's tombstone.
 pub(crate) fn tombstone_key(user: &UserKey) -> Vec<u8> {
-    UsersRowKind::Tombstone.user_row_key(user)
+    UsersRecordKind::Tombstone.user_record_key(user)
 }
 
-/// Returns the time at which a user without rows moved away. Before log version 13, a move shows only as an erasure
+/// Returns the time at which a user without records moved away. Before log version 13, a move shows only as an erasure
 /// that the user did not ask for.
 pub(crate) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
     let unwished_ms = row.wished_ms.filter(|ms| *ms != row.asked_ms).map(|_| row.asked_ms);
@@ -66,9 +66,9 @@ pub(crate) fn tombstone_to_times(row: &TombstoneRow) -> KnownUser {
     }
 }
 
-/// Returns the choices of a user without rows. New rows begin with them.
+/// Returns the choices of a user without records. New records begin with them.
 pub(crate) fn tombstone_to_choices(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     user: &UserKey,
     row: &TombstoneRow,
 ) -> Result<ConsentState, SealError> {
@@ -129,9 +129,9 @@ pub(crate) struct ErasureRecord {
 }
 
 impl ErasureRecord {
-    /// Creates the record from the tombstone's row, as of `now`.
-    pub(crate) fn from_row(
-        cipher: &RowCipher,
+    /// Reads the erasure from the tombstone, as of `now`.
+    pub(crate) fn from_record(
+        cipher: &RecordCipher,
         user: &UserKey,
         row: Option<TombstoneRow>,
         now: UnixMillis,
@@ -176,7 +176,7 @@ impl ErasureRecord {
         asked_at.0 != 0 && self.row.as_ref().is_some_and(|row| asked_at.0 < row.asked_ms)
     }
 
-    /// Returns whether a command drops an event: by its request, its time or its id. `has` tells whether a row exists.
+    /// Returns whether a command drops an event: by its request, its time or its id. `has` tells whether a record exists.
     pub(crate) fn is_past(
         &self,
         event: &UserEvent,
@@ -248,7 +248,7 @@ pub(crate) struct PendingTombstone {
 impl PendingTombstone {
     /// Creates the tombstone of an erasure.
     pub(crate) fn new(
-        cipher: &RowCipher,
+        cipher: &RecordCipher,
         user: &UserKey,
         previous: ErasureRecord,
         ErasureStamp { asked_at, erased_at, erasure_epoch }: ErasureStamp,
@@ -261,13 +261,13 @@ impl PendingTombstone {
             reset_ms: previous.row().and_then(|row| row.reset_ms),
             ..TombstoneRow::default()
         };
-        Self::from_row(cipher, user, previous, row, proposed)
+        Self::from_record(cipher, user, previous, row, proposed)
     }
 
-    /// Gives a row the key of the `previous` deduplication hashes, so that none is lost. Once they have expired, it gets
+    /// Gives a record the key of the `previous` deduplication hashes, so that none is lost. Once they have expired, it gets
     /// the `proposed` key.
-    pub(crate) fn from_row(
-        cipher: &RowCipher,
+    pub(crate) fn from_record(
+        cipher: &RecordCipher,
         user: &UserKey,
         previous: ErasureRecord,
         row: TombstoneRow,

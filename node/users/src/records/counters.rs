@@ -13,8 +13,8 @@ use bailiwick_raft::types::LogVersion;
 use super::command_batch::CommandBatch;
 use super::event::UserEvent;
 use super::outcome::ApplyError;
-use super::row_cipher::decode_row;
-use super::schema::{FORMAT, UsersRowKind};
+use super::record_cipher::decode_record;
+use super::schema::{FORMAT, UsersRecordKind};
 
 /// The number of days after which a weight counts half.
 pub(crate) const HALF_LIFE_DAYS: i64 = 10;
@@ -132,7 +132,7 @@ pub(crate) enum CountedUser {
 
 /// Returns the plain key of an item's counter.
 pub(crate) fn counter_key(item: &str) -> Vec<u8> {
-    UsersRowKind::Counter.named_key(item)
+    UsersRecordKind::Counter.named_key(item)
 }
 
 /// Returns the key under which an item's counter stands. From log version 14 on, a plain one moves to its sealed key.
@@ -213,7 +213,7 @@ fn apply_change(row: &mut CounterRow, change: &CounterChange, log_version: LogVe
         add_user(confirmed, change);
     }
     if change.witness == EventWitness::ShopAfterBrowser {
-        // The row expires by the day of the whole.
+        // The record expires by the day of the whole.
         add_weight(row, 0.0, change.at);
     } else {
         add_user(row, change);
@@ -276,10 +276,10 @@ pub(crate) fn set_users_aside(row: &mut CounterRow, is_first_division: bool) {
 /// Returns the linked users' part of a counter whose aggregate events have all expired. Their profiles outlive events,
 /// and one of them must not keep the count of a past crowd released.
 pub(crate) fn drop_expired_users(key: &[u8], value: &[u8], limits: &Expire) -> Option<CounterRow> {
-    if UsersRowKind::from_key(key) != Some(UsersRowKind::Counter) {
+    if UsersRecordKind::from_key(key) != Some(UsersRecordKind::Counter) {
         return None;
     }
-    let row: CounterRow = decode_row(value).ok()?;
+    let row: CounterRow = decode_record(value).ok()?;
     let CounterRow { format, people, weight, at_ms, slow_until_day, .. } = row;
     let has_crowd = row.day_best > 0 || row.former_best > 0 || row.confirmed.is_some();
     let weight = weight.min(people.into());

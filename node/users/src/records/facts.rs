@@ -32,7 +32,7 @@ pub struct StoredRequestFacts {
 }
 
 impl StoredRequestFacts {
-    /// Returns the facts as protobuf, for commands, rows and files.
+    /// Returns the facts as protobuf, for commands, records and files.
     pub fn to_proto(&self) -> DecisionFacts {
         DecisionFacts {
             home: self.home.as_str().to_owned(),

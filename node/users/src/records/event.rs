@@ -4,7 +4,7 @@ use bailiwick_core::ids::{EventId, ItemId, UnixMillis};
 use bailiwick_core::limits::{self, LOG_ID_BYTES_MAX};
 use bailiwick_proto::store::{EventRow, StoredSale};
 
-use super::schema::UsersRowKind;
+use super::schema::UsersRecordKind;
 use crate::crypto::{DataKey, UserKey};
 
 pub use bailiwick_proto::validate::EventKind;
@@ -58,17 +58,17 @@ pub struct UserEvent {
     pub log_id: Option<String>,
     /// The item's position in that answer.
     pub position: Option<u32>,
-    /// The order of a purchase. No row keeps it.
+    /// The order of a purchase. No record keeps it.
     pub order: Option<EventId>,
     /// The events that an [`EventKind::Undo`] takes back.
     pub undo: Option<UndoTarget>,
     /// The price of a purchase.
     pub sale: Option<StoredSale>,
-    /// The hash of the kind of a purchase's item. No row keeps it.
+    /// The hash of the kind of a purchase's item. No record keeps it.
     pub item_kind: Option<u64>,
-    /// True for a sensitive item, whose purchase makes no pair. No row keeps it.
+    /// True for a sensitive item, whose purchase makes no pair. No record keeps it.
     pub is_sensitive: bool,
-    /// True for an undo whose purchase may have another id, since its order came by another way. No row keeps it.
+    /// True for an undo whose purchase may have another id, since its order came by another way. No record keeps it.
     pub is_by_order: bool,
     /// A hash of the order's number and the line. It has no key, so it holds after a move or a merge.
     pub order_line: Option<u64>,
@@ -77,8 +77,8 @@ pub struct UserEvent {
 }
 
 impl UserEvent {
-    /// Reads an event from a row or a command.
-    pub fn from_row(row: &EventRow) -> Result<Self, CommandRefusal> {
+    /// Reads an event from a record or a command.
+    pub fn from_record(row: &EventRow) -> Result<Self, CommandRefusal> {
         let bad =
             |error: bailiwick_core::ids::IdError| CommandRefusal::malformed(error.to_string());
         let target = |kind| {
@@ -115,8 +115,8 @@ impl UserEvent {
         event.validate().map(|()| event)
     }
 
-    /// Returns the event as a row. Commands use the same form.
-    pub fn to_row(&self) -> EventRow {
+    /// Returns the event as a record. Commands use the same form.
+    pub fn to_record(&self) -> EventRow {
         EventRow {
             format: FORMAT,
             id: self.id.as_str().to_owned(),
@@ -230,9 +230,9 @@ pub(crate) fn check_event_count(events: usize) -> Result<(), CommandRefusal> {
     Ok(())
 }
 
-/// Returns the key of an event's own row, which it has before log version 10.
-pub(crate) fn event_row_key(user: &UserKey, key: &DataKey, event: &EventId) -> Vec<u8> {
-    UsersRowKind::Event.user_part_key(user, &hash_event_id(key, event))
+/// Returns the key of an event's own record, which it has before log version 10.
+pub(crate) fn event_record_key(user: &UserKey, key: &DataKey, event: &EventId) -> Vec<u8> {
+    UsersRecordKind::Event.user_part_key(user, &hash_event_id(key, event))
 }
 
 /// Returns the keyed hash by which a user's events are ordered.
@@ -253,7 +253,7 @@ mod tests {
             value,
             ..EventRow::default()
         };
-        let found = UserEvent::from_row(&row).ok().map(|event| event.weight());
+        let found = UserEvent::from_record(&row).ok().map(|event| event.weight());
         assert_eq!(found, expected, "{kind} {value:?}");
     }
 
@@ -295,7 +295,7 @@ mod tests {
                 reason: ReasonKey::from_name("you_liked")
                     .map(|key| CardReason { key, item: "7".parse().ok() }),
             };
-            assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);
+            assert_eq!(UserEvent::from_record(&event.to_record()).unwrap(), event);
         }
     }
 }

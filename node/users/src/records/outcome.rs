@@ -114,7 +114,7 @@ impl CommandRefusal {
 pub(crate) enum ApplyError {
     /// Every replica refuses the command.
     Refused(CommandRefusal),
-    /// This replica lacks a key that the others have. It must stop, or its rows would differ from theirs.
+    /// This replica lacks a key that the others have. It must stop, or its records would differ from theirs.
     Halt(SealError),
 }
 
@@ -194,7 +194,7 @@ impl CommandOutcome {
                 is_clock_behind: cause == FailureCode::ClockBehind,
             });
         }
-        let consent = outcome.consent.as_ref().map(ConsentState::from_row).transpose();
+        let consent = outcome.consent.as_ref().map(ConsentState::from_record).transpose();
         Ok(Self {
             accepted: outcome.accepted,
             duplicates: outcome.duplicates,

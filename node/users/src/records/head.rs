@@ -1,4 +1,5 @@
-//! The record of a user: consent, facts and profile in one sealed value, beside the wrapped key.
+//! The head of a user: the main record, which has consent, facts and profile in one encrypted value, beside the wrapped
+//! key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +28,9 @@ pub struct RetentionLimits {
     pub unused_before_ms: i64,
 }
 
-/// The part of a record that is decoded.
+/// The part of a head that is decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RecordDetail {
+pub(crate) enum HeadDetail {
     /// All but the profile, which stays empty.
     Choices,
     /// The profile too.
@@ -38,9 +39,9 @@ pub(crate) enum RecordDetail {
     Counts,
 }
 
-/// An opened record. [`HeadRow`] describes its fields.
+/// An opened head. [`HeadRow`] describes its fields.
 #[derive(Clone, PartialEq, Default)]
-pub(crate) struct StoredUserRecord {
+pub(crate) struct UserHead {
     pub(crate) consent: Option<ConsentRow>,
     pub(crate) facts: Option<DecisionFacts>,
     pub(crate) profile: ProfileRow,
@@ -68,12 +69,12 @@ pub(crate) struct StoredUserRecord {
     pub(crate) has_long_profile: bool,
 }
 
-impl StoredUserRecord {
+impl UserHead {
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Interaction> {
         self.profile.explicit.iter().chain(&self.profile.behaviour)
     }
 
-    /// Returns whether the record has what training reads, whatever the law says. Unread items may have it.
+    /// Returns whether the head has what training reads, whatever the law says. Unread items may have it.
     pub(crate) fn can_teach(&self) -> bool {
         self.facts.is_some()
             && (self.has_long_profile || self.entries().any(|entry| entry.weight > 0.0))
@@ -110,7 +111,7 @@ impl StoredUserRecord {
 
     /// Returns the choices and facts that outlast a profile: refusals, the switch, the opt-out signal and the home.
     pub(crate) fn list_wishes(&self) -> (Option<ConsentRow>, Option<DecisionFacts>) {
-        let consent = self.consent.as_ref().map(|row| match ConsentState::from_row(row) {
+        let consent = self.consent.as_ref().map(|row| match ConsentState::from_record(row) {
             Ok(state) => ConsentRow {
                 consent: state.consent.without_permission().to_string(),
                 sensitive: state.sensitive.without_permission().to_string(),
@@ -140,7 +141,7 @@ impl StoredUserRecord {
         self.profile.older = kept.map(|(item, _)| item.to_owned()).collect();
     }
 
-    /// Gives each older item its day, by the record `before` or by one of the command's `events`.
+    /// Gives each older item its day, by the head `before` or by one of the command's `events`.
     pub(crate) fn date_each_older_item<'a>(
         &mut self,
         before: Option<&'a Self>,
@@ -275,7 +276,7 @@ impl StoredUserRecord {
         self.counted_days.retain(|item, _| listed.contains(item));
     }
 
-    pub(crate) fn to_row(&self) -> HeadRow {
+    pub(crate) fn to_record(&self) -> HeadRow {
         HeadRow {
             format: FORMAT,
             consent: self.consent.clone(),
@@ -299,8 +300,8 @@ impl StoredUserRecord {
         }
     }
 
-    /// Returns the record of a row, or `None` if it is malformed.
-    pub(crate) fn from_row(row: HeadRow, detail: RecordDetail) -> Option<Self> {
+    /// Decodes a stored head. Returns `None` if it is malformed.
+    pub(crate) fn from_record(row: HeadRow, detail: HeadDetail) -> Option<Self> {
         let role = row.role();
         let newest_id = row.newest_id.as_deref().map(<[u8; 32]>::try_from).transpose().ok()?;
         let items = Self::unpack_profile(row.profile.unwrap_or_default(), detail, |_| true)?;

@@ -1,4 +1,4 @@
-//! The schema of a users group: all kinds of rows.
+//! The schema of a users group: all kinds of records.
 
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::ItemId;
@@ -10,15 +10,15 @@ use bailiwick_proto::store::{
 };
 use prost::Message as _;
 
-use super::row_cipher::decode_row;
+use super::record_cipher::decode_record;
 use super::tombstone::find_written_at;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 
-/// The version of the group's commands and rows.
+/// The version of the group's commands and records.
 pub const FORMAT: u32 = 1;
-/// The most bytes of a message in a row. The rest of the row's limit is for sealing.
+/// The most bytes of a message in a record. The rest of the record's limit is for sealing.
 pub const ROW_BYTES_MAX: usize = 60 << 10;
-/// The number of parts that a user's blocked items are divided into, so that each part fits a row. A keyed hash
+/// The number of parts that a user's blocked items are divided into, so that each part fits a record. A keyed hash
 /// of the item chooses the part.
 pub const BLOCK_PARTS: u8 = 32;
 /// The first byte of a sealed id in a counter's key. No plain id has it, so sealed counters sort first.
@@ -26,17 +26,17 @@ pub(crate) const SEALED_NAME_MARK: u8 = 0;
 /// The deduplication hash of an old order stays this long, so that an import that broke off can go on.
 pub const ORDER_HASH_DAYS_MIN: u32 = 7;
 
-/// The kinds of row, identified by the first byte of the key. The tenant follows (4 bytes). In a user's rows,
+/// The kinds of record, identified by the first byte of the key. The tenant follows (4 bytes). In a user's records,
 /// the user's key comes next (32 bytes).
 ///
 /// `*` marks values that are sealed under the user's data key. An id is a hash keyed with that data key.
 ///
-/// From log version 10 on, the record holds `Consent`, `Facts`, `Profile` and `ItemUser`, and buckets hold the events.
-/// A user's next command converts the earlier rows, or the scan does.
+/// From log version 10 on, the head holds `Consent`, `Facts`, `Profile` and `ItemUser`, and buckets hold the events.
+/// A user's next command converts the earlier records, or the scan does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum UsersRowKind {
-    /// user -> `KeyRow`: the wrapped data key, and the record*.
+pub enum UsersRecordKind {
+    /// user -> `KeyRow`: the wrapped data key, and the head*.
     Key = b'k',
     /// user -> `ConsentRow`*
     Consent = b'c',
@@ -46,7 +46,7 @@ pub enum UsersRowKind {
     Interests = b'i',
     /// user -> `ProfileRow`*
     Profile = b'p',
-    /// user -> `LongProfileRow`*: the profile of a user with many items. The record has the newest changes.
+    /// user -> `LongProfileRow`*: the profile of a user with many items. The head has the newest changes.
     LongProfile = b'H',
     /// user, part -> `BlocksRow`*
     Blocks = b'b',
@@ -66,7 +66,7 @@ pub enum UsersRowKind {
     /// day -> `BasketKeyRow`: the wrapped key of the baskets that were counted that day.
     BasketKey = b'D',
     /// day, hash keyed with the day's salt -> `BasketRow`, sealed under that day's basket key. It names no user.
-    /// A row of former counters stands under the day of their last count. The day of its key follows the hash.
+    /// A record of former counters stands under the day of their last count. The day of its key follows the hash.
     Basket = b'B',
     /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
     Salt = b's',
@@ -87,7 +87,7 @@ pub enum UsersRowKind {
     Departures = b'd',
     /// user -> `MergedRow`*
     Merged = b'j',
-    /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The rows of
+    /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The records of
     /// experiments have the day 0.
     Tally = b'y',
     /// user, id of a case -> `CaseRow`, in plain text: staff had a request or a complaint of the user.
@@ -103,7 +103,7 @@ pub enum UsersRowKind {
     Statement = b'g',
     /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
     Learning = b'l',
-    /// language -> `ShopRow`, in plain text. The row without a language has the shop's other fields, and the row
+    /// language -> `ShopRow`, in plain text. The record without a language has the shop's other fields, and the record
     /// `history` its last changes. Only a domain's first group has them.
     Shop = b'P',
     /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
@@ -124,7 +124,7 @@ pub enum UsersRowKind {
     TestState = b'T',
 }
 
-impl UsersRowKind {
+impl UsersRecordKind {
     /// All kinds.
     pub const ALL: [Self; 38] = [
         Self::Key,
@@ -167,7 +167,7 @@ impl UsersRowKind {
         Self::TestState,
     ];
 
-    /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
+    /// Returns whether records of this kind belong to a user and are deleted when the user is erased.
     pub fn is_erasable(self) -> bool {
         match self {
             Self::Key
@@ -211,12 +211,12 @@ impl UsersRowKind {
         }
     }
 
-    /// Returns whether rows of this kind are a `SealedRow` under their user's data key.
+    /// Returns whether records of this kind are a `SealedRow` under their user's data key.
     pub(crate) fn is_sealed_for_user(self) -> bool {
         self.is_erasable() && !matches!(self, Self::Key | Self::ItemUser)
     }
 
-    /// Returns the kind of a row by its key.
+    /// Returns the kind of a record by its key.
     pub fn from_key(key: &[u8]) -> Option<Self> {
         let first = *key.first()?;
         Self::ALL.into_iter().find(|kind| *kind as u8 == first)
@@ -237,17 +237,17 @@ impl UsersRowKind {
         key.strip_prefix(&[self as u8])?.strip_prefix(&DEFAULT_TENANT.to_be_bytes())
     }
 
-    /// Returns the prefix of all rows of this kind. For a kind with a single row, it is that row's key.
+    /// Returns the prefix of all records of this kind. For a kind with a single record, it is that record's key.
     pub fn prefix(self) -> Vec<u8> {
         self.build_key(&[])
     }
 
-    /// Returns the key of a user's row of this kind, or the common prefix if there are several rows.
-    pub fn user_row_key(self, user: &UserKey) -> Vec<u8> {
+    /// Returns the key of a user's record of this kind, or the common prefix if there are several records.
+    pub fn user_record_key(self, user: &UserKey) -> Vec<u8> {
         self.build_key(&[user.as_bytes()])
     }
 
-    /// Returns the key of one of a user's rows of this kind.
+    /// Returns the key of one of a user's records of this kind.
     pub fn user_part_key(self, user: &UserKey, part: &[u8]) -> Vec<u8> {
         self.build_key(&[user.as_bytes(), part])
     }
@@ -262,7 +262,7 @@ impl UsersRowKind {
         Some((UserKey::from_bytes(*user), part))
     }
 
-    /// Returns the key of one of a day's rows. With an empty part, it is the prefix of them all.
+    /// Returns the key of one of a day's records. With an empty part, it is the prefix of them all.
     pub(crate) fn day_key(self, day: u32, part: &[u8]) -> Vec<u8> {
         self.build_key(&[&day.to_be_bytes(), part])
     }
@@ -273,7 +273,7 @@ impl UsersRowKind {
         Some((u32::from_be_bytes(*day), part))
     }
 
-    /// Returns the key of a row that has a name: an item, a file, a hash or a number.
+    /// Returns the key of a record that has a name: an item, a file, a hash or a number.
     pub(crate) fn named_key(self, name: impl AsRef<[u8]>) -> Vec<u8> {
         self.build_key(&[name.as_ref()])
     }
@@ -286,17 +286,17 @@ impl UsersRowKind {
 
 /// Returns the item of a counter's plain key.
 pub(crate) fn counter_key_to_item(key: &[u8]) -> Option<ItemId> {
-    ItemId::new(UsersRowKind::Counter.read_name(key)?).ok()
+    ItemId::new(UsersRecordKind::Counter.read_name(key)?).ok()
 }
 
 /// Returns the key of a pair's counter. An id has no control characters, so a zero parts the two.
 pub(crate) fn pair_key(one: &str, other: &str) -> Vec<u8> {
-    UsersRowKind::Pair.build_key(&[one.min(other).as_bytes(), &[0], one.max(other).as_bytes()])
+    UsersRecordKind::Pair.build_key(&[one.min(other).as_bytes(), &[0], one.max(other).as_bytes()])
 }
 
 /// Returns the items of a pair's key.
 pub(crate) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
-    let (one, other) = UsersRowKind::Pair.read_name(key)?.split_once('\0')?;
+    let (one, other) = UsersRecordKind::Pair.read_name(key)?.split_once('\0')?;
     Some([ItemId::new(one).ok()?, ItemId::new(other).ok()?])
 }
 
@@ -304,26 +304,26 @@ pub(crate) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
 pub(crate) fn kind_key(kinds: &[u64]) -> Vec<u8> {
     let mut parts: Vec<_> = kinds.iter().map(|kind| kind.to_be_bytes()).collect();
     parts.sort_unstable();
-    UsersRowKind::KindCounter.named_key(parts.as_flattened())
+    UsersRecordKind::KindCounter.named_key(parts.as_flattened())
 }
 
 /// Returns the kinds of such a key.
 pub(crate) fn kind_key_to_kinds(key: &[u8]) -> Option<Vec<u64>> {
-    let (parts, _) = UsersRowKind::KindCounter.strip_prefix(key)?.as_chunks();
+    let (parts, _) = UsersRecordKind::KindCounter.strip_prefix(key)?.as_chunks();
     Some(parts.iter().copied().map(u64::from_be_bytes).collect())
 }
 
-/// A message that is the root of a row and carries its version.
-pub(crate) trait VersionedRow: prost::Message + Default {
-    /// The name of the row in error messages.
+/// A message that is the root of a record and carries its version.
+pub(crate) trait VersionedRecord: prost::Message + Default {
+    /// The name of the record in error messages.
     const WHAT: &'static str;
-    /// Returns the version that the row was written with.
+    /// Returns the version that the record was written with.
     fn format(&self) -> u32;
 }
 
 macro_rules! roots {
     ($($name:ident: $what:literal),* $(,)?) => {$(
-        impl VersionedRow for bailiwick_proto::store::$name {
+        impl VersionedRecord for bailiwick_proto::store::$name {
             const WHAT: &'static str = $what;
             fn format(&self) -> u32 {
                 self.format
@@ -372,61 +372,62 @@ roots! {
     TestStateRow: "the state of an A/B test",
 }
 
-/// Returns whether a row that belongs to no living user is past its time.
-pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool {
-    match UsersRowKind::from_key(key) {
+/// Returns whether a record that belongs to no living user is past its time.
+pub(crate) fn is_record_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool {
+    match UsersRecordKind::from_key(key) {
         // A backend may keep an old address for ever. So the tombstone of a move stays until the user is erased.
-        Some(UsersRowKind::Tombstone) => decode_row(value).is_ok_and(|row: TombstoneRow| {
+        Some(UsersRecordKind::Tombstone) => decode_record(value).is_ok_and(|row: TombstoneRow| {
             find_written_at(&row).0 < limits.traces_before_ms
                 && (row.life == 0 || row.left_ms != Some(row.asked_ms))
                 && row.refusals.is_none()
                 && row.forwarding.is_none()
         }),
         // The receiver's data have expired by then.
-        Some(UsersRowKind::Outbox) => {
-            decode_row(value).is_ok_and(|row: OutboxRow| row.queued_ms < limits.traces_before_ms)
+        Some(UsersRecordKind::Outbox) => {
+            decode_record(value).is_ok_and(|row: OutboxRow| row.queued_ms < limits.traces_before_ms)
         }
-        Some(UsersRowKind::Erasure) => {
-            decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)
-        }
-        Some(UsersRowKind::Counter | UsersRowKind::Pair | UsersRowKind::KindCounter) => {
-            decode_row(value).is_ok_and(|row: CounterRow| {
+        Some(UsersRecordKind::Erasure) => decode_record(value)
+            .is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms),
+        Some(UsersRecordKind::Counter | UsersRecordKind::Pair | UsersRecordKind::KindCounter) => {
+            decode_record(value).is_ok_and(|row: CounterRow| {
                 row.people == 0 && row.at_ms < limits.counters_before_ms
             })
         }
-        Some(kind @ (UsersRowKind::BasketKey | UsersRowKind::Basket)) => kind
+        Some(kind @ (UsersRecordKind::BasketKey | UsersRecordKind::Basket)) => kind
             .read_day_part(key)
             .is_some_and(|(day, _)| i64::from(day) * DAY_MS < limits.counters_before_ms),
-        Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
+        Some(UsersRecordKind::Tally) => decode_record(value).is_ok_and(|row: TallyRow| {
             i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
         }),
         // Only this month and the last are read.
-        Some(kind @ UsersRowKind::Exposure) => kind.read_day_part(key).is_some_and(|(month, _)| {
-            (i64::from(month) + 2 * 31) * DAY_MS < limits.heads_before_ms
-        }),
+        Some(kind @ UsersRecordKind::Exposure) => {
+            kind.read_day_part(key).is_some_and(|(month, _)| {
+                (i64::from(month) + 2 * 31) * DAY_MS < limits.heads_before_ms
+            })
+        }
         // A running test notes its share each day.
-        Some(UsersRowKind::TestState) => decode_row(value).is_ok_and(|row: TestStateRow| {
+        Some(UsersRecordKind::TestState) => decode_record(value).is_ok_and(|row: TestStateRow| {
             row.shares.iter().all(|share| share.at_ms < limits.counters_before_ms)
         }),
-        Some(UsersRowKind::Case) => decode_row(value).is_ok_and(|row: CaseRow| {
+        Some(UsersRecordKind::Case) => decode_record(value).is_ok_and(|row: CaseRow| {
             row.answered_ms.is_some_and(|answered_ms| answered_ms < limits.traces_before_ms)
         }),
-        Some(UsersRowKind::LogHead) => decode_row(value).is_ok_and(|row: LogHeadRow| {
+        Some(UsersRecordKind::LogHead) => decode_record(value).is_ok_and(|row: LogHeadRow| {
             !row.lengths.is_empty() && row.expires_ms < limits.heads_before_ms
         }),
         // A month expires whole. Otherwise its sum would give away each day that leaves it.
-        Some(UsersRowKind::Census) => decode_row(value).is_ok_and(|row: CensusRow| {
+        Some(UsersRecordKind::Census) => decode_record(value).is_ok_and(|row: CensusRow| {
             let last_day = *day_to_month(row.label.unwrap_or_default().day).end();
             i64::from(last_day) * DAY_MS < limits.traces_before_ms
         }),
-        Some(kind @ UsersRowKind::Revenue) => kind.read_day_part(key).is_some_and(|(day, _)| {
-            // A row with buyers is from log version 13, whose months expire whole.
-            let is_daily = decode_row(value).is_ok_and(|row: RevenueRow| row.buyers.is_empty());
+        Some(kind @ UsersRecordKind::Revenue) => kind.read_day_part(key).is_some_and(|(day, _)| {
+            // A record with buyers is from log version 13, whose months expire whole.
+            let is_daily = decode_record(value).is_ok_and(|row: RevenueRow| row.buyers.is_empty());
             let last_day = if is_daily { day } else { *day_to_month(day).end() };
             i64::from(last_day) * DAY_MS < limits.counters_before_ms
         }),
         // `heads_before_ms` is the time of the scan.
-        Some(UsersRowKind::OrderHash) => decode_row(value).is_ok_and(|row: OrderMarkRow| {
+        Some(UsersRecordKind::OrderHash) => decode_record(value).is_ok_and(|row: OrderMarkRow| {
             (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
                 && (i64::from(row.marked_day) + i64::from(ORDER_HASH_DAYS_MIN)) * DAY_MS
                     < limits.heads_before_ms
@@ -435,48 +436,48 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
     }
 }
 
-/// Returns the key of an erasure's row, by the hash of the receipt's id.
-pub(crate) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
-    UsersRowKind::Erasure.named_key(receipt)
+/// Returns the key of an erasure's record, by the hash of the receipt's id.
+pub(crate) fn erasure_record_key(receipt: &[u8]) -> Vec<u8> {
+    UsersRecordKind::Erasure.named_key(receipt)
 }
 
 /// Returns the start of the keys of one month's exposure under a label. The subject follows.
 pub(crate) fn exposure_prefix(month: u32, label: &ExposureLabel) -> Vec<u8> {
-    UsersRowKind::Exposure.day_key(month, &label.encode_length_delimited_to_vec())
+    UsersRecordKind::Exposure.day_key(month, &label.encode_length_delimited_to_vec())
 }
 
 /// Returns the key of an A/B test's state.
 pub(crate) fn test_state_key(experiment: u32) -> Vec<u8> {
-    UsersRowKind::TestState.named_key(experiment.to_be_bytes())
+    UsersRecordKind::TestState.named_key(experiment.to_be_bytes())
 }
 
 /// Returns the key of the shop's history. No language has that name.
 pub(crate) fn shop_history_key() -> Vec<u8> {
-    UsersRowKind::Shop.named_key("history")
+    UsersRecordKind::Shop.named_key("history")
 }
 
-/// Returns the key of a row of the outbox. The same message to the same receiver has one row.
+/// Returns the key of a record of the outbox. The same message to the same receiver has one record.
 pub fn outbox_row_key(row: &OutboxRow) -> Vec<u8> {
     let mut content = row.domain().as_bytes().to_vec();
     if let Some(message) = &row.message {
         message.encode(&mut content);
     }
-    UsersRowKind::Outbox.build_key(&[&row.row_key, &sha256_of(&content)])
+    UsersRecordKind::Outbox.build_key(&[&row.row_key, &sha256_of(&content)])
 }
 
 /// Returns the key of the heads of a log's file.
 pub(crate) fn log_head_key(file: &str) -> Vec<u8> {
-    UsersRowKind::LogHead.named_key(file)
+    UsersRecordKind::LogHead.named_key(file)
 }
 
 /// Returns the key of a statement in the domain's order.
 pub(crate) fn statement_key(number: u64) -> Vec<u8> {
-    UsersRowKind::Statement.named_key(number.to_be_bytes())
+    UsersRecordKind::Statement.named_key(number.to_be_bytes())
 }
 
 /// Returns the key of a deduplication hash. The hashes are deleted with their day.
 pub(crate) fn dedup_hash_key(day: u32, dedup_hash: &[u8]) -> Vec<u8> {
-    UsersRowKind::DedupHash.day_key(day, dedup_hash)
+    UsersRecordKind::DedupHash.day_key(day, dedup_hash)
 }
 
 #[cfg(test)]
@@ -490,15 +491,15 @@ mod tests {
         fn no_key_is_of_two_kinds_whatever_its_parts(text in "[a-z\\x00]{0,6}|.{0,40}", user: [u8; 32], day: u32) {
             let user = UserKey::from_bytes(user);
             let part = text.as_bytes();
-            for kind in UsersRowKind::ALL {
+            for kind in UsersRecordKind::ALL {
                 let [of_user, of_day, named] =
                     [kind.user_part_key(&user, part), kind.day_key(day, part), kind.named_key(&text)];
-                prop_assert!(kind.read_user_part(&of_user) == (kind != UsersRowKind::Counter).then_some((user, part)));
+                prop_assert!(kind.read_user_part(&of_user) == (kind != UsersRecordKind::Counter).then_some((user, part)));
                 prop_assert_eq!(kind.read_day_part(&of_day), Some((day, part)));
                 prop_assert_eq!(kind.read_name(&named), Some(text.as_str()));
                 for key in [of_user, of_day, named] {
-                    prop_assert_eq!(UsersRowKind::from_key(&key), Some(kind));
-                    let scans = UsersRowKind::ALL.into_iter().filter(|it| key.starts_with(&it.prefix()));
+                    prop_assert_eq!(UsersRecordKind::from_key(&key), Some(kind));
+                    let scans = UsersRecordKind::ALL.into_iter().filter(|it| key.starts_with(&it.prefix()));
                     prop_assert_eq!(scans.into_iter().collect::<Vec<_>>(), [kind]);
                 }
             }
@@ -507,12 +508,12 @@ mod tests {
 
     #[test]
     fn a_counter_key_names_its_item() {
-        let key = UsersRowKind::Counter.named_key("318");
+        let key = UsersRecordKind::Counter.named_key("318");
         assert_eq!(
             counter_key_to_item(&key).map(|i| i.as_str().to_owned()).as_deref(),
             Some("318")
         );
-        assert_eq!(counter_key_to_item(&UsersRowKind::ItemUser.named_key("318")), None);
-        assert_eq!(UsersRowKind::from_key(b"?"), None);
+        assert_eq!(counter_key_to_item(&UsersRecordKind::ItemUser.named_key("318")), None);
+        assert_eq!(UsersRecordKind::from_key(b"?"), None);
     }
 }

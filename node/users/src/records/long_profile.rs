@@ -1,35 +1,35 @@
-//! The profile of a user with many items has a row of its own, so that an event need not rewrite it.
+//! The profile of a user with many items has a record of its own, so that an event need not rewrite it.
 //!
-//! An event copies its item's entries from that row into the record, and changes them there. An item in the record
-//! replaces the same item in the long profile, so readers and the items' counters see each event at once. When the record
+//! An event copies its item's entries from that record into the head, and changes them there. An item in the head
+//! replaces the same item in the long profile, so readers and the items' counters see each event at once. When the head
 //! is full, or a command may take something away, the two are joined and written again. Only then do the oldest entries
-//! leave, so a profile can exceed its limits by what the record holds.
+//! leave, so a profile can exceed its limits by what the head holds.
 
 use std::collections::BTreeSet;
 use std::mem::take;
 
 use bailiwick_proto::store::LongProfileRow;
 
+use super::head::{HeadDetail, UserHead};
 use super::packed_profile::list_packed_items;
 use super::profile::sort_newest_first;
-use super::record::{RecordDetail, StoredUserRecord};
-use super::schema::{FORMAT, VersionedRow as _};
+use super::schema::{FORMAT, VersionedRecord as _};
 use crate::crypto::SealError;
 
-/// The most entries that a record keeps for itself.
+/// The most entries that a head keeps for itself.
 const RECORD_ENTRIES_MAX: usize = 64;
 
-impl StoredUserRecord {
-    /// Returns whether the record can take this many further entries.
+impl UserHead {
+    /// Returns whether the head can take this many further entries.
     pub(crate) fn has_room_for(&self, entries: usize) -> bool {
         list_packed_items(&self.profile).count() + entries <= RECORD_ENTRIES_MAX
     }
 
-    /// Adds these items of the long profile, or else all. Those that the record lists already stay as they are.
+    /// Adds these items of the long profile, or else all. Those that the head lists already stay as they are.
     pub(crate) fn add_long_profile(
         &mut self,
         row: LongProfileRow,
-        detail: RecordDetail,
+        detail: HeadDetail,
         items: Option<&BTreeSet<String>>,
     ) -> Result<(), SealError> {
         let own: BTreeSet<_> = list_packed_items(&self.profile).map(String::as_str).collect();

@@ -11,26 +11,26 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::outcome::{ApplyError, CommandRefusal};
-use super::row_cipher::{RowCipher, decode_row};
-use super::schema::{FORMAT, VersionedRow};
+use super::record_cipher::{RecordCipher, decode_record};
+use super::schema::{FORMAT, VersionedRecord};
 use crate::crypto::{DataKey, RowNonce, SealContext};
 
-/// The rows of a command before they are written. A command that is refused half-way drops the batch, and
+/// The records of a command before they are written. A command that is refused half-way drops the batch, and
 /// nothing has changed.
 pub(crate) struct CommandBatch<'a, 'v> {
-    pub(crate) cipher: &'a RowCipher,
+    pub(crate) cipher: &'a RecordCipher,
     view: &'a StateView<'v>,
     applied_at: CommandPosition,
     writes: BTreeMap<Vec<u8>, Option<Bytes>>,
     sealed_rows: u32,
 }
 
-/// The rows that a command writes.
+/// The records that a command writes.
 pub(crate) struct CommandWrites(BTreeMap<Vec<u8>, Option<Bytes>>);
 
 impl<'a, 'v> CommandBatch<'a, 'v> {
     pub(crate) fn new(
-        cipher: &'a RowCipher,
+        cipher: &'a RecordCipher,
         view: &'a StateView<'v>,
         applied_at: CommandPosition,
     ) -> Self {
@@ -47,7 +47,7 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         self.applied_at.log_version
     }
 
-    /// Returns the value of a row, including this command's own writes.
+    /// Returns the value of a record, including this command's own writes.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Bytes> {
         match self.writes.get(key) {
             Some(written) => written.clone(),
@@ -55,43 +55,46 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         }
     }
 
-    /// Returns whether a row exists.
+    /// Returns whether a record exists.
     pub(crate) fn contains_key(&self, key: &[u8]) -> bool {
         self.get(key).is_some()
     }
 
-    /// Returns the message of a plain-text row.
-    pub(crate) fn get_plain<M: VersionedRow>(&self, key: &[u8]) -> Result<Option<M>, ApplyError> {
-        Ok(self.get(key).map(|value| decode_row(&value)).transpose()?)
+    /// Returns the message of a plain-text record.
+    pub(crate) fn get_plain<M: VersionedRecord>(
+        &self,
+        key: &[u8],
+    ) -> Result<Option<M>, ApplyError> {
+        Ok(self.get(key).map(|value| decode_record(&value)).transpose()?)
     }
 
-    /// Returns the message of a sealed row.
-    pub(crate) fn get_sealed<M: VersionedRow>(
+    /// Returns the message of a sealed record.
+    pub(crate) fn get_sealed<M: VersionedRecord>(
         &self,
         data_key: &DataKey,
         key: &[u8],
     ) -> Result<Option<M>, ApplyError> {
-        Ok(self.get(key).map(|value| self.cipher.open_row(data_key, key, &value)).transpose()?)
+        Ok(self.get(key).map(|value| self.cipher.open_record(data_key, key, &value)).transpose()?)
     }
 
-    /// Returns the keys of stored rows in a range, without this command's own writes.
+    /// Returns the keys of stored records in a range, without this command's own writes.
     pub(crate) fn stored_keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Bytes> {
         let rows = self.view.scan_range((Bound::Included(from), Bound::Excluded(to)), limit);
         rows.into_iter().map(|row| row.key).collect()
     }
 
-    /// Returns the first stored rows of a range of keys, without this command's own writes.
+    /// Returns the first stored records of a range of keys, without this command's own writes.
     pub(crate) fn stored_range(&self, keys: RangeInclusive<&[u8]>, limit: usize) -> Vec<KeyValue> {
         self.view.scan_range((Bound::Included(*keys.start()), Bound::Included(*keys.end())), limit)
     }
 
-    /// Returns the stored rows under a prefix, unless this command has deleted them.
-    pub(crate) fn stored_rows(&self, prefix: &[u8]) -> Vec<KeyValue> {
-        self.next_stored_rows(prefix, None, usize::MAX)
+    /// Returns the stored records under a prefix, unless this command has deleted them.
+    pub(crate) fn stored_records(&self, prefix: &[u8]) -> Vec<KeyValue> {
+        self.next_stored_records(prefix, None, usize::MAX)
     }
 
-    /// Does the same for the first `limit` stored rows after a key.
-    pub(crate) fn next_stored_rows(
+    /// Does the same for the first `limit` stored records after a key.
+    pub(crate) fn next_stored_records(
         &self,
         prefix: &[u8],
         after: Option<&[u8]>,
@@ -102,14 +105,14 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         rows
     }
 
-    /// Deletes every stored row under a prefix.
+    /// Deletes every stored record under a prefix.
     pub(crate) fn delete_prefix(&mut self, prefix: &[u8]) {
-        for row in self.stored_rows(prefix) {
+        for row in self.stored_records(prefix) {
             self.delete(row.key.to_vec());
         }
     }
 
-    /// Sets a row.
+    /// Sets a record.
     pub(crate) fn put(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<(), ApplyError> {
         if value.len() > VALUE_BYTES_MAX {
             let reason = format!("a row has {} bytes, at most {VALUE_BYTES_MAX} fit", value.len());
@@ -119,7 +122,7 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         Ok(())
     }
 
-    /// Sets a plain-text row.
+    /// Sets a plain-text record.
     pub(crate) fn put_plain(
         &mut self,
         key: Vec<u8>,
@@ -128,8 +131,8 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         self.put(key, message.encode_to_vec())
     }
 
-    /// Sets a sealed row.
-    pub(crate) fn put_sealed<M: VersionedRow>(
+    /// Sets a sealed record.
+    pub(crate) fn put_sealed<M: VersionedRecord>(
         &mut self,
         data_key: &DataKey,
         key: Vec<u8>,
@@ -139,7 +142,7 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         self.put_plain(key, &SealedRow { format: FORMAT, body })
     }
 
-    /// Seals a message for the row with the key `at`.
+    /// Seals a message for the record with the key `at`.
     pub(crate) fn seal(
         &mut self,
         key: &DataKey,
@@ -158,10 +161,10 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
     ) -> Result<Sealed, ApplyError> {
         let moment = RowNonce { log_index: self.applied_at.index, write_number: self.sealed_rows };
         self.sealed_rows += 1;
-        Ok(key.seal_row(moment, &SealContext::for_row(self.cipher.group(), at), plain)?)
+        Ok(key.seal_record(moment, &SealContext::for_row(self.cipher.group(), at), plain)?)
     }
 
-    /// Deletes a row.
+    /// Deletes a record.
     pub(crate) fn delete(&mut self, key: Vec<u8>) {
         self.writes.insert(key, None);
     }
@@ -185,7 +188,7 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
 }
 
 impl CommandWrites {
-    /// Writes all rows.
+    /// Writes all records.
     pub(crate) fn commit(self, view: &mut StateView<'_>) -> Result<(), ApplyError> {
         for (key, value) in self.0 {
             match value {

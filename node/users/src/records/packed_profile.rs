@@ -3,8 +3,8 @@
 use bailiwick_proto::store::{FurthestPlay, Interaction, PackedProfile, ProfileRow};
 
 use super::event::EventKind;
+use super::head::{HeadDetail, UserHead};
 use super::packed_texts::{borrow_text, push_text, steps_to_times, times_to_steps};
-use super::record::{RecordDetail, StoredUserRecord};
 use super::schema::FORMAT;
 
 const KIND_BITS: u64 = 0x0f;
@@ -12,7 +12,7 @@ const IS_BOUGHT_AGAIN: u64 = 0x10;
 const HAS_BOUGHT_MS: u64 = 0x20;
 const OTHER_KINDS_SHIFT: u32 = 6;
 
-impl StoredUserRecord {
+impl UserHead {
     pub(super) fn pack_profile(&self) -> PackedProfile {
         let entries = || self.entries().chain(&self.profile.follows);
         let mut packed = PackedProfile {
@@ -55,17 +55,17 @@ impl StoredUserRecord {
         packed
     }
 
-    /// Returns a record that has only the wanted items of a profile, and its showings. `None` if that is malformed.
+    /// Returns a head that has only the wanted items of a profile, and its showings. `None` if that is malformed.
     pub(super) fn unpack_profile(
         packed: PackedProfile,
-        detail: RecordDetail,
+        detail: HeadDetail,
         is_wanted: impl Fn(&str) -> bool,
     ) -> Option<Self> {
-        let mut record = Self::default();
-        if detail == RecordDetail::Choices {
-            return Some(record);
+        let mut head = Self::default();
+        if detail == HeadDetail::Choices {
+            return Some(head);
         }
-        let has_counts = detail == RecordDetail::Counts;
+        let has_counts = detail == HeadDetail::Counts;
         let is_reason_item = |place: usize| {
             let byte = packed.reason_bits.get(place / 8);
             has_counts && byte.is_some_and(|byte| byte & (1 << (place % 8)) != 0)
@@ -93,17 +93,17 @@ impl StoredUserRecord {
 
             let item = item.into_owned();
             if has_counts && let Some(day) = day.checked_sub(1) {
-                record.counted_days.insert(item.clone(), day);
+                head.counted_days.insert(item.clone(), day);
             }
             if is_reason_item(place) {
-                record.reason_items.insert(item.clone());
+                head.reason_items.insert(item.clone());
             }
             let kind = (kinds & KIND_BITS).checked_sub(1);
             let kind = kind.and_then(|number| EventKind::ALL.get(number as usize));
             let part = match place.checked_sub(packed.explicit as usize) {
-                None => &mut record.profile.explicit,
-                Some(rest) if rest < packed.behaviour as usize => &mut record.profile.behaviour,
-                Some(_) => &mut record.profile.follows,
+                None => &mut head.profile.explicit,
+                Some(rest) if rest < packed.behaviour as usize => &mut head.profile.behaviour,
+                Some(_) => &mut head.profile.follows,
             };
             part.push(Interaction {
                 item,
@@ -128,14 +128,14 @@ impl StoredUserRecord {
                 continue;
             }
             if is_reason_item(place) {
-                record.reason_items.insert(item.to_string());
+                head.reason_items.insert(item.to_string());
             }
-            record.older_days.extend(day);
-            record.profile.older.push(item.into_owned());
+            head.older_days.extend(day);
+            head.profile.older.push(item.into_owned());
         }
-        record.profile.format = FORMAT;
-        record.profile.showings = packed.showings;
-        Some(record)
+        head.profile.format = FORMAT;
+        head.profile.showings = packed.showings;
+        Some(head)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Events as logs before version 10 store them: a row for each, and one for each item that counts the user.
+//! Events as logs before version 10 store them: a record for each, and one for each item that counts the user.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
@@ -7,21 +7,21 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::user_writer::UserWriter;
-use crate::rows::command_batch::CommandBatch;
-use crate::rows::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
-use crate::rows::event::{UserEvent, event_row_key};
-use crate::rows::outcome::{ApplyError, skip_damaged};
-use crate::rows::schema::UsersRowKind;
+use crate::records::command_batch::CommandBatch;
+use crate::records::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
+use crate::records::event::{UserEvent, event_record_key};
+use crate::records::outcome::{ApplyError, skip_damaged};
+use crate::records::schema::UsersRecordKind;
 
-/// The most event rows of a user that one command converts.
+/// The most event records of a user that one command converts.
 pub(super) const CONVERTED_EVENTS_MAX: usize = 1000;
 
 pub(super) fn item_user_key(writer: &UserWriter, event: &UserEvent) -> Vec<u8> {
     let id = writer.key.keyed_hash("item", &[event.item.as_str().as_bytes()]);
-    UsersRowKind::ItemUser.user_part_key(&writer.user, &id)
+    UsersRecordKind::ItemUser.user_part_key(&writer.user, &id)
 }
 
-/// Writes an event's row. With a time, the event counts its user for the item.
+/// Writes an event's record. With a time, the event counts its user for the item.
 pub(super) fn put_event(
     batch: &mut CommandBatch<'_, '_>,
     writer: &UserWriter,
@@ -32,21 +32,21 @@ pub(super) fn put_event(
         batch.put(item_user_key(writer, event), Vec::new())?;
         count_linked_user(batch, event.item.as_str(), LinkedCount { day, unplayed: 0.0 })?;
     }
-    let row = EventRow { counted_day: counted_at.and_then(day_of), ..event.to_row() };
-    batch.put_sealed(&writer.key, event_row_key(&writer.user, &writer.key, &event.id), &row)
+    let row = EventRow { counted_day: counted_at.and_then(day_of), ..event.to_record() };
+    batch.put_sealed(&writer.key, event_record_key(&writer.user, &writer.key, &event.id), &row)
 }
 
-/// Returns the first event rows. A scan from the start would pass all those that were deleted since the last snapshot.
-fn list_event_rows(
+/// Returns the first event records. A scan from the start would pass all those that were deleted since the last snapshot.
+fn list_event_records(
     batch: &CommandBatch<'_, '_>,
     writer: &UserWriter,
     limit: usize,
 ) -> Vec<KeyValue> {
-    let after = writer.record.as_ref().and_then(|record| record.converted_upto.as_deref());
-    batch.next_stored_rows(&writer.row_key(UsersRowKind::Event), after, limit)
+    let after = writer.head.as_ref().and_then(|head| head.converted_upto.as_deref());
+    batch.next_stored_records(&writer.record_key(UsersRecordKind::Event), after, limit)
 }
 
-/// Moves the first `limit` event rows into buckets, and their counts into the record. Returns how many there were.
+/// Moves the first `limit` event records into buckets, and their counts into the head. Returns how many there were.
 pub(super) fn convert_events(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
@@ -55,7 +55,7 @@ pub(super) fn convert_events(
     if !writer.has_event_rows() {
         return Ok(0);
     }
-    let rows = list_event_rows(batch, writer, limit);
+    let rows = list_event_records(batch, writer, limit);
     let events = uncount_events(batch, writer, limit)?;
     for row in &rows {
         batch.delete(row.key.to_vec());
@@ -64,20 +64,20 @@ pub(super) fn convert_events(
         writer.note_use(event.at);
         writer.add_event(batch, &event, day.map(|day| UnixMillis(i64::from(day) * DAY_MS)))?;
     }
-    if let Some(record) = &mut writer.record {
-        record.converted_upto =
+    if let Some(head) = &mut writer.head {
+        head.converted_upto =
             limit.checked_sub(1).and_then(|last| rows.get(last)).map(|row| row.key.to_vec());
     }
     if rows.len() < limit {
-        batch.delete_prefix(&writer.row_key(UsersRowKind::ItemUser));
-        if let Some(record) = &mut writer.record {
-            record.has_event_rows = false;
+        batch.delete_prefix(&writer.record_key(UsersRecordKind::ItemUser));
+        if let Some(head) = &mut writer.head {
+            head.has_event_rows = false;
         }
     }
     Ok(rows.len())
 }
 
-/// Takes the counts of the first `limit` event rows out of the counters. Returns their events, each with the day of the
+/// Takes the counts of the first `limit` event records out of the counters. Returns their events, each with the day of the
 /// count that it had.
 pub(super) fn uncount_events(
     batch: &mut CommandBatch<'_, '_>,
@@ -85,12 +85,14 @@ pub(super) fn uncount_events(
     limit: usize,
 ) -> Result<Vec<(UserEvent, Option<u32>)>, ApplyError> {
     let mut found = Vec::new();
-    for stored in list_event_rows(batch, writer, limit) {
-        let opened = batch.cipher.open_row::<EventRow>(&writer.key, &stored.key, &stored.value);
+    for stored in list_event_records(batch, writer, limit) {
+        let opened = batch.cipher.open_record::<EventRow>(&writer.key, &stored.key, &stored.value);
         let row = skip_damaged(opened.map_err(ApplyError::from))?;
-        found.extend(row.and_then(|row| Some((UserEvent::from_row(&row).ok()?, row.counted_day))));
+        found.extend(
+            row.and_then(|row| Some((UserEvent::from_record(&row).ok()?, row.counted_day))),
+        );
     }
-    // Rows of release 0.1 don't name the day on which they counted. There the oldest event counted, on its own day.
+    // Records of release 0.1 don't name the day on which they counted. There the oldest event counted, on its own day.
     found
         .sort_by_cached_key(|(event, day)| (day.is_none(), event.at, event.id.as_str().to_owned()));
     for (event, counted_day) in &mut found {

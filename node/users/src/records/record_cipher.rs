@@ -1,4 +1,4 @@
-//! The encryption of one users group's rows. It combines the group's name, its domain and the key ring.
+//! The encryption of one users group's records. It combines the group's name, its domain and the key ring.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,8 +10,10 @@ use bailiwick_proto::store::{
 };
 use prost::Message as _;
 
-use super::record::{RecordDetail, StoredUserRecord};
-use super::schema::{FORMAT, SEALED_NAME_MARK, UsersRowKind, VersionedRow, counter_key_to_item};
+use super::head::{HeadDetail, UserHead};
+use super::schema::{
+    FORMAT, SEALED_NAME_MARK, UsersRecordKind, VersionedRecord, counter_key_to_item,
+};
 use crate::crypto::{DataKey, DomainSecret, KeyRing, RowNonce, SealContext, SealError, UserKey};
 
 /// A sealed id is padded to a multiple of this length, so that its length names no item.
@@ -52,22 +54,22 @@ impl KeptPart for ConsentRow {
     const PURPOSE: &'static str = "earlier answers";
 }
 
-/// Seals and opens the rows of one users group.
+/// Seals and opens the records of one users group.
 #[derive(Clone)]
-pub struct RowCipher {
+pub struct RecordCipher {
     group: GroupId,
     home: DomainId,
     key_ring: Arc<dyn KeyRing>,
     counter_key: DataKey,
 }
 
-impl fmt::Debug for RowCipher {
+impl fmt::Debug for RecordCipher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "RowCipher({})", self.group)
     }
 }
 
-impl RowCipher {
+impl RecordCipher {
     /// Creates the cipher of `group`.
     ///
     /// # Errors
@@ -96,7 +98,7 @@ impl RowCipher {
 
     /// Returns the seal context of a user's wrapped key.
     pub(crate) fn key_context(&self, user: &UserKey) -> SealContext {
-        SealContext::for_row(&self.group, &UsersRowKind::Key.user_row_key(user))
+        SealContext::for_row(&self.group, &UsersRecordKind::Key.user_record_key(user))
     }
 
     /// Returns the seal context of the body of a user's command.
@@ -196,23 +198,25 @@ impl RowCipher {
 
     /// Returns the key of an item's counter, with the id sealed. The same item always gives the same key.
     ///
-    /// The store's files keep rows in the order of their writing. Plain ids would show there what one buyer took.
+    /// The store's files keep records in the order of their writing. Plain ids would show there what one buyer took.
     pub(crate) fn seal_counter_key(&self, item: &str) -> Result<Vec<u8>, SealError> {
         let mut name = item.as_bytes().to_vec();
         name.resize(name.len().next_multiple_of(NAME_BLOCK_BYTES), 0);
         let timeless = RowNonce { log_index: 0, write_number: 0 };
-        let sealed = self.counter_key.seal_row(timeless, &self.counter_context(), &name)?;
-        Ok([UsersRowKind::Counter.named_key([SEALED_NAME_MARK]), sealed.encode_to_vec()].concat())
+        let sealed = self.counter_key.seal_record(timeless, &self.counter_context(), &name)?;
+        Ok([UsersRecordKind::Counter.named_key([SEALED_NAME_MARK]), sealed.encode_to_vec()]
+            .concat())
     }
 
     /// Returns the item of a counter's key, sealed or plain.
     pub(crate) fn open_counter_key(&self, key: &[u8]) -> Option<ItemId> {
-        let Some([SEALED_NAME_MARK, sealed @ ..]) = UsersRowKind::Counter.strip_prefix(key) else {
+        let Some([SEALED_NAME_MARK, sealed @ ..]) = UsersRecordKind::Counter.strip_prefix(key)
+        else {
             return counter_key_to_item(key);
         };
         let name = self
             .counter_key
-            .open_row(&self.counter_context(), &Sealed::decode(sealed).ok()?)
+            .open_record(&self.counter_context(), &Sealed::decode(sealed).ok()?)
             .ok()?;
         ItemId::new(std::str::from_utf8(&name).ok()?.trim_end_matches('\0')).ok()
     }
@@ -229,7 +233,7 @@ impl RowCipher {
         log_index: u64,
     ) -> Result<Sealed, SealError> {
         let nonce = RowNonce { log_index, write_number: 0 };
-        self.counter_key.seal_row(nonce, &M::build_context(user), &part.encode_to_vec())
+        self.counter_key.seal_record(nonce, &M::build_context(user), &part.encode_to_vec())
     }
 
     pub(crate) fn open_kept<M: KeptPart>(
@@ -238,7 +242,7 @@ impl RowCipher {
         sealed: Option<&Sealed>,
     ) -> Result<Option<M>, SealError> {
         let Some(sealed) = sealed else { return Ok(None) };
-        let plain = self.counter_key.open_row(&M::build_context(user), sealed)?;
+        let plain = self.counter_key.open_record(&M::build_context(user), sealed)?;
         M::decode(plain.as_slice())
             .map(Some)
             .map_err(|_| SealError::Malformed { what: "a tombstone" })
@@ -254,46 +258,45 @@ impl RowCipher {
         self.key_ring.rewrap_key(wrapped, &context_of(self), &context_of(child_shard))
     }
 
-    /// Returns the wrapped key in a key row.
+    /// Returns the wrapped key in a key record.
     pub(crate) fn decode_wrapped_key(row: &[u8]) -> Result<WrappedKey, SealError> {
-        let row: KeyRow = decode_row(row)?;
+        let row: KeyRow = decode_record(row)?;
         row.key.ok_or(SealError::Malformed { what: KeyRow::WHAT })
     }
 
-    /// Opens a user's key row. Rows from before log version 10 have no record.
-    pub(crate) fn open_key_row(
+    /// Opens a user's key record. Records from before log version 10 have no head.
+    pub(crate) fn open_key_record(
         &self,
         user: &UserKey,
         row: &[u8],
-        detail: RecordDetail,
-    ) -> Result<(WrappedKey, DataKey, Option<StoredUserRecord>), SealError> {
-        let KeyRow { key, head: record, .. } = decode_row(row)?;
+        detail: HeadDetail,
+    ) -> Result<(WrappedKey, DataKey, Option<UserHead>), SealError> {
+        let KeyRow { key, head, .. } = decode_record(row)?;
         let wrapped = key.ok_or(SealError::Malformed { what: KeyRow::WHAT })?;
         let key = self.unwrap_data_key(user, &wrapped)?;
         let open = |sealed| {
-            let row = decode_row(&key.open_row(&self.key_context(user), &sealed)?)?;
-            StoredUserRecord::from_row(row, detail)
-                .ok_or(SealError::Malformed { what: HeadRow::WHAT })
+            let row = decode_record(&key.open_record(&self.key_context(user), &sealed)?)?;
+            UserHead::from_record(row, detail).ok_or(SealError::Malformed { what: HeadRow::WHAT })
         };
-        let record = record.map(open).transpose()?;
-        Ok((wrapped, key, record))
+        let head = head.map(open).transpose()?;
+        Ok((wrapped, key, head))
     }
 
-    /// Opens the sealed value of the row with the key `at`.
-    pub(crate) fn open_row<M: VersionedRow>(
+    /// Opens the sealed value of the record with the key `at`.
+    pub(crate) fn open_record<M: VersionedRecord>(
         &self,
         key: &DataKey,
         at: &[u8],
         value: &[u8],
     ) -> Result<M, SealError> {
-        let row: SealedRow = decode_row(value)?;
+        let row: SealedRow = decode_record(value)?;
         let body = row.body.ok_or(SealError::Malformed { what: SealedRow::WHAT })?;
-        decode_row(&key.open_row(&SealContext::for_row(&self.group, at), &body)?)
+        decode_record(&key.open_record(&SealContext::for_row(&self.group, at), &body)?)
     }
 }
 
-/// Decodes a row and checks its version.
-pub(crate) fn decode_row<M: VersionedRow>(bytes: &[u8]) -> Result<M, SealError> {
+/// Decodes a record and checks its version.
+pub(crate) fn decode_record<M: VersionedRecord>(bytes: &[u8]) -> Result<M, SealError> {
     let message = M::decode(bytes).map_err(|_| SealError::Malformed { what: M::WHAT })?;
     match message.format() {
         0 => Err(SealError::Malformed { what: M::WHAT }),

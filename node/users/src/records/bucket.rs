@@ -7,8 +7,8 @@ use prost::Message as _;
 
 use super::event::{EventKind, UserEvent, hash_event_id};
 use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
-use super::row_cipher::RowCipher;
-use super::schema::{FORMAT, UsersRowKind, VersionedRow as _};
+use super::record_cipher::RecordCipher;
+use super::schema::{FORMAT, UsersRecordKind, VersionedRecord as _};
 use crate::crypto::{DataKey, SealError, UserKey};
 
 /// A larger bucket splits in two.
@@ -28,25 +28,26 @@ pub(crate) fn hash_to_bound(hash: &[u8]) -> u64 {
 }
 
 pub(crate) fn bucket_key(user: &UserKey, bound: u64) -> Vec<u8> {
-    UsersRowKind::Bucket.user_part_key(user, &bound.to_be_bytes())
+    UsersRecordKind::Bucket.user_part_key(user, &bound.to_be_bytes())
 }
 
 pub(crate) fn key_to_bound(key: &[u8]) -> u64 {
-    let bound = UsersRowKind::Bucket.read_user_part(key).and_then(|(_, it)| it.try_into().ok());
+    let bound = UsersRecordKind::Bucket.read_user_part(key).and_then(|(_, it)| it.try_into().ok());
     bound.map_or(u64::MAX, u64::from_be_bytes)
 }
 
 /// Opens the bucket with the key `at`.
 pub(crate) fn open_bucket(
-    cipher: &RowCipher,
+    cipher: &RecordCipher,
     key: &DataKey,
     at: &[u8],
     value: &[u8],
 ) -> Result<Vec<UserEvent>, SealError> {
-    unpack(&cipher.open_row(key, at, value)?).ok_or(SealError::Malformed { what: BucketRow::WHAT })
+    unpack(&cipher.open_record(key, at, value)?)
+        .ok_or(SealError::Malformed { what: BucketRow::WHAT })
 }
 
-/// Returns the rows for the events of one bucket, with their bounds. The last one has the bucket's own.
+/// Returns the records for the events of one bucket, with their bounds. The last one has the bucket's own.
 pub(crate) fn split_bucket(
     key: &DataKey,
     bound: u64,

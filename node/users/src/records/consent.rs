@@ -34,7 +34,7 @@ pub struct ConsentState {
     pub(crate) asked_at: UnixMillis,
     /// The time of each answer.
     pub(crate) answered_at: AnswerTimes,
-    /// The time at which the user moved to another domain. The rows here teach nothing since.
+    /// The time at which the user moved to another domain. The records here teach nothing since.
     pub(crate) left_at: Option<UnixMillis>,
     pub(crate) purposes: PurposeSwitches,
     pub(crate) earlier: ChoiceHistory,
@@ -59,12 +59,12 @@ impl Default for ConsentState {
 }
 
 impl ConsentState {
-    /// Reads a row. A value that this version doesn't know is an error, never a guess.
-    pub(crate) fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
+    /// Reads a record. A value that this version doesn't know is an error, never a guess.
+    pub(crate) fn from_record(row: &ConsentRow) -> Result<Self, ParseEnumError> {
         let consent: Consent = row.consent.parse()?;
         let sensitive: SensitiveConsent = row.sensitive.parse()?;
         let toggle: PersonalizationToggle = row.toggle.parse()?;
-        // A row from before log version 9 has one time for all its answers.
+        // A record from before log version 9 has one time for all its answers.
         let date =
             |meaning| UnixMillis(if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });
         let answered_at = AnswerTimes::from_stored(&row.answered_ms).unwrap_or(AnswerTimes {
@@ -86,7 +86,7 @@ impl ConsentState {
         })
     }
 
-    pub(crate) fn to_row(&self) -> ConsentRow {
+    pub(crate) fn to_record(&self) -> ConsentRow {
         ConsentRow {
             answered_ms: self.answered_at.to_stored(),
             left_ms: self.left_at.map_or(0, |at| at.0),
@@ -257,8 +257,8 @@ impl From<InterestsRow> for DeclaredInterests {
 }
 
 impl DeclaredInterests {
-    /// Returns the row, if the interests are within the limits.
-    pub(crate) fn to_row(&self) -> Result<InterestsRow, CommandRefusal> {
+    /// Returns the record, if the interests are within the limits.
+    pub(crate) fn to_record(&self) -> Result<InterestsRow, CommandRefusal> {
         check_texts("categories", &self.categories, limits::CATEGORY_BYTES_MAX)?;
         check_texts("creators", &self.creators, limits::TITLE_BYTES_MAX)?;
         check_texts("languages", &self.languages, limits::CATEGORY_BYTES_MAX)?;

@@ -1,7 +1,7 @@
 //! The profile of a user, which recommendations read. It has one entry per item.
 //!
 //! A profile keeps the newest 500 opinions and 500 observations. Of older ones it keeps only the item ids, as
-//! far as the row has room. So items that the user has seen are not recommended again.
+//! far as the record has room. So items that the user has seen are not recommended again.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -162,12 +162,12 @@ impl ProfileBuilder {
         self.changed |= self.row.explicit.len() < count;
     }
 
-    /// Returns the row to write, sorted and within its limits. Returns `None` if nothing changed.
-    pub(crate) fn into_row(self) -> Option<ProfileRow> {
+    /// Returns the record to write, sorted and within its limits. Returns `None` if nothing changed.
+    pub(crate) fn into_record(self) -> Option<ProfileRow> {
         self.changed.then(|| self.fit_limits())
     }
 
-    /// Returns that row, also if nothing changed.
+    /// Returns that record, also if nothing changed.
     pub(crate) fn fit_limits(mut self) -> ProfileRow {
         self.row.format = FORMAT;
         // Showings have room of their own, so that they displace nothing that the user did.
@@ -185,7 +185,7 @@ impl ProfileBuilder {
     }
 
     /// Records the ids of items whose entries were dropped, now or in `previous` commands. The newest ids are
-    /// kept, as far as the row has room.
+    /// kept, as far as the record has room.
     fn record_dropped_items(&mut self, mut dropped: Vec<Interaction>, previous: Vec<String>) {
         sort_newest_first(&mut dropped);
         let row = &self.row;
@@ -203,7 +203,7 @@ impl ProfileBuilder {
     }
 }
 
-/// Returns the bytes that an item's id takes in the row: the id, its tag and its length. The length is below
+/// Returns the bytes that an item's id takes in the record: the id, its tag and its length. The length is below
 /// 2^14.
 fn encoded_id_len(item: &str) -> usize {
     item.len() + 3
@@ -355,7 +355,7 @@ mod tests {
         for e in events {
             builder.add_event(e);
         }
-        builder.into_row().unwrap_or_default()
+        builder.into_record().unwrap_or_default()
     }
 
     #[test]
@@ -376,7 +376,7 @@ mod tests {
     }
 
     /// A history of 10^5 events is sent in parts. The newest entries stay, older ids are kept as far as there
-    /// is room, and the row stays within its limits.
+    /// is room, and the record stays within its limits.
     #[test]
     fn a_long_history_is_bounded_and_its_newest_are_remembered() {
         let mut row = ProfileRow::default();
@@ -386,7 +386,7 @@ mod tests {
             for n in events {
                 builder.add_event(&event(&format!("{n:08}"), EventKind::Like, n));
             }
-            row = builder.into_row().unwrap();
+            row = builder.into_record().unwrap();
             assert!(row.encoded_len() <= PROFILE_BYTES_MAX);
         }
         assert_eq!(row.explicit.len(), ENTRIES_MAX);
@@ -398,7 +398,7 @@ mod tests {
         // An old item that the user takes up again is not listed twice.
         let mut builder = ProfileBuilder::new(Some(row.clone()));
         builder.add_event(&event(row.older.first().unwrap(), EventKind::Like, 100_001));
-        let again = builder.into_row().unwrap();
+        let again = builder.into_record().unwrap();
         assert_eq!(again.explicit[0].item, row.older[0]);
         assert!(!again.older.contains(&row.older[0]));
     }
@@ -411,7 +411,7 @@ mod tests {
                 builder.add_event(&event("a", EventKind::Purchase, *at));
             }
             builder.add_event(&event("a", EventKind::View, 500));
-            builder.into_row().unwrap().behaviour.remove(0).earlier_bought_ms
+            builder.into_record().unwrap().behaviour.remove(0).earlier_bought_ms
         };
         assert_eq!(earlier(LogVersion::NEWEST, &[7, 3, 9, 3, 9]), [3, 7]);
         assert_eq!(

@@ -1,7 +1,7 @@
-//! The rows of a users group: those of this node's replica, or the part of them that was fetched from another node.
+//! The records of a users group: those of this node's replica, or the part of them that was fetched from another node.
 //!
-//! A read of rows that were not fetched fails, and is noted. The node then fetches them, and
-//! reads again. So one function serves both kinds, and missing rows never pass for no rows.
+//! A read of records that were not fetched fails, and is noted. The node then fetches them, and
+//! reads again. So one function serves both kinds, and missing records never pass for no records.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,21 +16,21 @@ use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-/// A key after those of all rows.
+/// A key after those of all records.
 const END_KEY: [u8; 1] = [u8::MAX];
 
-/// A reader of one group's rows. Clones share what was fetched.
+/// A reader of one group's records. Clones share what was fetched.
 #[derive(Clone)]
-pub struct RowReader(Arc<RwLock<RowSource>>);
+pub struct RecordReader(Arc<RwLock<RecordSource>>);
 
 #[derive(Clone)]
-enum RowSource {
+enum RecordSource {
     Replica(StateReader),
-    Fetched(Arc<Mutex<FetchedRows>>),
+    Fetched(Arc<Mutex<FetchedRecords>>),
 }
 
 #[derive(Default)]
-struct FetchedRows {
+struct FetchedRecords {
     rows: BTreeMap<Bytes, Bytes>,
     /// The ranges of which `rows` has all, as end by start. No two touch.
     known: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -52,7 +52,7 @@ fn to_bounds<'k>(from: &'k [u8], to: &'k [u8]) -> KeyRange<'k> {
     (Bound::Included(from), Bound::Excluded(to.max(from)))
 }
 
-impl FetchedRows {
+impl FetchedRecords {
     fn scan(
         &mut self,
         (from, to): KeyRange<'_>,
@@ -98,25 +98,25 @@ impl FetchedRows {
     }
 }
 
-impl From<StateReader> for RowReader {
+impl From<StateReader> for RecordReader {
     fn from(replica: StateReader) -> Self {
-        Self(Arc::new(RwLock::new(RowSource::Replica(replica))))
+        Self(Arc::new(RwLock::new(RecordSource::Replica(replica))))
     }
 }
 
-impl RowReader {
-    /// Creates a reader that has no rows yet.
-    pub fn without_rows() -> Self {
-        Self(Arc::new(RwLock::new(RowSource::Fetched(Arc::default()))))
+impl RecordReader {
+    /// Creates a reader that has no records yet.
+    pub fn without_records() -> Self {
+        Self(Arc::new(RwLock::new(RecordSource::Fetched(Arc::default()))))
     }
 
-    fn source(&self) -> RowSource {
+    fn source(&self) -> RecordSource {
         self.0.read().clone()
     }
 
-    /// Returns whether the rows are this node's own, and not fetched.
+    /// Returns whether the records are this node's own, and not fetched.
     pub fn is_replica(&self) -> bool {
-        matches!(*self.0.read(), RowSource::Replica(_))
+        matches!(*self.0.read(), RecordSource::Replica(_))
     }
 
     /// Reads from now on what `other` reads.
@@ -124,9 +124,9 @@ impl RowReader {
         *self.0.write() = other.source();
     }
 
-    /// Adds the rows that a holder sent.
+    /// Adds the records that a holder sent.
     pub fn add_fetched(&self, answer: RowsAnswer) {
-        let RowSource::Fetched(fetched) = self.source() else { return };
+        let RecordSource::Fetched(fetched) = self.source() else { return };
         let mut fetched = fetched.lock();
         for range in answer.ranges {
             fetched.add_range(range);
@@ -143,35 +143,35 @@ impl RowReader {
     /// Returns the ranges that reads have lacked since the last call.
     pub fn take_missed(&self) -> Vec<RowRange> {
         match self.source() {
-            RowSource::Replica(_) => Vec::new(),
-            RowSource::Fetched(fetched) => std::mem::take(&mut fetched.lock().missed),
+            RecordSource::Replica(_) => Vec::new(),
+            RecordSource::Fetched(fetched) => std::mem::take(&mut fetched.lock().missed),
         }
     }
 
-    /// Returns the log index that the rows include at least.
+    /// Returns the log index that the records include at least.
     pub fn applied_index(&self) -> u64 {
         match self.source() {
-            RowSource::Replica(replica) => *replica.watch_applied_index().borrow(),
-            RowSource::Fetched(fetched) => fetched.lock().applied,
+            RecordSource::Replica(replica) => *replica.watch_applied_index().borrow(),
+            RecordSource::Fetched(fetched) => fetched.lock().applied,
         }
     }
 
     /// Returns the version of the log at that index.
     pub fn log_version(&self) -> LogVersion {
         match self.source() {
-            RowSource::Replica(replica) => replica.log_version(),
-            RowSource::Fetched(fetched) => LogVersion::from_number(fetched.lock().log_version),
+            RecordSource::Replica(replica) => replica.log_version(),
+            RecordSource::Fetched(fetched) => LogVersion::from_number(fetched.lock().log_version),
         }
     }
 
     /// The value of `key`.
     ///
     /// # Errors
-    /// [`StoreError`] when the database fails, or the row was not fetched.
+    /// [`StoreError`] when the database fails, or the record was not fetched.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.source() {
-            RowSource::Replica(replica) => replica.get(key),
-            RowSource::Fetched(fetched) => {
+            RecordSource::Replica(replica) => replica.get(key),
+            RecordSource::Fetched(fetched) => {
                 let range = (Bound::Included(key), Bound::Included(key));
                 Ok(fetched.lock().scan(range, 1)?.pop().map(|row| row.value))
             }
@@ -197,20 +197,20 @@ impl RowReader {
         limit: usize,
     ) -> Result<Vec<KeyValue>, StoreError> {
         match self.source() {
-            RowSource::Replica(replica) => replica.scan_range(range, limit),
-            RowSource::Fetched(fetched) => fetched.lock().scan(range, limit),
+            RecordSource::Replica(replica) => replica.scan_range(range, limit),
+            RecordSource::Fetched(fetched) => fetched.lock().scan(range, limit),
         }
     }
 }
 
-/// Adds the rows of `ranges` to `answer`, until they have about `bytes_max`.
-pub fn copy_rows(
+/// Adds the records of `ranges` to `answer`, until they have about `bytes_max`.
+pub fn copy_records(
     replica: &StateReader,
     ranges: Vec<RowRange>,
     bytes_max: usize,
     answer: &mut RowsAnswer,
 ) -> Result<(), StoreError> {
-    const ROWS_AT_ONCE: usize = 64;
+    const RECORDS_AT_ONCE: usize = 64;
     let mut bytes = 0;
     for RowRange { from, to } in ranges {
         let mut reached = from.clone();
@@ -222,9 +222,9 @@ pub fn copy_rows(
                     .into_iter()
                     .collect::<Vec<_>>()
             } else {
-                replica.scan_range(to_bounds(&reached, &to), ROWS_AT_ONCE)?
+                replica.scan_range(to_bounds(&reached, &to), RECORDS_AT_ONCE)?
             };
-            let mut is_whole = rows.len() < ROWS_AT_ONCE;
+            let mut is_whole = rows.len() < RECORDS_AT_ONCE;
             for KeyValue { key, value } in rows {
                 reached = key_after(&key);
                 bytes = bytes + key.len() + value.len();
@@ -250,9 +250,10 @@ mod tests {
     use crate::read::{EventReader, read_counts, read_user};
     use crate::testing::{UsersReplica, test_event, test_user_key};
 
-    /// Repeats a read over fetched rows until it lacks nothing. Each answer has one row.
-    fn read_fetched<T>(from: &RowReader, read: impl Fn(&RowReader) -> T) -> T {
-        let (RowSource::Replica(replica), fetched) = (from.source(), RowReader::without_rows())
+    /// Repeats a read over fetched records until it lacks nothing. Each answer has one record.
+    fn read_fetched<T>(from: &RecordReader, read: impl Fn(&RecordReader) -> T) -> T {
+        let (RecordSource::Replica(replica), fetched) =
+            (from.source(), RecordReader::without_records())
         else {
             panic!("no replica")
         };
@@ -263,7 +264,7 @@ mod tests {
             if missed.is_empty() {
                 return found;
             }
-            copy_rows(&replica, missed, 1, &mut answer).unwrap();
+            copy_records(&replica, missed, 1, &mut answer).unwrap();
             fetched.add_fetched(answer);
         }
     }
@@ -271,7 +272,7 @@ mod tests {
     #[test]
     fn rows_that_were_not_fetched_never_pass_for_an_unknown_user() {
         let replica = UsersReplica::new();
-        let reader = RowReader::without_rows();
+        let reader = RecordReader::without_records();
         let error = read_user(&reader, &replica.cipher, &test_user_key("anna")).unwrap_err();
         assert_eq!(error.kind(), bailiwick_core::error_kind::ErrorKind::Unavailable);
         assert_eq!(reader.take_missed().len(), 1);
@@ -291,7 +292,7 @@ mod tests {
         );
         replica.apply(command.unwrap()).unwrap();
         let read =
-            |reader: &RowReader| read_counts(reader, &replica.cipher, Default::default()).ok();
+            |reader: &RecordReader| read_counts(reader, &replica.cipher, Default::default()).ok();
         assert_eq!(read_fetched(&replica.reader(), read).unwrap().baskets.len(), 1);
     }
 
@@ -302,7 +303,7 @@ mod tests {
             let event = |at| test_event(&format!("e{at}"), &format!("i{at}"), "like");
             replica.record_events(who, &(0..count).map(event).collect::<Vec<_>>());
         }
-        let read = |reader: &RowReader| {
+        let read = |reader: &RecordReader| {
             let events = EventReader::open(reader, &replica.cipher, &test_user_key("anna"));
             let events = events.and_then(|events| events.count_signals()).ok()?;
             let all = reader.scan_prefix(&[], None, usize::MAX).ok()?;

@@ -12,7 +12,7 @@ use prost::Message as _;
 use super::command_batch::CommandBatch;
 use super::event::{EventKind, UserEvent};
 use super::outcome::{ApplyError, CommandRefusal};
-use super::schema::{BLOCK_PARTS, FORMAT, ROW_BYTES_MAX, UsersRowKind};
+use super::schema::{BLOCK_PARTS, FORMAT, ROW_BYTES_MAX, UsersRecordKind};
 use crate::crypto::{DataKey, UserKey};
 
 /// A user's blocked items while a command is applied. They are read only if the command blocks an item.
@@ -25,7 +25,7 @@ pub(crate) struct BlockedItemsBuilder<'k> {
 
 /// Returns the key of one part of a user's blocked items.
 pub(super) fn part_key(user: &UserKey, part: u8) -> Vec<u8> {
-    UsersRowKind::Blocks.user_part_key(user, &[part])
+    UsersRecordKind::Blocks.user_part_key(user, &[part])
 }
 
 impl<'k> BlockedItemsBuilder<'k> {
