@@ -1,7 +1,7 @@
 //! Plants one bug after the other in the product. The checks must find each bug, by the promise that it breaks. This
 //! proves that they can fail: a check that can't fail is worse than none.
 
-use bailiwick_raft::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
+use bailiwick_base::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
 
 use crate::fault::ClusterFault;
 use crate::report::ScenarioReport;

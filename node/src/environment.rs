@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::clock::Clock;
+use bailiwick_base::injected_bug;
 use bailiwick_node_users::crypto::EntropySource;
 use bailiwick_proto::v1::AuditReport;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::LogVersion;
@@ -74,7 +74,7 @@ impl Environment {
     /// Returns the real machine.
     pub fn from_system() -> Self {
         let sync_mode =
-            if is_planted(Mutant::SkipSync) { SyncMode::Skipped } else { SyncMode::default() };
+            if injected_bug!(SkipSync) { SyncMode::Skipped } else { SyncMode::default() };
         Self {
             clock: Arc::new(system_clock),
             entropy: Arc::new(SystemRandom::new()),

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-use bailiwick_raft::mutant::MUTANT_ENV_VAR;
+use bailiwick_base::mutant::MUTANT_ENV_VAR;
 use clap::builder::PossibleValuesParser;
 use rayon::prelude::*;
 

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use bailiwick_raft::mutant::{MUTANT_ENV_VAR, Mutant};
+use bailiwick_base::mutant::{MUTANT_ENV_VAR, Mutant};
 
 use crate::sim::run_calm_seed;
 

@@ -8,12 +8,14 @@
 //! | `clock`, `backoff`, `stagger` | the time, the pause between dials, and the spread of periodic calls |
 //! | `signal` | the signals that stop a process |
 //! | `marker_watch` | finds planted markers in bytes that pass by, for the audit of residency |
+//! | `mutant` | bugs that tests inject, and the macro [`injected_bug!`] that switches one on |
 
 pub mod backoff;
 pub mod clock;
 pub mod config_file;
 pub mod durable;
 pub mod marker_watch;
+pub mod mutant;
 pub mod secret;
 pub mod signal;
 pub mod stagger;

@@ -9,12 +9,10 @@
 //! | `snapshot` | the files of snapshots |
 //! | `adapter` | openraft's log, state machine, timers and messages |
 //! | `types` | ids, members, and `log_version`, which says what a log may hold |
-//! | `mutant` | the planted bugs |
 
 pub mod adapter;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
-pub mod mutant;
 pub mod snapshot;
 pub mod store;
 pub mod types;

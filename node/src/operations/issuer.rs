@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_base::clock::steady_ticks;
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_net::certificates::{CertificateAuthority, FileStamps, NewKey, write_credentials};
@@ -12,7 +13,6 @@ use bailiwick_proto::edge::Credentials;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::NamedKey;
 use bailiwick_proto::store::machine_change::Change;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::OperatorService;
 use super::operator::to_failure;
@@ -127,7 +127,7 @@ impl OperatorService {
         loop {
             let view = self.cluster.control.view();
             // The port for routers has the same verifier.
-            if !is_planted(Mutant::TrustRevoked) {
+            if !injected_bug!(TrustRevoked) {
                 self.cluster.mesh.add_revocations(view.ledger.revocations());
             }
             if let Ok(certificates) = self.require_certificates() {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_base::clock::steady_ticks;
+use bailiwick_base::injected_bug;
 use bailiwick_net::certificates::{FILE_CHECK_INTERVAL, FileStamps};
 use bailiwick_node_users::crypto::{KeyRing as _, SealError};
 use bailiwick_proto::peer::Hello;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use crate::machine::LocalMachine;
 use crate::service::ClusterService;
@@ -40,7 +40,7 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
             continue;
         }
         let peers = view.nodes.keys().filter(|node| node.domain == own.domain && **node != own);
-        let hellos = if is_planted(Mutant::EpochEarly) {
+        let hellos = if injected_bug!(EpochEarly) {
             Vec::new()
         } else {
             peers

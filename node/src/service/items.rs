@@ -8,7 +8,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
 use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
 use bailiwick_ledger::{DomainSigner, LedgerRefusal};
-use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroup, RaftGroups};
+use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroup};
 use bailiwick_node_ranking::catalog;
 use bailiwick_node_ranking::catalog::{NO_SUCH_ITEM, read};
 use bailiwick_proto::failure::{Failure, FailureCode};
@@ -62,7 +62,8 @@ impl CatalogGrant {
 pub struct CatalogService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) revisions: Arc<RevisionTracker>,
-    pub(crate) groups: RaftGroups,
+    /// The catalog's Raft group. Unlike a user shard, it stays on a node for as long as the node runs.
+    pub(crate) group: Option<Arc<RaftGroup>>,
     pub(crate) signer: Arc<DomainSigner>,
 }
 
@@ -175,8 +176,7 @@ grpc_service!(
 
 impl CatalogService {
     pub(super) fn catalog_group(&self) -> Result<Arc<RaftGroup>, Failure> {
-        let group = self.groups.get(&GroupId::Catalog(0));
-        group.ok_or_else(|| Failure::new(ErrorKind::Broken, "no catalog runs here"))
+        self.group.clone().ok_or_else(|| Failure::new(ErrorKind::Broken, "no catalog runs here"))
     }
 
     pub(super) async fn change_catalog(
@@ -243,7 +243,7 @@ impl CatalogService {
         }
     }
 
-    /// Leaks a user's key into the catalog, for the planted bug [`bailiwick_raft::mutant::Mutant::TellAbroad`].
+    /// Leaks a user's key into the catalog, for the injected bug `TellAbroad`.
     pub(super) async fn tell_abroad(
         &self,
         user: &bailiwick_node_users::crypto::UserKey,

@@ -53,7 +53,7 @@ impl NodeComponents {
         let items = Arc::new(CatalogService {
             context: Arc::clone(&self.context),
             revisions: Arc::clone(&self.revisions),
-            groups: self.groups.clone(),
+            group: self.groups.get(&GroupId::Catalog(0)),
             signer: Arc::clone(&self.control_client.signer),
         });
         let events = Arc::new(EventService {
@@ -66,7 +66,6 @@ impl NodeComponents {
             offload,
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
-            catalog_group: self.groups.get(&GroupId::Catalog(0)),
             catalog: Arc::clone(&items),
         });
         let erasures = Arc::new(self.build_erasure_service(&events));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::Mesh;
@@ -16,7 +17,6 @@ use bailiwick_raft::adapter::config;
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::types::{LogVersion, incarnation_to_raft_id};
@@ -109,7 +109,7 @@ impl ReplicaHost {
         );
         let config = config::build_raft_config(&id, self.machine.config.snapshot_every)
             .map_err(|error| raft_error(&id, &error))?;
-        let incarnation = if is_planted(Mutant::ReuseRaftId) {
+        let incarnation = if injected_bug!(ReuseRaftId) {
             0
         } else {
             self.machine.incarnations.last_incarnation(&id).number

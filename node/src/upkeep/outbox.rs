@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_node_users::build_choices_row;
 use bailiwick_node_users::read::{
     OutboxPage, list_erasures, list_merged_users, read_last_scan, read_outbox_page,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::OutboxRow;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::FutureExt as _;
 use tokio::time::{Instant, sleep};
 
@@ -58,7 +58,7 @@ struct OutboxRound {
 impl OutboxRound {
     fn is_due(&self, row: &OutboxRow, age_ms: u64) -> bool {
         match &row.domain {
-            _ if is_planted(Mutant::NoOutbox) => false,
+            _ if injected_bug!(NoOutbox) => false,
             Some(domain) => {
                 !self.silent_domains.contains(domain) && (self.checks_files || !row.awaits_files)
             }

@@ -6,8 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::rng::SplitMix64;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::wal::disk::{DiskFile, FileSystem};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -359,7 +359,7 @@ impl DiskFile for SimFile {
         let called = self.disk.begin_call(DiskCall::Sync).map(drop);
         let is_off = self.disk.state.lock().active_fault == Some(DiskFault::PowerCut);
         match called {
-            Ok(()) if is_planted(Mutant::SkipSync) => {}
+            Ok(()) if injected_bug!(SkipSync) => {}
             Ok(()) => self.node.lock().sync_pending(),
             // Linux takes the pages of a failed sync for written. No later sync writes them.
             Err(_) if !is_off => self.node.lock().pending.clear(),

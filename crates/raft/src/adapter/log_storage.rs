@@ -5,6 +5,7 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::GroupId;
 use openraft::entry::RaftPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -12,7 +13,6 @@ use openraft::{OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
 use crate::adapter::membership_guard::{MembershipCheck, refusal_to_io_error};
-use crate::mutant::{Mutant, is_planted};
 use crate::types::codec::Encode;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use crate::wal::{DurabilityCallback, LogEntry, LogError, LogPosition, WriteAheadLog};
@@ -121,7 +121,7 @@ impl GroupLog {
     /// Encodes an entry. If it names a member that placement forbids, it is refused before anything is written.
     fn check_and_encode(&self, entry: &Entry) -> io::Result<LogEntry> {
         if let Some(membership) = entry.payload.get_membership()
-            && !is_planted(Mutant::AdmitAbroad)
+            && !injected_bug!(AdmitAbroad)
         {
             (self.membership_check)(&membership).map_err(refusal_to_io_error)?;
         }

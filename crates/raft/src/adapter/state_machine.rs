@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::GroupId;
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
@@ -17,7 +18,6 @@ use tokio::sync::Mutex;
 use super::log_storage::GroupLog;
 use super::snapshot_builder::GroupSnapshotBuilder;
 use crate::adapter::membership_guard::{MembershipCheck, MembershipRefusal, refusal_to_io_error};
-use crate::mutant::{Mutant, is_planted};
 use crate::snapshot::dir::SnapshotReceiver;
 use crate::snapshot::table::SnapshotTable;
 use crate::snapshot::{Snapshot, SnapshotFile, SnapshotRows, SnapshotWriter};
@@ -313,16 +313,16 @@ impl GroupStateMachineInner {
         }
     }
 
-    /// Returns the log's version, or the newest one on some replicas with the planted bug [`Mutant::NewRulesEarly`].
+    /// Returns the log's version, or the newest one on some replicas with the injected bug `NewRulesEarly`.
     fn used_log_version(&self, log_version: LogVersion) -> LogVersion {
-        let is_early = is_planted(Mutant::NewRulesEarly)
-            && self.parts.store.data_dir().raft_id().is_multiple_of(2);
+        let is_early =
+            injected_bug!(NewRulesEarly) && self.parts.store.data_dir().raft_id().is_multiple_of(2);
         if is_early { LogVersion::NEWEST } else { log_version }
     }
 
-    /// Whether the planted bug [`Mutant::SkipApply`] makes this replica skip a command.
+    /// Whether the injected bug `SkipApply` makes this replica skip a command.
     fn is_skipped_by_mutant(&self, index: u64) -> bool {
-        is_planted(Mutant::SkipApply)
+        injected_bug!(SkipApply)
             && index % 64 == 40
             && self.parts.store.data_dir().raft_id().is_multiple_of(2)
     }

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::GroupId;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -17,7 +18,6 @@ use super::open::StoreOptions;
 use super::reader::StateReader;
 use super::state::AppliedState;
 use super::view::{RowChange, RowChanges, StateView};
-use crate::mutant::{Mutant, is_planted};
 use crate::snapshot::dir::SnapshotDir;
 use crate::snapshot::table::SnapshotTable;
 use crate::types::{LogId, LogVersion, StoredMembership};
@@ -199,7 +199,7 @@ impl GroupStore {
     /// Publishes the applied index to the readers that wait for it.
     pub(crate) fn publish_applied_index(&self) {
         let mut index = self.inner.applied_state().applied_index();
-        if is_planted(Mutant::AppliedFalls) && index.is_multiple_of(16) {
+        if injected_bug!(AppliedFalls) && index.is_multiple_of(16) {
             index = index.saturating_sub(8);
         }
         self.inner.applied_index.send_replace(index);

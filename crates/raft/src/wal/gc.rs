@@ -5,6 +5,7 @@
 //!
 //! Only the oldest segment is ever removed. So a truncation is never removed before the entries that it voids.
 
+use bailiwick_base::injected_bug;
 use bytes::Bytes;
 
 use super::LogPosition;
@@ -14,7 +15,6 @@ use super::record::{self, LogRecord, ParsedFrame};
 use super::segment::SegmentFile;
 use super::shared::SharedLog;
 use super::writer::{Durability, SegmentWriter};
-use crate::mutant::{Mutant, is_planted};
 
 /// The next step for the oldest segment.
 enum CleanupStep {
@@ -74,7 +74,7 @@ fn next_step(shared: &SharedLog, writer: &SegmentWriter) -> CleanupStep {
     if stragglers.is_empty() {
         return CleanupStep::Remove;
     }
-    if oldest < state.first_kept_segment && is_planted(Mutant::RewriteLosesEntries) {
+    if oldest < state.first_kept_segment && injected_bug!(RewriteLosesEntries) {
         return CleanupStep::Remove;
     }
     if oldest < state.first_kept_segment

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_base::clock::Clock;
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_ledger::ProvenBytes;
@@ -10,7 +11,6 @@ use bailiwick_net::SharedTrust;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::machine::{CommandDecodeError, KeyValue};
 use bailiwick_raft::types::{
@@ -101,7 +101,7 @@ impl MessageGate {
         vote: &Vote,
     ) -> Result<(), Failure> {
         self.check_term(group.id(), from, vote)?;
-        if is_planted(Mutant::BelieveSender) {
+        if injected_bug!(BelieveSender) {
             return Ok(());
         }
         let raft_id = vote.leader_id.voted_for;
@@ -277,10 +277,7 @@ impl MessageGate {
         }
         group.state_machine().check_membership(snapshot.meta.last_membership.membership())?;
         // Raft drops a snapshot that is not ahead of the state.
-        if last <= applied
-            || group.id().pinned_to().is_some()
-            || is_planted(Mutant::BelieveSnapshot)
-        {
+        if last <= applied || group.id().pinned_to().is_some() || injected_bug!(BelieveSnapshot) {
             return Ok(());
         }
         let mut audit = (*group.id() == GroupId::Control).then(|| SnapshotAudit::new(&own_ledger));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainKey, Ledger, LedgerRefusal, read_stated_key};
@@ -13,7 +14,6 @@ use bailiwick_proto::store::{
     ControlCommand, ControlOutcome, DomainStatement, MachineChange, SetClusterVersion,
     StatementBody,
 };
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, KeyValue, StateChange, StateMachine, StateView,
@@ -111,7 +111,7 @@ impl ControlMachine {
         at: CommandPosition,
         write: impl FnOnce() -> WrittenRow,
     ) -> Result<(), CodedFailure> {
-        if self.needs_signatures(at) && !is_planted(Mutant::BelieveLeader) {
+        if self.needs_signatures(at) && !injected_bug!(BelieveLeader) {
             return Err(self.refuse(at, LedgerRefusal::Unsigned));
         }
         let (key, row) = write().map_err(refused_failure)?;
@@ -201,7 +201,7 @@ impl StateMachine for ControlMachine {
         rows: &mut dyn Iterator<Item = Result<KeyValue, StoreError>>,
     ) -> Result<(), StoreError> {
         let ledger = self.ledger.lock();
-        if ledger.position() == 0 || is_planted(Mutant::BelieveSnapshot) {
+        if ledger.position() == 0 || injected_bug!(BelieveSnapshot) {
             return Ok(());
         }
         let damaged = |why| StoreError::Damaged { what: "a snapshot of control".into(), why };

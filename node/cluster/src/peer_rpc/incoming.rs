@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_net::{
@@ -12,7 +13,6 @@ use bailiwick_net::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Hello, Propose, ProposeAnswer, ReadIndex, SnapshotHeader};
 use bailiwick_raft::adapter::{VoteCall, message_target};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::types::codec::{CodecError, Encode};
@@ -162,7 +162,7 @@ impl PeerRpcHandler {
                 let request = entrance.read_vote_request(body).await?;
                 let asked = request.vote;
                 let mut answer = raft.vote(request).await.map_err(|e| broken(&e))?;
-                if is_planted(Mutant::GrantTwice) {
+                if injected_bug!(GrantTwice) {
                     answer.vote = asked;
                     answer.vote_granted = true;
                 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::clock::Clock;
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::DomainId;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use parking_lot::Mutex;
 
@@ -64,7 +64,7 @@ impl LawLeases {
     }
 
     fn count_left(&self, confirmed: Option<Moment>, now: Moment) -> Duration {
-        let duration = self.duration * if is_planted(Mutant::LongLease) { 2 } else { 1 };
+        let duration = self.duration * if injected_bug!(LongLease) { 2 } else { 1 };
         confirmed.map_or(Duration::ZERO, |at| duration.saturating_sub(now.since(at)))
     }
 

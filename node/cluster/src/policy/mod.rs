@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bailiwick_base::clock::{Clock, steady_ticks};
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     ApplicableLaw, CountFloors, JurisdictionRules, LimitKind, PackSet, SharingLaw, Strictness as _,
     SupportFloor,
 };
 use bailiwick_ledger::{Ledger, RetentionLaw};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use jiff::civil::Date;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -150,7 +150,7 @@ impl PolicyResolver {
 
     /// Returns the floors under which this domain releases counts to a reader, whose own packs may ask for more.
     pub fn find_release_floors(&self, of_reader: CountFloors, now: UnixMillis) -> CountFloors {
-        if is_planted(Mutant::NoCountRelease) {
+        if injected_bug!(NoCountRelease) {
             return CountFloors { k_min: 1, support: SupportFloor { item_min: 1, pair_min: 1 } };
         }
         self.find_floors(now).meet(&of_reader)
@@ -171,7 +171,7 @@ impl PolicyResolver {
         let home = &self.resolve_last_known(home, home, now).home;
         home.domain.as_ref() == Some(&self.domain)
             || self.find_sharing_law(&self.domain, now).can_count_visitor(&home.reach)
-            || is_planted(Mutant::CountAllVisitors)
+            || injected_bug!(CountAllVisitors)
     }
 
     /// Returns whether the cluster has no other domain than this one.

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::GroupId;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::raft_id_to_node;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
@@ -121,7 +121,7 @@ async fn confirm_state(group: &RaftGroup, speed: &OwnSpeed, mut beats: Interval)
         }
         if let Err(error) = confirmed {
             tracing::debug!(group = %group.id(), %error, "not confirmed");
-            if is_planted(Mutant::GiveUp) && group.staleness().is_some() {
+            if injected_bug!(GiveUp) && group.staleness().is_some() {
                 return;
             }
         }

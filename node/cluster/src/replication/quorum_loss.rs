@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_base::injected_bug;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
@@ -45,7 +45,7 @@ impl RaftGroup {
     /// Sends nothing until another node leads, a voter returns, or the others had their time to elect.
     pub(super) async fn make_way_for_election(&self) {
         let linked_voters = self.count_linked_voters();
-        if linked_voters == 0 || is_planted(Mutant::KeepSlowLeader) {
+        if linked_voters == 0 || injected_bug!(KeepSlowLeader) {
             return;
         }
         tracing::debug!(group = %self.id(), "falls silent, since no quorum answers");

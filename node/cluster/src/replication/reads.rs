@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_net::RpcMethod;
 use bailiwick_proto::peer::{ReadIndex, ReadIndexAnswer};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use openraft::{LinearizerOption, ReadPolicy};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
@@ -163,7 +163,7 @@ impl RaftGroup {
         within: Duration,
     ) -> Result<(), GroupError> {
         let mut age = self.staleness();
-        if age.is_none_or(|age| age > age_max) && !is_planted(Mutant::StaleRead) {
+        if age.is_none_or(|age| age > age_max) && !injected_bug!(StaleRead) {
             // The heartbeat has asked in vain for seconds, and goes on asking. A batch would wait once for each list.
             let silence = self.confirmed_at().map(super::Moment::elapsed);
             if silence > Some(super::HEALTHY_AGE_MAX) && !self.has_live_leader() {

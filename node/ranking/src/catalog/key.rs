@@ -1,6 +1,6 @@
 //! The schema of the catalog: all kinds of rows, and their keys.
 
-use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_base::injected_bug;
 
 /// The key of a row. Its first byte is the kind, and the rest is the row's name. With an empty name, it is the prefix of
 /// all rows of its kind.
@@ -31,7 +31,7 @@ impl<'a> CatalogKey<'a> {
             Self::SkuOwner(sku) => (b"k", sku),
             Self::Successor(former) => (b"f", former),
             Self::NamedRow(name) => (b"r", name),
-            Self::DomainKey(domain) if is_planted(Mutant::SharePrefix) => (b"k", domain),
+            Self::DomainKey(domain) if injected_bug!(SharePrefix) => (b"k", domain),
             Self::DomainKey(domain) => (b"d", domain),
             Self::Space => (b"s", ""),
             Self::Generation => (b"g", ""),
@@ -44,7 +44,7 @@ impl<'a> CatalogKey<'a> {
         let (kind, name) = key.split_first()?;
         match (kind, std::str::from_utf8(name).ok()?) {
             (b'i', item) => Some(Self::Item(item)),
-            (b'k', domain) if is_planted(Mutant::SharePrefix) => Some(Self::DomainKey(domain)),
+            (b'k', domain) if injected_bug!(SharePrefix) => Some(Self::DomainKey(domain)),
             (b'k', sku) => Some(Self::SkuOwner(sku)),
             (b'f', former) => Some(Self::Successor(former)),
             (b'r', name) => Some(Self::NamedRow(name)),

@@ -1,5 +1,6 @@
 //! The filters of a ranking: the items that a user must not get, or has seen, blocked or excluded.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
@@ -7,7 +8,6 @@ use bailiwick_core::ranking::{
     JurisdictionFilter, MinAgeFilter, RowId, RowSet, UnavailableFilter,
 };
 use bailiwick_proto::validate::EventKind;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::evidence::Evidence;
 use super::playback::Playback;
@@ -154,7 +154,7 @@ pub(super) fn build_filters(
     HiddenRows { current: mut named, blocked, seen }: HiddenRows,
 ) -> Vec<Box<dyn CandidateFilter>> {
     named.extend(items_to_rows(catalog, &request.query.exclude));
-    if is_planted(Mutant::ShowExcluded) {
+    if injected_bug!(ShowExcluded) {
         named.clear();
     }
     let mut filters = build_item_filters(request, passing);

@@ -42,6 +42,7 @@ pub use row::{find_exploration, find_objectives, find_row_kind};
 
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
@@ -52,7 +53,6 @@ use bailiwick_core::ranking::{
 use bailiwick_core::report::CreatorDebts;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::{RecommendQuery, RowKind};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
@@ -243,7 +243,7 @@ fn rank_row(
 }
 
 fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstraints {
-    if is_planted(Mutant::ForgetFloors) {
+    if injected_bug!(ForgetFloors) {
         return SlateConstraints::default();
     }
     // Alternatives are alike on purpose. Without a seed in view, `similar` is a feed like any other.

@@ -1,10 +1,10 @@
 //! Decides between which domains counts and models flow, and tells who still has a copy.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
 use bailiwick_proto::store::StoredCircleTerms;
 use bailiwick_proto::v1;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::{CLOCK_SKEW_MS_MAX, RELEASE_LIFE_MS};
@@ -41,7 +41,7 @@ impl FlowState {
 impl FederatedLearning {
     /// Returns the other domains that all packs of a domain reach today.
     pub(super) fn find_sharing_reach(&self, from: &DomainId) -> DomainSet {
-        if is_planted(Mutant::ShareBeyondReach) {
+        if injected_bug!(ShareBeyondReach) {
             return DomainSet::AllExcept([from.clone()].into());
         }
         self.policy.find_sharing_law(from, (self.clock)()).reach.clone()

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_auth::VerifiedToken;
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{EventId, Jurisdiction, Subject};
 use bailiwick_core::policy::Consent;
@@ -14,7 +15,6 @@ use bailiwick_node_users::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 use bailiwick_proto::validate::{FormerIdentity, ImportRow};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::import::CONCURRENT_USERS;
@@ -61,8 +61,7 @@ impl EventService {
         for (_, row) in rows {
             let former = row.former.as_ref().and_then(|former| former.person.as_ref());
             if let Some((former, new)) = former.zip(row.person.as_ref())
-                && (is_respelling(former.as_str(), new.as_str())
-                    || is_planted(Mutant::LinkStrangers))
+                && (is_respelling(former.as_str(), new.as_str()) || injected_bug!(LinkStrangers))
             {
                 renames.insert([former, new], row.home.as_ref().unwrap_or(&token.home));
             }

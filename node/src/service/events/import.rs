@@ -157,8 +157,8 @@ grpc_service!(
 impl ImportService {
     /// Waits for the items that were imported a moment ago. Without a leader, this replica's catalog counts.
     async fn catch_up_with_catalog(&self) {
-        let EventService { catalog_group, context, .. } = &*self.events;
-        if let Some(group) = catalog_group
+        let EventService { catalog, context, .. } = &*self.events;
+        if let Some(group) = &catalog.group
             && !context.policy.leases.is_alone()
         {
             let _ = group.read_barrier(context.time_limits.write_timeout).await;

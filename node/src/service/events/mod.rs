@@ -26,13 +26,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_auth::TokenScope;
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     ApplicableLaw, Decision, EventPlacement, HomeStatus, PersonalizationToggle, RequestFacts,
     decide_with,
 };
-use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
+use bailiwick_node_cluster::replication::ClockMonitor;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
@@ -48,7 +49,6 @@ use bailiwick_proto::store::Sealed;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events;
 use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::{Instant, timeout};
@@ -175,9 +175,7 @@ pub struct EventService {
     pub(crate) clock_monitor: ClockMonitor,
     /// The items that may have counters.
     pub(crate) item_catalog: Arc<ItemCatalog>,
-    /// The group of the item catalog.
-    pub(crate) catalog_group: Option<Arc<RaftGroup>>,
-    /// For the planted bug [`Mutant::TellAbroad`].
+    /// The catalog's service, whose Raft group tells whether `item_catalog` is up to date.
     pub(crate) catalog: Arc<CatalogService>,
 }
 
@@ -399,7 +397,7 @@ impl EventService {
         let needs_name = events.iter().any(|event| retractions::is_retraction(event.kind))
             && self.users.find_other_domain(caller.home()).is_none();
         let name = if needs_name { Some(self.users.seal_caller(caller)?) } else { None };
-        let sender = if caller.server_key.is_some() || is_planted(Mutant::BrowserIsShop) {
+        let sender = if caller.server_key.is_some() || injected_bug!(BrowserIsShop) {
             EventSender::Backend
         } else {
             EventSender::Browser
@@ -494,7 +492,7 @@ impl EventService {
                 if !self.is_home(law) {
                     is_guest_slice = self.notify_home(caller, law).await?.is_merged_guest;
                 }
-                if is_planted(Mutant::TellAbroad) {
+                if injected_bug!(TellAbroad) {
                     self.catalog.tell_abroad(&pending.key).await?;
                 }
             }

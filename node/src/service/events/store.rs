@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::Pinned;
@@ -13,7 +14,6 @@ use bailiwick_node_users::{
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineOutcome, LineState, MarkedLine};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use futures::future::poll_immediate;
@@ -261,8 +261,9 @@ impl EventService {
         events: &[UserEvent],
         counting: CountingPolicy,
     ) -> Vec<(CountingPolicy, Vec<UserEvent>)> {
-        let is_confirmed = self.catalog_group.as_ref().is_some_and(|g| g.staleness().is_some())
-            || self.context.policy.leases.is_alone();
+        let is_confirmed =
+            self.catalog.group.as_ref().is_some_and(|group| group.staleness().is_some())
+                || self.context.policy.leases.is_alone();
         let catalog = self.item_catalog.view();
         counting.divide_events(events, |item| !is_confirmed || catalog.find_row(item).is_some())
     }
@@ -362,7 +363,7 @@ impl EventService {
     ) -> Result<(CommandOutcome, u64), RecordError> {
         let command = self.context.open_local(command)?.clone();
         let mut proposing = pin!(shard.propose_events(command, within));
-        if is_planted(Mutant::AcknowledgeEarly) {
+        if injected_bug!(AcknowledgeEarly) {
             let _ = poll_immediate(&mut proposing).await;
             return Ok((CommandOutcome { accepted: 1, ..CommandOutcome::default() }, 0));
         }

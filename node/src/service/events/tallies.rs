@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits;
 use bailiwick_core::policy::ClosedEnum as _;
@@ -15,7 +16,6 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::validate::PlayOutcome;
 use bailiwick_proto::{v1, validate};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::EventService;
@@ -254,7 +254,7 @@ impl EventService {
     pub(super) fn number_reacting_person(&self, caller: &VerifiedCaller, list: &[u8; 16]) -> u64 {
         let shards = &self.users.shards;
         let hash = match &caller.verified {
-            Some(user) if !is_planted(Mutant::SteerByOnePerson) => {
+            Some(user) if !injected_bug!(SteerByOnePerson) => {
                 shards.case_id(&self.users.derive_key(user), &[b"reaction"])
             }
             _ => shards.secret.hash_sale(list),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
 use bailiwick_net::{Mesh, rpc};
@@ -17,7 +18,6 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::DomainStatement;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -147,7 +147,7 @@ impl LawRollout {
                 .map(|(_, position)| position)
                 .collect()
         };
-        let confirmed = if is_planted(Mutant::SettleEarly) {
+        let confirmed = if injected_bug!(SettleEarly) {
             positions.into_iter().max()
         } else {
             positions.into_iter().min()

@@ -27,7 +27,7 @@ impl PageKey {
     ) -> Option<String> {
         let plain = shown.to_bytes()?;
         let nonce = RowNonce { log_index: 0, write_number: 0 };
-        let sealed = self.0.seal_row(nonce, &bind_to(user), &plain).ok()?;
+        let sealed = self.0.seal_record(nonce, &bind_to(user), &plain).ok()?;
         Some(URL_SAFE_NO_PAD.encode(sealed.encode_to_vec()))
     }
 
@@ -43,7 +43,7 @@ impl PageKey {
         let Some(token) = token else { return Ok(ShownItems::default()) };
         let sealed =
             URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| Sealed::decode(&*bytes).ok());
-        let plain = sealed.and_then(|sealed| self.0.open_row(&bind_to(user), &sealed).ok());
+        let plain = sealed.and_then(|sealed| self.0.open_record(&bind_to(user), &sealed).ok());
         let message = "page is no `next_page` of this user; ask for the first page, without `page`";
         let plain = plain.ok_or_else(|| Failure::invalid_field("page", message))?;
         Ok(ShownItems::from_bytes(&plain))

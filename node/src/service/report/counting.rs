@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, Consent, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, Tally, TallyKind, day_to_month};
@@ -11,7 +12,6 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{KnownUser, ReportChanges, census_to_row, counts_to_change};
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::v1;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use parking_lot::Mutex;
 use prost::Message as _;
 
@@ -90,7 +90,7 @@ impl EventService {
             .number_person(caller, list.newest_id, day)
             .unwrap_or(u64::from_le_bytes(list.nonce));
         if list.person.is_some() {
-            let person = if is_planted(Mutant::SteerByOnePerson) {
+            let person = if injected_bug!(SteerByOnePerson) {
                 u64::from_le_bytes(list.nonce)
             } else {
                 person

@@ -6,6 +6,7 @@
 use std::iter;
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::policy::{
@@ -21,7 +22,6 @@ use bailiwick_node_users::{
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::normalize_text;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::access::LocalUser;
 use crate::service::UserAccess;
@@ -108,7 +108,7 @@ impl UserContext {
         // It doesn't matter here when the token was issued: a recommendation stores nothing, and events are judged
         // again before they are stored.
         let mut choices = known.judge(Datum::from_request(None)).choices;
-        if is_planted(Mutant::StaleConsent) && choices.consent != Consent::None {
+        if injected_bug!(StaleConsent) && choices.consent != Consent::None {
             choices.consent = Consent::Granted;
         }
         Self { choices, child_age: known.child_age(), ..Self::anonymous() }
@@ -140,7 +140,7 @@ impl UserContext {
     /// Adds the reason `HOME_UNREACHABLE` to a decision if the user's choices could not be read, because the decision
     /// may then grant less than the user chose. On its own, it only gives this reason when it drops stored signals.
     pub(in crate::service) fn annotate(&self, mut decision: Decision) -> Decision {
-        if is_planted(Mutant::WidenPack) {
+        if injected_bug!(WidenPack) {
             decision.variant = AlgorithmVariant::ProfileFull;
         }
         if self.consent_source == ConsentSource::Unread {

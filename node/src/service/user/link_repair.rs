@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::spelling::normalize_id;
 use bailiwick_node_users::crypto::UserKey;
@@ -21,7 +22,6 @@ use bailiwick_node_users::read::{
 use bailiwick_node_users::{KnownUser, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ChangeOrigin, MergedRow};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 
@@ -52,8 +52,7 @@ impl UserAccess {
 
     async fn repair_account(&self, account: &LocalUser) -> Result<bool, Failure> {
         let last_scan = account.shard.group.read(read_last_scan).await?;
-        if last_scan.is_some_and(|scan| scan.has_checked_links) || is_planted(Mutant::LinkStrangers)
-        {
+        if last_scan.is_some_and(|scan| scan.has_checked_links) || injected_bug!(LinkStrangers) {
             return Ok(false);
         }
         let listed = self.read_stored_links(account).await?.guests;

@@ -5,6 +5,7 @@
 //! resident's rows to another domain.
 
 use bailiwick_auth::{KeyMode, KeyUse, TokenRefusal, VerifiedToken, check_access};
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::VerifiedPeer;
@@ -14,7 +15,6 @@ use bailiwick_node_users::read::{has_records, read_last_home};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
 use bailiwick_proto::store::Sealed;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::access::LocalUser;
@@ -92,7 +92,7 @@ impl UserAccess {
             self.locate_key(self.derive_person_key(&token.issuer, subject, here)).await?;
         self.separate_owners(&user, (owner == *here).then_some(&token.home)).await?;
         // Nodes of release 0.5 look for a slice under the resident's key, unless the token may not open that.
-        let shares_key = !user.has_owner() || is_planted(Mutant::ShareRows);
+        let shares_key = !user.has_owner() || injected_bug!(ShareRows);
         if owner != *here && !(shares_key && self.can_open_rows(token, &user)?) {
             user = self.locate_key(self.shards.secret.slice_key(&user.key, &owner)).await?;
         }

@@ -3,6 +3,7 @@
 //!
 //! The request that brings the choice shares it. If it breaks off, its row in the outbox is left for the leader.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, SignalSet, decide_with};
@@ -14,7 +15,6 @@ use bailiwick_node_users::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 
@@ -209,7 +209,7 @@ impl UserAccess {
             // This domain can't see what a slice has.
             let is_abroad = after.child_age() != before.child_age()
                 && !record.slices.is_empty()
-                && !is_planted(Mutant::KeepChildSlices);
+                && !injected_bug!(KeepChildSlices);
             let has_behavior = is_abroad || !record.profile.behavior.is_empty();
             let has_opinions = is_abroad || !record.profile.explicit.is_empty();
             if barred.contains(Signal::Behavior) && has_behavior

@@ -2,11 +2,11 @@
 //!
 //! An app may go on with either id. So the former one keeps its history, and a permission under one holds for both.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_node_users::UserClaim;
 use bailiwick_node_users::read::has_traces;
 use bailiwick_proto::failure::Failure;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::access::LocalUser;
 use super::joining::{JoinCause, NamedRows};
@@ -61,7 +61,7 @@ impl UserAccess {
         let asked_at = self.context.now();
         let is_upgraded = former.user.has_owner() && new.user.has_owner();
         let was_stored = has_traces(former.user.shard.group.reader(), &former.user.key)?;
-        if !is_upgraded || !was_stored || is_planted(Mutant::NoRenameLink) {
+        if !is_upgraded || !was_stored || injected_bug!(NoRenameLink) {
             return Ok(false);
         }
         let leaving = self.find_newest_id(&former.user).await?;

@@ -8,6 +8,7 @@
 use std::future::ready;
 
 use bailiwick_auth::VerifiedToken;
+use bailiwick_base::injected_bug;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
@@ -24,7 +25,6 @@ use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
     ChangeOrigin, DropSlice, EventRow, MovingProfile, ResidentHome, UserRole,
 };
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use data_encoding::HEXLOWER;
 
 use super::access::LocalUser;
@@ -53,7 +53,7 @@ impl UserAccess {
         resident: &LocalUser,
         home: Option<&Jurisdiction>,
     ) -> Result<(), Failure> {
-        if !resident.has_owner() || is_planted(Mutant::ShareRows) {
+        if !resident.has_owner() || injected_bug!(ShareRows) {
             return Ok(());
         }
         let is_plain = self.inspect_known(resident, |known| {

@@ -1,9 +1,9 @@
 //! Events as logs before version 10 store them: a record for each, and one for each item that counts the user.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::EventRow;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::user_writer::UserWriter;
@@ -60,7 +60,7 @@ pub(super) fn convert_events(
     for row in &rows {
         batch.delete(row.key.to_vec());
     }
-    for (event, day) in events.into_iter().skip(is_planted(Mutant::ConvertLosesEvents).into()) {
+    for (event, day) in events.into_iter().skip(injected_bug!(ConvertLosesEvents).into()) {
         writer.note_use(event.at);
         writer.add_event(batch, &event, day.map(|day| UnixMillis(i64::from(day) * DAY_MS)))?;
     }

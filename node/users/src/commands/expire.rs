@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::PersonalizationToggle;
 use bailiwick_proto::store::{BlocksRow, Expire, ExpireUser, ProfileRow, SaltRow, ScanRow};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::anonymous_events::{EXPIRED_HASHES_MAX, delete_expired_hashes};
@@ -117,7 +117,7 @@ fn expire_user(
     // The user may have come back since the scan.
     let is_unused =
         is_reset || head.is_unused(limits) || keeps_only_wishes && head.has_outlived_facts();
-    let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
+    let takes_all = is_unused || injected_bug!(ExpireEarly);
     let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
     let deleted_before = progress.deleted.len();
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;

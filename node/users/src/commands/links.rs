@@ -1,11 +1,11 @@
 //! The records that lead from a user to the same person elsewhere: slices, a new home, an account and its guests.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::{
     ChangeOrigin, ForwardingAddress, ForwardingChange, MergedRow, Sealed, SliceNote, SlicesRow,
     TombstoneRow, UserRole,
 };
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
@@ -209,7 +209,7 @@ fn update_newest_id(
     } else if let Some(account) = &change.account
         && row.is_renamed
         && row.account.as_ref() == Some(account)
-        && !is_planted(Mutant::CountIds)
+        && !injected_bug!(CountIds)
     {
         head.newest_id = Some(parse_user_key(account)?);
     }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRow, UserRole};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
@@ -65,7 +65,7 @@ pub(super) fn apply(
         queue_for_holders(batch, &user, now)?;
         writer.finish(batch, now)?;
     }
-    if is_planted(Mutant::NoChoiceRecord) {
+    if injected_bug!(NoChoiceRecord) {
         return Ok(progress.outcome);
     }
     for dedup_hash in progress.deleted.iter().filter_map(|event| tombstone.event_hash_key(event)) {

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, LinkedEvents};
 use bailiwick_proto::validate::CardReason;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::undo::{StoredUndos, UndoRequest, UndoableEvents, is_moved_undo};
@@ -182,7 +182,7 @@ pub(super) fn apply(
     for event in events {
         let is_stored = writer.has_event(batch, &event.id)?;
         let is_moved_undo = is_moved_undo(batch, writer.origin, event);
-        let is_duplicate = is_stored && !is_moved_undo && !is_planted(Mutant::CountTwice);
+        let is_duplicate = is_stored && !is_moved_undo && !injected_bug!(CountTwice);
         let may_be_new = !is_duplicate && !later_changes.supersede(event);
         if !orders.admit_event(batch, writer, event, may_be_new, &mut outcome)? {
             outcome.duplicates += 1;

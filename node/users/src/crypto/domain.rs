@@ -146,7 +146,7 @@ impl DomainSecret {
         UserKey(sha256_of(&self.name_key.keyed_hash("stand-in", &[&user.0, purpose])))
     }
 
-    /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of record
+    /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of row
     /// keys.
     pub fn slot_of(&self, user_key: &UserKey) -> UserSlot {
         UserSlot::from_hash(&self.slot_key.compute_mac(&[&user_key.0]))

@@ -1,9 +1,9 @@
 //! The choices and facts in the rows of an import. They have no time, so they count as older than any choice in an app.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl, ListPurpose};
 use bailiwick_proto::validate::ConsentChange;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::purposes::DatedSwitch;
 use super::{BEFORE_ANY_CHOICE, KnownUser};
@@ -52,7 +52,7 @@ impl KnownUser {
         }
 
         let is_erased = self.erased_at.is_some();
-        if is_erased && is_planted(Mutant::ErasureBarsRefusal) {
+        if is_erased && injected_bug!(ErasureBarsRefusal) {
             return;
         }
         let can_permit = self.choices == ConsentState::default() && !is_erased;

@@ -1,8 +1,8 @@
 //! The one function that reads a user's choices, to decide whether a datum may be stored, linked or shown.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Consent, PersonalizationToggle as Toggle};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::{BEFORE_ANY_CHOICE, ChoicesInForce, KnownUser};
 use crate::{AnswerMeaning, UserAnswer as _};
@@ -110,7 +110,7 @@ impl KnownUser {
                 DatumFate::Hidden
             }
             DatumSource::AccountExport => forget_if(
-                !is_planted(Mutant::ShowErasedDecisions)
+                !injected_bug!(ShowErasedDecisions)
                     && (Some(at) <= self.erased_at
                         || tombstone.is_wished && at.0 <= tombstone.applied_ms),
             ),
@@ -128,14 +128,14 @@ impl KnownUser {
         let present = self.choices.to_in_force();
         let find_choices = |at| self.choices.earlier.find_choices(at).unwrap_or(present);
         let is_token_old = issued_by.is_some() && issued_by < self.erased_at;
-        if is_token_old && self.is_gone() && !is_planted(Mutant::BelieveOldToken) {
+        if is_token_old && self.is_gone() && !injected_bug!(BelieveOldToken) {
             let choices = ChoicesInForce { toggle: Toggle::Off, ..present };
             return DatumVerdict { fate: DatumFate::Ownerless, choices };
         }
         // A user who has moved away and back has left a tombstone that would drop what has waited all along.
         let left_at = self.tombstone.and_then(|it| it.moved_at).filter(|_| is_buffered);
         match self.handed_over_at.max(left_at) {
-            Some(end) if at.min(asked_at) <= end && !is_planted(Mutant::DropLateEvents) => {
+            Some(end) if at.min(asked_at) <= end && !injected_bug!(DropLateEvents) => {
                 let then = find_choices(asked_at.min(end.plus_ms(-1)));
                 DatumVerdict { fate: DatumFate::Late, choices: then.add_refusals(&self.choices) }
             }

@@ -65,7 +65,7 @@ pub struct RecordCipher {
 
 impl fmt::Debug for RecordCipher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RowCipher({})", self.group)
+        write!(f, "RecordCipher({})", self.group)
     }
 }
 

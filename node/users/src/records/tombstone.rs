@@ -5,13 +5,13 @@
 //! Requests made before the erasure change nothing. Events are dropped if they happened before it or before a
 //! reset, or if their id was deleted in the last two days.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::policy::{Consent, PersonalizationToggle, SensitiveConsent};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
     ChangeOrigin, ConsentRow, KeptRefusals, PersonChange, TombstoneRow, WrappedKey,
 };
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::counters::day_of;
@@ -103,7 +103,7 @@ pub(crate) fn choices_to_refusals(choices: &ConsentState) -> Option<KeptRefusals
         toggle_ms: date(choices.toggle.meaning(), choices.answered_at.toggle),
         purposes: choices.purposes.select_off().to_rows(),
     };
-    (refusals != KeptRefusals::default() && !is_planted(Mutant::NoChoiceRecord)).then_some(refusals)
+    (refusals != KeptRefusals::default() && !injected_bug!(NoChoiceRecord)).then_some(refusals)
 }
 
 /// Returns the time at which the last erasure or reset was applied.
@@ -187,7 +187,7 @@ impl ErasureRecord {
         if self.is_erased_after(asked_at) {
             return true;
         }
-        if is_planted(Mutant::ReviveErased) {
+        if injected_bug!(ReviveErased) {
             return false;
         }
         // A history may return to the home that it has left. Its times are true, and its ids may be another user's.

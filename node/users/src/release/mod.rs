@@ -15,6 +15,7 @@ mod rewind;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::CountFloors;
 use bailiwick_core::time::DAY_MS;
@@ -23,7 +24,6 @@ use bailiwick_learning::{
     ItemNumbering, ItemTrends, OrderCounts, OrderPair, PopularItem, PopularList, Purchase,
     TasteGroups, TimedHistory,
 };
-use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use self::item_sums::{ItemSum, sum_items};
 use self::pair_sums::WitnessedOrders;
@@ -193,7 +193,7 @@ impl CountRelease {
         // Of equally popular items, neither the alphabet nor the date prefers one.
         let ids = numbering.item_ids();
         popular.sort_by_cached_key(|own| ids.get(own.item as usize).map(ItemId::stable_hash));
-        if is_planted(Mutant::ReorderTies) {
+        if injected_bug!(ReorderTies) {
             let people: u32 = histories_by_item.iter().sum();
             for (place, own) in (people..).zip(&mut popular) {
                 own.weight *= 1.0 + 2e-4 * f64::from(place % 4);

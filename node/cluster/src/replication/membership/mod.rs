@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement::{
     self, GroupMembers, NodeLocation, SPREAD_DOMAINS_MIN, VoterRule, count_domains,
 };
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId, raft_id_to_node};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
@@ -90,9 +90,9 @@ impl MembershipKeeper {
 
     async fn take_step(&self, group: &RaftGroup) {
         let view = self.control.view();
-        if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
+        if view.should_rest(&self.own.node_id()) && !injected_bug!(LeadWhileDrained) {
             group.hand_over(&self.statuses, |successor| !view.should_rest(successor)).await;
-        } else if self.statuses.own_speed.is_slow() && !is_planted(Mutant::KeepSlowLeader) {
+        } else if self.statuses.own_speed.is_slow() && !injected_bug!(KeepSlowLeader) {
             let is_fit = |node: &NodeId| !view.should_rest(node) && !self.statuses.is_late(node);
             group.hand_over(&self.statuses, is_fit).await;
         }
@@ -168,7 +168,7 @@ impl MembershipKeeper {
             let node = member.node_id();
             let is_registered = view.nodes.contains_key(&node);
             let is_retired = view.ledger.retired_ids(&node).any(|it| it == raft_id_to_node(**id));
-            is_retired && (is_registered || !is_planted(Mutant::KeepRemoved))
+            is_retired && (is_registered || !injected_bug!(KeepRemoved))
                 || is_registered && plan.is_some()
         });
         let leaving = leaving.map(|(id, _)| *id);

@@ -1,7 +1,23 @@
-//! Planted bugs, which prove that the checks of `chaos/` find real ones. They exist in test builds, which have debug
-//! assertions, and in builds with the feature `mutants`. A release build of the product does not contain them.
+//! Injected bugs, which prove that the checks of `chaos/` would find real ones.
+//!
+//! Each bug is a branch in the product's code behind [`injected_bug!`](crate::injected_bug), and the environment
+//! variable [`MUTANT_ENV_VAR`] switches one of them on. That works in test builds, which have debug assertions, and in
+//! builds with the feature `mutants`. A release build of the product does not contain them.
 
-/// A bug that can be planted.
+/// Returns whether the named [`Mutant`] is switched on in this process. In a release build it is the constant `false`.
+///
+/// ```
+/// # let is_stored = true;
+/// let is_duplicate = is_stored && !bailiwick_base::injected_bug!(CountTwice);
+/// ```
+#[macro_export]
+macro_rules! injected_bug {
+    ($bug:ident) => {
+        $crate::mutant::is_injected($crate::mutant::Mutant::$bug)
+    };
+}
+
+/// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutant {
     /// The log acknowledges records that are not durable.
@@ -210,22 +226,23 @@ impl Mutant {
     }
 }
 
-/// The environment variable that names the bug to plant.
+/// The environment variable that names the bug to inject.
 pub const MUTANT_ENV_VAR: &str = "BAILIWICK_MUTANT";
 
-/// Whether the bug is planted in this process.
+/// Returns whether the bug is switched on in this process. Call it through [`injected_bug!`](crate::injected_bug).
 #[cfg(any(feature = "mutants", debug_assertions))]
-pub fn is_planted(mutant: Mutant) -> bool {
-    static PLANTED: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
-    let planted = PLANTED.get_or_init(|| std::env::var(MUTANT_ENV_VAR).ok());
-    planted.as_deref() == Some(mutant.name())
+pub fn is_injected(mutant: Mutant) -> bool {
+    static INJECTED: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
+    let injected = INJECTED.get_or_init(|| std::env::var(MUTANT_ENV_VAR).ok());
+    injected.as_deref() == Some(mutant.name())
 }
 
-/// Whether this build can plant bugs.
+/// Whether this build can inject bugs.
 pub const MUTANTS_ENABLED: bool = cfg!(any(feature = "mutants", debug_assertions));
 
-/// Returns `false`, since this build can't plant bugs.
+/// Returns `false`, since this build can't inject bugs.
 #[cfg(not(any(feature = "mutants", debug_assertions)))]
-pub const fn is_planted(_: Mutant) -> bool {
+#[inline]
+pub const fn is_injected(_: Mutant) -> bool {
     false
 }
