@@ -544,8 +544,9 @@ impl UserWriter {
         }
 
         let at = self.record_key(UsersRecordKind::Key);
-        let head = Some(batch.seal(&self.key, &at, &head.to_record())?);
-        batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head })
+        let sealed = batch.seal(&self.key, &at, &head.to_record())?;
+        let record = KeyRow { format: FORMAT, key: Some(self.wrapped_key), head: Some(sealed) };
+        batch.put_plain(at, &record)
     }
 
     /// Changes the counters from those of the stored head to `after`.
