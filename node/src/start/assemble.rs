@@ -16,7 +16,7 @@ use bailiwick_node_users::crypto::DomainSecret;
 use bailiwick_node_users::decision_log::DecisionLog;
 use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
 use bailiwick_node_users::event_buffer::{BufferBounds, EventBuffer};
-use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher};
+use bailiwick_node_users::{CommandBuilder, ItemPopularity, RecordCipher};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::NodeServices;
@@ -53,7 +53,7 @@ impl NodeComponents {
         let items = Arc::new(CatalogService {
             context: Arc::clone(&self.context),
             revisions: Arc::clone(&self.revisions),
-            groups: self.groups.clone(),
+            group: self.groups.get(&GroupId::Catalog(0)),
             signer: Arc::clone(&self.control_client.signer),
         });
         let events = Arc::new(EventService {
@@ -66,7 +66,6 @@ impl NodeComponents {
             offload,
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
-            catalog_group: self.groups.get(&GroupId::Catalog(0)),
             catalog: Arc::clone(&items),
         });
         let erasures = Arc::new(self.build_erasure_service(&events));
@@ -389,7 +388,7 @@ impl StartContext<'_> {
         groups: &RaftGroups,
         statuses: &Arc<PeerStatuses>,
     ) -> UserShards {
-        let build_parts = |(cipher, popularity): (Arc<RowCipher>, Arc<ItemPopularity>)| {
+        let build_parts = |(cipher, popularity): (Arc<RecordCipher>, Arc<ItemPopularity>)| {
             let holders = HolderClient {
                 group: cipher.group().clone(),
                 groups: groups.clone(),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::Mesh;
@@ -9,14 +10,13 @@ use bailiwick_node_cluster::control::check_command_version;
 use bailiwick_node_cluster::peer_rpc::PeerNetworkFactory;
 use bailiwick_node_cluster::replication::{ClockMonitor, ProposalCheck, RaftGroup, RaftGroups};
 use bailiwick_node_users as users;
-use bailiwick_node_users::{ItemPopularity, RowCipher, UserCache as _, UsersMachine};
+use bailiwick_node_users::{ItemPopularity, RecordCipher, UserCache as _, UsersMachine};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::GroupStay;
 use bailiwick_raft::adapter::config;
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::types::{LogVersion, incarnation_to_raft_id};
@@ -65,7 +65,7 @@ pub(super) struct ReplicaHost {
 }
 
 impl ReplicaHost {
-    fn find_users_views(&self, id: &GroupId) -> Option<(Arc<RowCipher>, Arc<ItemPopularity>)> {
+    fn find_users_views(&self, id: &GroupId) -> Option<(Arc<RecordCipher>, Arc<ItemPopularity>)> {
         self.derived.users.iter().find(|(cipher, _)| cipher.group() == id).cloned()
     }
 
@@ -109,7 +109,7 @@ impl ReplicaHost {
         );
         let config = config::build_raft_config(&id, self.machine.config.snapshot_every)
             .map_err(|error| raft_error(&id, &error))?;
-        let incarnation = if is_planted(Mutant::ReuseRaftId) {
+        let incarnation = if injected_bug!(ReuseRaftId) {
             0
         } else {
             self.machine.incarnations.last_incarnation(&id).number

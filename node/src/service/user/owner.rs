@@ -5,16 +5,16 @@
 //! resident's rows to another domain.
 
 use bailiwick_auth::{KeyMode, KeyUse, TokenRefusal, VerifiedToken, check_access};
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::KnownUser;
 use bailiwick_node_users::crypto::{PersonId, UserKey};
-use bailiwick_node_users::read::{has_rows, read_last_home};
+use bailiwick_node_users::read::{has_records, read_last_home};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
 use bailiwick_proto::store::Sealed;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
 use super::access::LocalUser;
@@ -92,7 +92,7 @@ impl UserAccess {
             self.locate_key(self.derive_person_key(&token.issuer, subject, here)).await?;
         self.separate_owners(&user, (owner == *here).then_some(&token.home)).await?;
         // Nodes of release 0.5 look for a slice under the resident's key, unless the token may not open that.
-        let shares_key = !user.has_owner() || is_planted(Mutant::ShareRows);
+        let shares_key = !user.has_owner() || injected_bug!(ShareRows);
         if owner != *here && !(shares_key && self.can_open_rows(token, &user)?) {
             user = self.locate_key(self.shards.secret.slice_key(&user.key, &owner)).await?;
         }
@@ -118,7 +118,7 @@ impl UserAccess {
         &self,
         user: &LocalUser,
     ) -> Result<bool, Failure> {
-        let is_absent = !has_rows(user.shard.group.reader(), &user.key)?;
+        let is_absent = !has_records(user.shard.group.reader(), &user.key)?;
         if is_absent {
             user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         }
@@ -173,7 +173,7 @@ impl UserAccess {
 
     /// Returns the other domain in which a user lives, by the stored home. Rows that can't be read show nothing to anybody.
     pub(in crate::service) fn find_visitor_home(&self, user: &LocalUser) -> Option<DomainId> {
-        let known = self.read_known(user).ok().filter(|known| known.has_rows())?;
+        let known = self.read_known(user).ok().filter(|known| known.has_records())?;
         Some(self.find_owner(&known.facts()?.home)).filter(|home| home != self.context.domain())
     }
 
@@ -216,7 +216,7 @@ impl UserAccess {
         known: &KnownUser,
     ) -> Result<bool, Failure> {
         let here = self.context.domain();
-        if !known.has_rows() {
+        if !known.has_records() {
             let minter = token.server_key.as_ref().map(|key| &key.domain).filter(|it| *it != here);
             let last_home = read_last_home(user.shard.group.reader(), &user.key)?;
             return Ok(minter.zip(last_home.as_ref()).is_none_or(|(minter, home)| minter == home));
@@ -343,7 +343,7 @@ impl UserAccess {
         let was_hosted = self.read_known(resident)?.facts().is_some_and(|facts| {
             self.find_owner(&facts.home) == home && self.find_owner(&facts.location) == home
         });
-        let was_hosted = was_hosted && has_rows(resident.shard.group.reader(), &resident.key)?;
+        let was_hosted = was_hosted && has_records(resident.shard.group.reader(), &resident.key)?;
         Ok(was_hosted
             || Box::pin(self.is_released_as(resident, ForeignPerson::from_token(token, &home)))
                 .await?)

@@ -3,18 +3,18 @@
 //!
 //! The request that brings the choice shares it. If it breaks off, its row in the outbox is left for the leader.
 
+use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, SignalSet, decide_with};
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::read::{MergedUsers, RowReader, read_merged_users};
+use bailiwick_node_users::read::{MergedUsers, RecordReader, read_merged_users};
 use bailiwick_node_users::{
     ChoicesInForce, Datum, KnownUser, StoredRequestFacts, UserClaim, UserReadError,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::outbox_row::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome};
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 
@@ -45,10 +45,11 @@ impl UserAccess {
         &self,
         user: &LocalUser,
     ) -> Result<MergedUsers, Failure> {
-        let read = |rows: &RowReader| match read_merged_users(rows, &user.shard.cipher, &user.key) {
-            Err(error @ UserReadError::Store(_)) => Err(error),
-            read => Ok(read.unwrap_or_default()),
-        };
+        let read =
+            |rows: &RecordReader| match read_merged_users(rows, &user.shard.cipher, &user.key) {
+                Err(error @ UserReadError::Store(_)) => Err(error),
+                read => Ok(read.unwrap_or_default()),
+            };
         user.shard.group.read(read).await
     }
 
@@ -208,7 +209,7 @@ impl UserAccess {
             // This domain can't see what a slice has.
             let is_abroad = after.child_age() != before.child_age()
                 && !record.slices.is_empty()
-                && !is_planted(Mutant::KeepChildSlices);
+                && !injected_bug!(KeepChildSlices);
             let has_behavior = is_abroad || !record.profile.behavior.is_empty();
             let has_opinions = is_abroad || !record.profile.explicit.is_empty();
             if barred.contains(Signal::Behavior) && has_behavior
@@ -269,6 +270,6 @@ impl UserAccess {
     pub(crate) async fn is_covered_by_account(&self, key: UserKey) -> Result<bool, Failure> {
         let Some((_, [guest, account])) = self.read_pair(key).await? else { return Ok(false) };
         let merged = account.merge(UserClaim::Guest(&guest))?;
-        Ok(account.has_rows() && account.plan_change(&merged).patch.is_none())
+        Ok(account.has_records() && account.plan_change(&merged).patch.is_none())
     }
 }
