@@ -357,7 +357,7 @@ test("an officer bars profiling below 16 in France, without TOML", async () => {
   await ada.getByLabel("A profile needs").selectOption("");
   await atMost.selectOption("contextual");
   await ada.getByLabel("The law behind it").fill('Order "16"');
-  await see(ada, "#sentence", "For people below 16: a list may use the context only.");
+  await see(ada, "#sentence", "For people below 16: recommendations may use the context only.");
   await press(ada, "Add the rule");
   await see(ada, "#check", "A tightening");
   await sign(ada, "Sign the draft", "draft");

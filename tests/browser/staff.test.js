@@ -75,7 +75,7 @@ test("a stricter rule for Spain comes from the form, and holds", async () => {
   await cleo.getByLabel("Feeds").check();
   await cleo.getByLabel("Recommendations may use at most").selectOption("contextual");
   await cleo.getByLabel("The law behind it").fill("<b>Ley 3</b>");
-  await see(cleo, "#sentence", "For people below 18, in feeds: a list may use the context only.<b>Ley 3</b>");
+  await see(cleo, "#sentence", "For people below 18, in feeds: recommendations may use the context only.<b>Ley 3</b>");
   await auditPage(cleo, "rule-form", true);
   await press(cleo, "Add the rule");
   await see(cleo, "#check", "A tightening");

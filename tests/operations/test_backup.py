@@ -228,7 +228,7 @@ class Folder(OperatedCluster):
         self.assertIn("overwrites nothing", self.run_program("restore", "--config", config, code=1))
         keys = str(self.folder / ".bailiwick/pki/us/keys")
         self.assertIn(
-            "sealed under another key", self.restore(code=1, BAILIWICK_NODE_KEYS_DIR=keys)
+            "with another key", self.restore(code=1, BAILIWICK_NODE_KEYS_DIR=keys)
         )
         part = max(self.folder.glob("backup/eu/users-eu-0/*/snapshot/000000"))
         whole = part.read_bytes()

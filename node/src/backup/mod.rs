@@ -101,9 +101,9 @@ pub enum BackupError {
         /// The kind of damage.
         what: &'static str,
     },
-    /// The backup was sealed under another key.
+    /// The backup was encrypted with another key.
     #[error(
-        "{0} in the backup was sealed under another key: use the keys of the domain that made it"
+        "{0} in the backup was encrypted with another key: use the keys of the domain that made it"
     )]
     WrongKey(String),
     /// A restore would overwrite data, or found a second domain beside the first.

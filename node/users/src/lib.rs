@@ -74,6 +74,3 @@ pub use records::schema;
 pub use records::tally::{ReportChanges, StoredTally, TallyPeriod};
 pub use records::tally::{census_to_row, counts_to_change, label_to_cells, label_to_revenue_cells};
 pub use release::{CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, release_popular_items};
-
-/// The former name of [`RecordCipher`], which the backup still uses.
-pub type RowCipher = RecordCipher;

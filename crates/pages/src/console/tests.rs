@@ -180,7 +180,9 @@ fn the_form_reads_its_rule_back_and_a_citation_adds_no_key() {
         ("cite", cite),
     ]);
     assert!(
-        part.contains("For people below 16, in feeds: </b>a list may use the context only."),
+        part.contains(
+            "For people below 16, in feeds: </b>recommendations may use the context only."
+        ),
         "{part}"
     );
     assert!(part.contains("<cite>Act &quot;7&quot;\\</cite>"), "{part}");

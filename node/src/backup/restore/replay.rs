@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::replication::TERM_JUMP;
-use bailiwick_node_users::{AppliedPart, RowCipher, UsersMachine};
+use bailiwick_node_users::{AppliedPart, RecordCipher, UsersMachine};
 use bailiwick_proto::store::{BackupChain, BackupManifest};
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupStateMachine};
 use bailiwick_raft::types::{
@@ -61,7 +61,7 @@ impl NodeRestore<'_> {
         until: Option<UnixMillis>,
     ) -> Result<OpenedGroup, BackupError> {
         // Only a user shard has a cipher.
-        let machine = match RowCipher::new(group.clone(), Arc::clone(&self.ring), &self.secret) {
+        let machine = match RecordCipher::new(group.clone(), Arc::clone(&self.ring), &self.secret) {
             Ok(cipher) => Arc::new(
                 UsersMachine::new(cipher.into(), Arc::default())
                     .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))

@@ -1,10 +1,10 @@
-//! The numbers of users groups in a restore, and the split of the backup's groups into more.
+//! The numbers of user shards in a restore, and the split of the backup's groups into more.
 
 use std::sync::Arc;
 
 use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_ledger::Ledger;
-use bailiwick_node_users::RowCipher;
+use bailiwick_node_users::RecordCipher;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
 use bailiwick_node_users::schema::FORMAT;
 use bailiwick_node_users::shard_split::ShardSplit;
@@ -15,7 +15,7 @@ use bailiwick_raft::store::machine::StateView;
 
 use crate::backup::BackupError;
 
-/// The number of users groups in a backup, and in the node that is restored from it.
+/// The number of user shards in a backup, and in the node that is restored from it.
 pub(super) struct GroupLayout {
     domain: DomainId,
     stored: u16,
@@ -66,7 +66,7 @@ impl GroupLayout {
         }
         if stated > stored && !wanted.is_multiple_of(stated) {
             let message =
-                format!("the domain has {stated} users groups by now: add --groups {stated}");
+                format!("the domain has {stated} user shards by now: add --groups {stated}");
             return Err(BackupError::other(message));
         }
 
@@ -83,7 +83,7 @@ impl GroupLayout {
             "set `users_groups` as it was".to_owned()
         };
         Err(BackupError::other(format!(
-            "the backup has {stored} users groups, not {wanted}: {remedy}"
+            "the backup has {stored} user shards, not {wanted}: {remedy}"
         )))
     }
 
@@ -126,16 +126,18 @@ impl GroupLayout {
         parent: &GroupId,
         lineage: LineageRow,
     ) -> Result<Vec<GroupId>, BackupError> {
-        let cipher = RowCipher::new(parent.clone(), Arc::clone(ring), secret)
+        let cipher = RecordCipher::new(parent.clone(), Arc::clone(ring), secret)
             .map_err(BackupError::in_group("decrypt", parent))?;
         let mut shard_split = ShardSplit::new(&cipher, secret, lineage);
         while shard_split.is_unfinished() {
-            for (number, rows) in edit_records(store, parent, |view| shard_split.take_page(view))? {
+            for (number, records) in
+                edit_records(store, parent, |view| shard_split.take_page(view))?
+            {
                 let child = self.name_group(number);
-                let child_cipher = RowCipher::new(child.clone(), Arc::clone(ring), secret)
+                let child_cipher = RecordCipher::new(child.clone(), Arc::clone(ring), secret)
                     .map_err(BackupError::in_group("encrypt", &child))?;
                 edit_records(store, &child, |view| {
-                    shard_split.give_rows(rows, &child_cipher, view)
+                    shard_split.give_records(records, &child_cipher, view)
                 })?;
             }
         }

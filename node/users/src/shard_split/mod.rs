@@ -4,7 +4,7 @@
 //! parent. The parent keeps its own number and its share of the users, and gives the others to its child shards.
 //!
 //! ```text
-//! parent ── ShardSplit::take_page ──> InheritedRows ── ShardSplit::give_rows ──> child shard
+//! parent ── ShardSplit::take_page ──> InheritedRows ── ShardSplit::give_records ──> child shard
 //! ```
 
 mod inheritance;
@@ -169,7 +169,7 @@ impl<'a> ShardSplit<'a> {
     }
 
     /// Puts records of the parent into the view of a child shard.
-    pub fn give_rows(
+    pub fn give_records(
         &self,
         inheritance: InheritedRows,
         child_shard: &RecordCipher,

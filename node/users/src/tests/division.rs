@@ -51,7 +51,7 @@ fn divide_with(
         groups[0].group.edit_rows(|view| page = shard_split.take_page(view));
         for (number, rows) in page {
             let UsersReplica { group, cipher, .. } = &mut groups[usize::from(number)];
-            group.edit_rows(|view| shard_split.give_rows(rows, cipher, view));
+            group.edit_rows(|view| shard_split.give_records(rows, cipher, view));
         }
     }
     for replica in &mut groups {

@@ -28,7 +28,7 @@ fn each_step_names_its_rules() {
     let steps = explain_decision(&law, &decide_with(&law, &input.facts));
     let [rule] = &steps[3].rules[..] else { panic!("{steps:?}") };
     let sentence = "For people below 18 or not estimated to be older, on social networks and very large platforms: \
-        a profile needs a parent's consent; without it, a list may use only the followed sources.";
+        a profile needs a parent's consent; without it, recommendations may use only the followed sources.";
     assert_eq!((rule.text.as_str(), rule.status), (sentence, LegalStatus::Disputed));
     assert!(
         steps[5]

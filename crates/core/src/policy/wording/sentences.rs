@@ -128,13 +128,11 @@ fn describe_rule(conditions: &RuleConditions, terms: &RuleTerms) -> String {
     let met = if clauses.is_empty() { "" } else { "at best, " };
     clauses.extend(terms.at_most.map(|cap| format!("{met}{}", describe_cap(cap))));
     clauses.extend(terms.diversity_floor.map(|floor| {
-        format!(
-            "the items of a list differ by at least {floor}, where 0 is alike and 0.5 unrelated"
-        )
+        format!("recommended items differ by at least {floor}, where 0 is alike and 0.5 unrelated")
     }));
     clauses.extend(terms.local_share.0.iter().map(|(origin, share)| {
         let origin = name_country(origin).map_or(origin.to_string(), |_| name_domain(origin));
-        format!("a share of at least {share} of a list comes from {origin}")
+        format!("a share of at least {share} of the recommended items comes from {origin}")
     }));
     if !terms.duties.is_empty() {
         clauses.push(format!(
@@ -189,7 +187,7 @@ pub(super) fn describe_basis(basis: ProcessingBasis) -> &'static str {
 
 pub(super) fn describe_cap(cap: SignalCap) -> &'static str {
     let SignalCap::Variant(variant) = cap else {
-        return "a list may use all data, from other services too";
+        return "recommendations may use all data, from other services too";
     };
     describe_variant(variant).in_rule
 }
@@ -208,7 +206,7 @@ fn describe_limits(values: &LimitValues) -> String {
             format!("An item is learned from once {number} people took it.")
         }
         LimitKind::PairSupportMin => {
-            format!("A list joins two items once {number} people took both.")
+            format!("Two items count as related once {number} people have interacted with both.")
         }
     });
     let budget = values

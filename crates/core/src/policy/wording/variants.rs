@@ -15,21 +15,27 @@ pub struct VariantWords {
 pub fn describe_variant(variant: AlgorithmVariant) -> VariantWords {
     let (name, in_rule) = match variant {
         AlgorithmVariant::ProfileFull => {
-            ("Whole profile", "a list may use the whole profile, sensitive attributes too")
+            ("Whole profile", "recommendations may use the whole profile, sensitive attributes too")
         }
         AlgorithmVariant::ProfileStandard => {
-            ("Profile", "a list may use the profile, but no sensitive attributes")
+            ("Profile", "recommendations may use the profile, but no sensitive attributes")
         }
         AlgorithmVariant::ExplicitOnly => {
-            ("Own choices", "a list may use only the person's own choices")
+            ("Own choices", "recommendations may use only the person's own choices")
         }
         AlgorithmVariant::Following => {
-            ("Followed sources", "a list may use only the followed sources")
+            ("Followed sources", "recommendations may use only the followed sources")
         }
-        AlgorithmVariant::SessionOnly => ("Session only", "a list may use the session only"),
-        AlgorithmVariant::Contextual => ("Context only", "a list may use the context only"),
-        AlgorithmVariant::PopularK => ("Popular items", "a list shows only popular items"),
-        AlgorithmVariant::Editorial => ("Editors' choice", "a list shows only the editors' choice"),
+        AlgorithmVariant::SessionOnly => {
+            ("Session only", "recommendations may use the session only")
+        }
+        AlgorithmVariant::Contextual => {
+            ("Context only", "recommendations may use the context only")
+        }
+        AlgorithmVariant::PopularK => ("Popular items", "recommendations show only popular items"),
+        AlgorithmVariant::Editorial => {
+            ("Editors' choice", "recommendations show only the editors' choice")
+        }
         AlgorithmVariant::Silent => ("Nothing is sent", "nothing is sent"),
     };
     VariantWords { name, in_rule }
