@@ -166,7 +166,7 @@ pub(super) struct InitArgs {
     #[arg(long, value_delimiter = ',', value_name = "JURISDICTIONS")]
     pub(super) host_places: Vec<Jurisdiction>,
     /// Where to store the domain's backup: s3://BUCKET/PREFIX, or a folder that its nodes share.
-    #[arg(long, value_name = "JURISDICTION")]
+    #[arg(long, value_name = "URL_OR_FOLDER")]
     pub(super) backup: Option<String>,
     /// The region of the first machine, such as us-east. The command prints the line that starts a node and a router there.
     #[arg(long, requires_all = ["host", "location"], help_heading = FIRST_MACHINE)]

@@ -64,7 +64,7 @@ pub(crate) struct StandaloneArgs {
     #[arg(long, value_name = "URL", value_parser = bailiwick_router::config::console::parse_console_url)]
     pub(super) console: Option<String>,
     /// Where to store the backup: a folder, or s3://BUCKET/PREFIX with the AWS_ variables.
-    #[arg(long, value_name = "JURISDICTION", value_parser = parse_place)]
+    #[arg(long, value_name = "URL_OR_FOLDER", value_parser = parse_place)]
     pub(super) backup: Option<BackupPlace>,
     /// Restore an empty data/ from the backup, and take the backup over. The folder needs your copy of pki/.
     #[arg(long)]
