@@ -167,6 +167,7 @@ test("on 29 June the old rule holds, and she logs in by herself, records an obje
   const [file] = await Promise.all([ada.waitForEvent("download"), press(ada, "Download the report")]);
   const report = readFileSync(await file.path(), "utf8");
   assert.match(report, />passed</);
+  assert.match(report, />Objection<\/th><td>1</);
   assert.doesNotMatch(report, />(incomplete|failed)</);
 });
 

@@ -40,6 +40,7 @@ export function startDesk({ callRouter, createLoader, showNotice }) {
 
   result.onclick = async ({ target: { dataset: { action, question } } }) => {
     if (!action || (question && !confirm(question))) return;
+    find("#notice").replaceChildren();
     if (action === "keep") {
       copyRequest(readForm(search), intake);
       intake.parentElement.open = true;

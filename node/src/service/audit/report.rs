@@ -90,7 +90,14 @@ impl AuditService {
         let now = self.context.now();
         let mut cases = cases_to_requests(self.users.read_all_cases().await?);
         cases.retain(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms));
-        let kinds = [CaseKind::Access, CaseKind::Erasure, CaseKind::Complaint];
+        let kinds = [
+            CaseKind::Access,
+            CaseKind::Erasure,
+            CaseKind::Complaint,
+            CaseKind::Objection,
+            CaseKind::Withdrawal,
+            CaseKind::Correction,
+        ];
         let shop = self.parts.users.shards.read_shop().await?;
         let is_silent = |node: &&_| {
             **node != self.context.identity.node_id() && !self.parts.mesh.is_connected(node)

@@ -4,6 +4,7 @@ mod figures;
 mod first_page;
 mod records;
 
+use bailiwick_proto::token_scope::TokenScope;
 use bailiwick_proto::v1::AuditReport;
 use maud::{Markup, html};
 
@@ -63,7 +64,11 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
                 output {}
             }
             @if report.company.is_none() {
-                p.alert { "The report names no company yet. " a href="/console/shop" { "Enter its name" } "." }
+                p.alert {
+                    "The report names no company yet. "
+                    @if view.login.scopes.contains(&TokenScope::ItemsWrite) { a href="/console/shop" { "Enter its name" } "." }
+                    @else { "Ask your operator to enter its name." }
+                }
             }
             (render_body(report))
         }
