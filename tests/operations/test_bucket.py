@@ -46,7 +46,7 @@ class BucketHandler(BaseHTTPRequestHandler):
         self.send_header("Last-Modified", "Fri, 01 Jan 2027 00:00:00 GMT")
         self.send_header("ETag", self.read_tag() or '""')
         self.end_headers()
-        if self.command != "HEAD":
+        if body and self.command != "HEAD":
             self.wfile.write(body)
 
     def list_objects(self):
@@ -150,6 +150,11 @@ class BucketCalls(ServeStory):
         self.assertGreaterEqual(datetime.fromisoformat(min(times)).timestamp(), idle_until)
         items = require(f"{self.edge}/v1/items", token=self.key)["items"]
         self.assertEqual([item["item"] for item in items], ["late"])
+
+    def test_a_backup_that_vanishes_after_its_first_rounds_is_not_begun_anew(self):
+        self.bucket.objects.clear()
+        self.assertIn("gone or damaged", self.run_command("backup", "now", code=1))
+        self.assertEqual([key for key in list(self.bucket.objects) if "/users-" in key], [])
 
     def test_a_dropped_connection_does_not_turn_conditional_writes_off(self):
         self.wait_for_rounds(5)

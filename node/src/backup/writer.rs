@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -281,6 +282,30 @@ impl BackupWriter {
         }
     }
 
+    fn locate_seen_file(&self, group: &GroupId) -> PathBuf {
+        self.parts.machine.config.data_dir.join(SEEN_DIR).join(group.to_string())
+    }
+
+    fn was_seen(&self, group: &GroupId) -> bool {
+        fs::read_to_string(self.locate_seen_file(group))
+            .is_ok_and(|seen| seen == self.settings.place.to_string())
+    }
+
+    /// Remembers that the backup has a group, so that this node notices if it vanishes.
+    async fn note_seen(&self, group: &GroupId) -> Result<(), BackupError> {
+        if self.was_seen(group) {
+            return Ok(());
+        }
+
+        let path = self.locate_seen_file(group);
+        let place = self.settings.place.to_string();
+        run_blocking(move || {
+            durable::create_dir(path.parent().unwrap_or(&path))?;
+            durable::replace_file(&path, FileAccess::Private, place.as_bytes())
+        })
+        .await
+    }
+
     /// Reads a group's manifest, or begins one. A backup that has vanished may return, and with it erased users.
     pub(super) async fn open_manifest(
         &self,
@@ -289,17 +314,12 @@ impl BackupWriter {
     ) -> Result<BackupManifest, BackupError> {
         let name = group.to_string();
         let place = self.settings.place.to_string();
-        let seen = self.parts.machine.config.data_dir.join(SEEN_DIR).join(&name);
-        let was_seen = fs::read_to_string(&seen).is_ok_and(|seen| seen == place);
+        let was_seen = self.was_seen(group);
+
         match self.store.find_either_manifest(&name).await {
-            Ok(Some(manifest)) if was_seen => Ok(manifest),
             Ok(Some(manifest)) => {
-                run_blocking(move || {
-                    durable::create_dir(seen.parent().unwrap_or(&seen))?;
-                    durable::replace_file(&seen, FileAccess::Private, place.as_bytes())
-                        .map(|()| manifest)
-                })
-                .await
+                self.note_seen(group).await?;
+                Ok(manifest)
             }
             Ok(None) | Err(BackupError::Damaged { .. }) if round == BackupRound::Full => {
                 Ok(BackupManifest::default())
@@ -354,6 +374,9 @@ impl BackupWriter {
                 matches!(round, BackupRound::Now | BackupRound::Full),
             )
             .await?;
+            if !manifest.chains.is_empty() {
+                self.note_seen(group.id()).await?;
+            }
             self.expire_chains(group, &mut manifest).await?;
         }
         let mut snapshots = self.list_snapshots(group.id(), &manifest).await?;
